@@ -9,6 +9,7 @@ use crate::tls::TlsSocket;
 use crate::transport::Shared;
 use crate::trust::is_node;
 use crate::tunnel::Tunnel;
+use crate::twins::{self, Verdict};
 use crate::wire::{Class, Greeting, HELLO_BYTES, Hello, Violation, encode_welcome};
 use bytes::Buf;
 use quinn::{Connection, Incoming, VarInt};
@@ -42,8 +43,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 enum Found {
     /// One more of a session's three; others are missing.
     Part,
-    /// The last one of a session in the making.
-    Session(Arc<Peer>, [Greeted; 3]),
+    /// The last one of a session in the making, with the process that dialed.
+    Session(Arc<Peer>, u64, [Greeted; 3]),
     Tunnel(Arc<Peer>, Tunnel),
 }
 
@@ -116,7 +117,9 @@ async fn establish(
     let greeted = timeout(GREETING_TIMEOUT, greeted).await;
     drop(permit);
     match greeted {
-        Ok(Ok(Found::Session(peer, connections))) => serve(shared, &peer, connections).await,
+        Ok(Ok(Found::Session(peer, process, connections))) => {
+            serve(shared, &peer, process, connections).await
+        }
         Ok(Ok(Found::Tunnel(peer, tunnel))) => peer.handler.tunnel(peer.node, tunnel),
         Ok(Ok(Found::Part)) => {}
         Ok(Err(why)) => shared.refusals.refuse(&from, &why),
@@ -162,6 +165,18 @@ async fn greeting_quic(shared: &Shared, connection: &Connection) -> Result<Found
         connection.close(VarInt::from(CODE_OTHER_CLUSTER), OTHER_CLUSTER);
         peer.met_elsewhere();
         return Ok(Found::Part);
+    }
+    if hello.class == Class::Control {
+        match twins::judge(peer, connection, Some(hello.process)).await {
+            Verdict::Admitted => {}
+            Verdict::Deferred => {
+                return Err(format!("another process of {} has the session", peer.node));
+            }
+            Verdict::Second { process } => {
+                twins::tell(peer, connection, stream, process).await;
+                return Ok(Found::Part);
+            }
+        }
     }
     gather(peer, hello, |_| {
         Ok(Greeted {
@@ -234,12 +249,12 @@ fn gather(
         .and_then(|greeted| peer.gather(hello, greeted))
         .map_err(|violation| refusal(peer, violation))?;
     Ok(gathered.map_or(Found::Part, |connections| {
-        Found::Session(Arc::clone(peer), connections)
+        Found::Session(Arc::clone(peer), hello.process, connections)
     }))
 }
 
 /// All three are there: the session is up, and the peer is told.
-async fn serve(shared: &Arc<Shared>, peer: &Arc<Peer>, greeted: [Greeted; 3]) {
+async fn serve(shared: &Arc<Shared>, peer: &Arc<Peer>, process: u64, greeted: [Greeted; 3]) {
     let mut welcomes = Vec::new();
     let connections = greeted.map(|one| {
         welcomes.extend(one.stream);
@@ -252,13 +267,14 @@ async fn serve(shared: &Arc<Shared>, peer: &Arc<Peer>, greeted: [Greeted; 3]) {
             link @ Link::Quic(_) => link,
         }
     });
-    let session = Session::new(shared, peer, connections);
+    let session = Session::new(shared, peer, Some(process), connections);
     if !peer.install(&session) {
         return;
     }
+    let welcome = [encode_welcome(), shared.process.to_le_bytes()].concat();
     for mut stream in welcomes {
         // An error is the end of the connection, at which the session ends at once.
-        let _ = stream.write_all(&encode_welcome()).await;
+        let _ = stream.write_all(&welcome).await;
     }
     session.run().await;
 }

@@ -55,6 +55,16 @@ pub(crate) async fn call(
     }
 }
 
+/// Whether the peer's process answers now; false when the session ends first. The question is a call that is given up before its first byte:
+/// every version ends its half of the stream at that, without its handler.
+pub(crate) async fn probe(session: &Session) -> bool {
+    let Ok((send, mut receive)) = session.streams(Class::Control).open_bi().await else {
+        return false;
+    };
+    drop(send);
+    receive.read_to_end(0).await.is_ok()
+}
+
 /// Takes the peer's calls until the connection ends.
 pub(crate) async fn accept_calls(session: Arc<Session>) {
     let mut answering = JoinSet::new();

@@ -9,7 +9,8 @@ use crate::tls::TlsSocket;
 use crate::transport::{Bulk, Shared};
 use crate::trust::is_node;
 use crate::tunnel::Tunnel;
-use crate::wire::{Class, Greeting, Hello, WELCOME_BYTES, decode_welcome};
+use crate::twins;
+use crate::wire::{Class, Greeting, Hello, RUNS_TWICE, WELCOME_BYTES, decode_welcome};
 use bytes::Buf;
 use quinn::{ClientConfig, Connection, ConnectionError, RecvStream, SendStream, VarInt};
 use std::error::Error;
@@ -17,6 +18,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};
 
 /// A try that has no session by then is given up. The handshake takes three round trips.
@@ -43,10 +45,10 @@ pub(crate) async fn dial_forever(shared: Arc<Shared>, peer: Arc<Peer>) {
         let address = &addresses[tries % addresses.len()];
         tries += 1;
         match timeout(ATTEMPT_TIMEOUT, dial(&shared, &peer, address, attempt)).await {
-            Ok(Ok(connections)) => {
+            Ok(Ok((connections, process))) => {
                 peer.prefer(address);
                 tries = 0;
-                let session = Session::new(&shared, &peer, connections);
+                let session = Session::new(&shared, &peer, process, connections);
                 if peer.install(&session) {
                     session.run().await;
                 }
@@ -118,12 +120,13 @@ pub(crate) async fn tunnel(shared: &Shared, peer: &Peer) -> io::Result<Tunnel> {
     Tunnel::new(peer, socket).ok_or_else(no_session)
 }
 
+/// The connections of a session, and the process at their other end if it names itself.
 async fn dial(
     shared: &Shared,
     peer: &Peer,
     address: &str,
     attempt: u64,
-) -> Result<Connections, Failure> {
+) -> Result<(Connections, Option<u64>), Failure> {
     let (local, address) = way(shared, address).await?;
     let [control, write, resync] = Class::ALL.map(|class| {
         let hello = Hello {
@@ -136,15 +139,15 @@ async fn dial(
             match (class, shared.bulk) {
                 (Class::Control, _) | (_, Bulk::Quic) => greet_quic(shared, peer, address, hello)
                     .await
-                    .map(Link::Quic),
+                    .map(|(connection, process)| (Link::Quic(connection), process)),
                 (_, Bulk::Tls) => greet_tls(shared, peer, local.ip(), address, hello)
                     .await
-                    .map(|socket| Link::Tls(Box::new(socket))),
+                    .map(|socket| (Link::Tls(Box::new(socket)), None)),
             }
         }
     });
-    let (control, write, resync) = tokio::try_join!(control, write, resync)?;
-    Ok([control, write, resync])
+    let ((control, process), (write, _), (resync, _)) = tokio::try_join!(control, write, resync)?;
+    Ok(([control, write, resync], process))
 }
 
 /// Connects, and checks that the right node is there.
@@ -179,7 +182,7 @@ async fn greet_quic(
     peer: &Peer,
     address: SocketAddr,
     hello: Hello,
-) -> Result<Connection, Failure> {
+) -> Result<(Connection, Option<u64>), Failure> {
     let connection = connect_quic(shared, peer, address, &shared.ports.quic_client).await?;
     if spoken(&connection).as_deref() == Some(LINEAGE_PROTOCOL) {
         peer.met(generation::ask(&connection, &shared.lineage).await?);
@@ -194,8 +197,12 @@ async fn greet_quic(
         }
         return Err(error.into());
     }
+    if welcome == RUNS_TWICE {
+        twins::told(shared, peer, &connection).await;
+        return Err("it has a session with another process of this node".into());
+    }
     decode_welcome(&welcome)?;
-    Ok(connection)
+    Ok((connection, receive.read_u64_le().await.ok()))
 }
 
 /// Whether the other end has refused this node for that.

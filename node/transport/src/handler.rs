@@ -55,6 +55,9 @@ pub trait Handler: Send + Sync + 'static {
     fn other_generation(&self, _peer: NodeId, _lineage: Vec<u64>) {}
     /// The peer was reached and belongs to another cluster with the same number: there is no session with it. Said again at each try.
     fn other_cluster(&self, _peer: NodeId) {}
+    /// This node runs twice, and this process is the second: the peer has a session with another one, which has just answered. Said again
+    /// at each try, but never while this process has a session with any peer.
+    fn runs_twice(&self, _told_by: NodeId) {}
     /// Answers a call with at most [`crate::CALL_BYTES_MAX`] bytes; a longer answer is not sent, and the call fails.
     /// `service` and `request` are the peer's word. The answer's future is dropped when the session ends before it is done.
     fn call(&self, peer: NodeId, service: u8, request: Bytes) -> Answer;

@@ -8,18 +8,27 @@
 //! ```text
 //! who introduces itself: its number u32 | bytes u16 | host:port      the other: one byte, once it knows
 //! ```
+//!
+//! If the other one has a session with that node at another address, its byte asks which process this is (`twins`). An older version takes any
+//! byte for the end, and hangs up.
+//!
+//! ```text
+//! who introduces itself: its process u64                             the other: that the node runs twice, or nothing
+//! ```
 
 use crate::dial::{self, ATTEMPT_TIMEOUT};
 use crate::peer::Peer;
 use crate::quic::peer_certificates;
 use crate::transport::Shared;
 use crate::trust::is_node;
-use crate::wire::Violation;
+use crate::twins::{self, Verdict};
+use crate::wire::{RUNS_TWICE, Violation};
 use isthmus_engine::NodeId;
 use quinn::{Connection, VarInt};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
 /// What is spoken.
@@ -30,6 +39,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Bytes of an address at most.
 const ADDRESS_BYTES_MAX: usize = 300;
+
+/// The answers to an introduction.
+const KNOWN: u8 = 1;
+const WHICH_PROCESS: u8 = 2;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -62,7 +75,12 @@ async fn introduce(shared: &Shared, peer: &Peer, address: &str, own: &str) -> Re
     bytes.extend(u16::try_from(own.len())?.to_le_bytes());
     bytes.extend(own.as_bytes());
     send.write_all(&bytes).await?;
-    receive.read_exact(&mut [0]).await?;
+    if receive.read_u8().await? == WHICH_PROCESS {
+        send.write_all(&shared.process.to_le_bytes()).await?;
+        if receive.read_to_end(RUNS_TWICE.len()).await? == RUNS_TWICE {
+            twins::told(shared, peer, &connection).await;
+        }
+    }
     connection.close(VarInt::from_u32(0), b"introduced");
     Ok(())
 }
@@ -81,10 +99,26 @@ pub(crate) async fn hear(shared: &Shared, connection: &Connection) -> Result<(),
     let mut address = vec![0; length];
     receive.read_exact(&mut address).await?;
     let address = String::from_utf8(address)?;
-    if shared.known.learn(node, &address) {
-        tracing::info!(%node, address, "a node has introduced itself");
+    if let Some(peer) = shared.known.get(node)
+        && twins::rival(&peer, connection, None).is_some()
+    {
+        send.write_all(&[WHICH_PROCESS]).await?;
+        let process = receive.read_u64_le().await.ok();
+        match twins::judge(&peer, connection, process).await {
+            Verdict::Admitted => peer.learn(&address),
+            Verdict::Deferred => {}
+            Verdict::Second { process } => {
+                twins::tell(&peer, connection, send, process).await;
+                return Ok(());
+            }
+        }
+    } else {
+        if shared.known.learn(node, &address) {
+            tracing::info!(%node, address, "a node has introduced itself");
+        }
+        send.write_all(&[KNOWN]).await?;
     }
-    send.write_all(&[1]).await?;
+    drop(send);
     connection.closed().await;
     Ok(())
 }

@@ -9,13 +9,14 @@
 //!
 //! Invariants:
 //! * A session is up only with the node whose certificate the cluster's authority issued for that very number.
+//! * A session whose process answers is not given up for another process of the same node.
 //! * For one peer, up, frames and down are strictly ordered; no frame of an older session comes after a newer one is up.
 //! * Frames of a lane stay in order: over QUIC it is one stream in each direction; over TLS the lanes share one connection.
 //! * What a peer can make this node keep in memory is bounded: by flow control, by [`FRAME_BYTES_MAX`] and
 //!   [`CALL_BYTES_MAX`], and by a budget for what is unfinished. A peer that breaks the protocol loses its session only.
 //!
 //! Reading order: [`handler`] (what a user sees), [`transport`] (start, send, call, stop), `wire` (the bytes), `peer` (the
-//! order of callbacks), `known` and `introduction` (which nodes there are, and where), `listening`, `dial` and `accept` (how a session comes up), `session`, `sending`, `receiving`
+//! order of callbacks), `known` and `introduction` (which nodes there are, and where), `listening`, `dial` and `accept` (how a session comes up), `twins` (a node that runs twice), `session`, `sending`, `receiving`
 //! (streams), `mixed` and `tls` (TLS over TCP), [`tunnel`] (bytes beside the session), [`forwarding`] (what is said first in one), `calls`, [`certificates`], `trust`, `quic` (tuning), `retransmits`, `refusals`.
 
 mod accept;
@@ -40,6 +41,7 @@ mod tls;
 pub mod transport;
 mod trust;
 pub mod tunnel;
+mod twins;
 pub mod wire;
 
 pub use certificates::{Authority, CertificateFiles};

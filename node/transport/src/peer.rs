@@ -3,6 +3,7 @@
 use crate::handler::{Handler, Lane, PeerStats, SessionId};
 use crate::session::Session;
 use crate::tls::TlsSocket;
+use crate::twins::Twins;
 use crate::wire::{Class, Hello, Violation};
 use bytes::Bytes;
 use isthmus_engine::NodeId;
@@ -58,6 +59,7 @@ pub(crate) struct Peer {
     gathering: Mutex<Option<Gathering>>,
     /// The process and attempt of the newest session that this peer dialed.
     established: Mutex<Option<(u64, u64)>>,
+    pub(crate) twins: Twins,
     pub(crate) counters: Counters,
 }
 
@@ -83,6 +85,7 @@ impl Peer {
             heard: Mutex::new(Instant::now()),
             gathering: Mutex::new(None),
             established: Mutex::new(None),
+            twins: Twins::default(),
             counters: Counters::default(),
         }
     }

@@ -35,6 +35,8 @@ pub(crate) const CODE_OTHER_CLUSTER: u32 = 3;
 pub(crate) struct Session {
     pub(crate) id: SessionId,
     pub(crate) peer: Arc<Peer>,
+    /// The process at the other end; an older version that was dialed does not say it.
+    pub(crate) process: Option<u64>,
     /// Those of its connections that are QUIC's, by class; that for control always is.
     quic: [Option<Connection>; 3],
     /// The others, until they are served.
@@ -54,6 +56,7 @@ impl Session {
     pub(crate) fn new(
         shared: &Arc<Shared>,
         peer: &Arc<Peer>,
+        process: Option<u64>,
         connections: Connections,
     ) -> Arc<Session> {
         let mut quic = [const { None }; 3];
@@ -71,6 +74,7 @@ impl Session {
         Arc::new(Session {
             id: shared.next_session(),
             peer: Arc::clone(peer),
+            process,
             quic,
             tls: Mutex::new(tls),
             lanes: Lanes::new(shared.queue_bytes_max, mixed),

@@ -22,7 +22,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::{Semaphore, oneshot};
@@ -358,6 +358,18 @@ impl Transport {
         let peers = self.shared.known.all().into_iter();
         let there = peers.filter(|peer| peer.session().is_some());
         there.map(|peer| peer.node).collect()
+    }
+
+    /// Nodes that were proven to run twice within the last minute, each with the address from which the process came that got no session here.
+    #[must_use]
+    pub fn twins(&self) -> Vec<(NodeId, SocketAddr)> {
+        let mut twins = Vec::new();
+        for peer in self.shared.known.all() {
+            let addresses = peer.twins.addresses(Instant::now()).into_iter();
+            twins.extend(addresses.map(|address| (peer.node, address)));
+        }
+        twins.sort_unstable();
+        twins
     }
 
     /// Only these belong to the cluster from now on. Any other node is a peer as long as there is a session with it or it introduces itself, and is

@@ -183,7 +183,12 @@ fn number(bytes: &[u8]) -> u64 {
     u64::from_le_bytes(all)
 }
 
-/// The answer to a [`Hello`]: all three connections are there, the session is up.
+/// In place of a welcome: there is a session with another process of the greeting node, which has just answered.
+pub(crate) const RUNS_TWICE: [u8; WELCOME_BYTES] =
+    [MAGIC[0], MAGIC[1], MAGIC[2], MAGIC[3], VERSION, 1, 0, 0];
+
+/// The answer to a [`Hello`]: all three connections are there, the session is up. Over QUIC the number of the answering process follows (u64),
+/// which older versions neither send nor read.
 #[must_use]
 pub fn encode_welcome() -> [u8; WELCOME_BYTES] {
     let mut bytes = [0; WELCOME_BYTES];

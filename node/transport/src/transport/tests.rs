@@ -5,6 +5,7 @@ mod generations;
 mod introductions;
 mod tls;
 mod tunnels;
+mod twins;
 
 use super::*;
 use crate::certificates::{Authority, Credentials, node_name};
@@ -38,6 +39,7 @@ enum Event {
     Frame(NodeId, SessionId, Lane, Bytes),
     Other(NodeId, Vec<u64>),
     Elsewhere(NodeId),
+    Twice(NodeId),
 }
 
 struct Recorder(Mutex<mpsc::Sender<Event>>);
@@ -60,6 +62,9 @@ impl Handler for Recorder {
     }
     fn other_cluster(&self, peer: NodeId) {
         self.0.lock().send(Event::Elsewhere(peer)).unwrap();
+    }
+    fn runs_twice(&self, told_by: NodeId) {
+        self.0.lock().send(Event::Twice(told_by)).unwrap();
     }
     /// Service 1 echoes, 2 never answers, 3 answers too much.
     fn call(&self, _: NodeId, service: u8, request: Bytes) -> Answer {

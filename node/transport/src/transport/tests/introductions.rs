@@ -4,7 +4,7 @@ use super::*;
 use crate::introduction::INTRODUCTION_PROTOCOL;
 
 /// A node that says where it is, at a port that is free now. Another test's may take the same one first: then it is another one.
-fn introducing(cluster: &Cluster, me: NodeId, peers: &[(NodeId, SocketAddr)]) -> Node {
+pub(super) fn introducing(cluster: &Cluster, me: NodeId, peers: &[(NodeId, SocketAddr)]) -> Node {
     loop {
         let socket = UdpSocket::bind(free()).unwrap();
         let address = socket.local_addr().unwrap();
