@@ -88,6 +88,9 @@ pub struct World {
     /// What the nodes run, where that is not the same for all. With members as they ship only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions: Option<VersionsPlan>,
+    /// From one pass of the scrub to the next, where that is within a run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scrub_pause_us: Option<Micros>,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.

@@ -10,7 +10,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
-use isthmus_host::{ClientRequest, Host, Identity, Lane, Outcome, Outputs};
+use isthmus_host::{ClientRequest, Host, Identity, Lane, Outcome, Outputs, ScrubPace};
 use isthmus_mutation::Mutation;
 use isthmus_simulated_disk::{Random, SimulatedDisk};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -245,7 +245,18 @@ impl Simulation {
         );
         let (id, life) = (node.id, node.life);
         match opened {
-            Ok(host) => {
+            Ok(mut host) => {
+                if let Some(pause) = self
+                    .scenario
+                    .world
+                    .scrub_pause_us
+                    .map(Duration::from_micros)
+                {
+                    host.set_scrub(ScrubPace {
+                        pause,
+                        ..ScrubPace::default()
+                    });
+                }
                 let closed = format!("{:?}", host.closed());
                 if !host.closed().is_empty() {
                     self.fail(
@@ -528,6 +539,10 @@ impl Simulation {
         let id = self.nodes[index].id;
         for (volume, event) in outputs.events {
             self.timeline.mix(event.len() as u64);
+            // No fault here changes a block and its checksum: the alarm is false, or the protocol has let replicas differ.
+            if event.starts_with("DIFFERENT") {
+                self.fail("different", format!("{id} {volume}: {event}"));
+            }
             if event.starts_with("STOPPED") {
                 self.fail("stopped", format!("{id} {volume}: {event}"));
             }

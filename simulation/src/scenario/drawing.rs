@@ -181,6 +181,9 @@ impl Scenario {
             if scenario.world.kvdb == KvdbKind::Replicated && random_of_versions.chance(1, 8) {
                 versions::add(&mut scenario, &mut random_of_versions);
             }
+            if Random::new(seed ^ 0x7363_7275).chance(1, 3) {
+                scenario.world.scrub_pause_us = Some(1_000_000);
+            }
         }
         scenario
     }
@@ -219,6 +222,7 @@ fn draw_world(random: &mut Random) -> World {
         kvdb: KvdbKind::StandIn,
         failover: None,
         versions: None,
+        scrub_pause_us: None,
     }
 }
 
