@@ -3,13 +3,14 @@
 //! Modules in reading order: `effects` (what the engine asks for is done), `messages` (frames in), `clients` and `pieces` (requests in,
 //! blocks and bytes), `attachment` (who may come), `copying` (resync, the joiner's side), `answering` (the primary's), `checkpoint`,
 //! `recovery`; `comparing` (with the primary: what was committed), `diverging` (what it never had); `flushing` (what is answered and not committed yet); `measuring` (what is counted and timed); and for disks that are not what
-//! they should be: `fault` (full, failing, lost), `space` (reserved before it is needed), `mending` (bad blocks), `scrub`.
+//! they should be: `fault` (full, failing, lost), `space` (reserved before it is needed), `mending` (bad blocks), `scrub`, `comparison` (of what the members hold).
 
 mod answering;
 mod attachment;
 mod checkpoint;
 mod clients;
 mod comparing;
+mod comparison;
 mod copying;
 mod diverging;
 mod effects;
@@ -50,6 +51,7 @@ use answering::{Answering, Joining, SourceRead};
 use attachment::Waiter;
 use checkpoint::Checkpoint;
 use clients::{Merge, Operation, Request};
+use comparison::{Comparison, ComparisonRead};
 use copying::Target;
 use fault::{Applying, Backoff, Fault};
 use measuring::Measures;
@@ -144,6 +146,9 @@ enum StoreWork {
     /// A good copy of a block, for a question.
     Mend(u64, u64),
     Scrub,
+    Comparison(ComparisonRead),
+    /// A block that a comparison has found wrong here.
+    Repair,
     Checkpoint,
 }
 
@@ -227,6 +232,7 @@ pub struct Mirror<R> {
     space: Space,
     mending: Mending,
     scrub: Scrub,
+    comparison: Comparison,
     measures: Measures,
     overwritten: Option<Overwritten>,
     store_busy: bool,
@@ -289,6 +295,7 @@ impl<R> Mirror<R> {
             self.next_look_at_fault(),
             self.answering.next_look(),
             self.mending.next_look(),
+            self.next_look_at_comparison(),
             self.yields_until,
         ]
         .into_iter()
@@ -307,10 +314,12 @@ impl<R> Mirror<R> {
         self.remind_copying(context);
         self.answer_questions(context);
         self.remind_mending(context);
+        self.look_at_comparison(context);
     }
 
     /// A session with a peer is up.
     pub fn on_session_up(&mut self, context: &mut Context<'_, R>, peer: NodeId) {
+        self.comparison.sessions.insert(peer);
         self.held.retain(|(_, frame)| frame.to != peer);
         self.deferred.retain(|(from, _)| *from != peer);
         self.forget_questions(|from| from == peer);
@@ -322,6 +331,7 @@ impl<R> Mirror<R> {
 
     /// The session with a peer is gone.
     pub fn on_session_down(&mut self, context: &mut Context<'_, R>, peer: NodeId) {
+        self.comparison.sessions.remove(&peer);
         self.held.retain(|(_, frame)| frame.to != peer);
         self.deferred.retain(|(from, _)| *from != peer);
         self.forget_questions(|from| from == peer);
@@ -426,6 +436,9 @@ impl<R> Mirror<R> {
                     self.mending_read_done(context, &read, &data, &checksums, &bad)
                 }
                 Some(StoreWork::Scrub) => self.scrub_done(context, &bad),
+                Some(StoreWork::Comparison(read)) => {
+                    self.piece_read_done(context, &read, &data, &bad)
+                }
                 Some(StoreWork::Source(source)) => {
                     self.source_read_done(context, &source, &data, &checksums, &bad)
                 }
@@ -484,6 +497,7 @@ impl<R> Mirror<R> {
                 StoreWork::Source(_)
                 | StoreWork::Mending(_)
                 | StoreWork::Scrub
+                | StoreWork::Comparison(_)
                 | StoreWork::TargetRead(_),
             )
             | None => {}
@@ -493,7 +507,7 @@ impl<R> Mirror<R> {
             Some(StoreWork::TargetWrite(_)) => {
                 self.disk_failed(context, "a copied block can't be written", error);
             }
-            Some(StoreWork::Mend(..)) => {
+            Some(StoreWork::Mend(..) | StoreWork::Repair) => {
                 self.disk_failed(
                     context,
                     "a good copy of a bad block can't be written",
@@ -596,6 +610,7 @@ impl<R> Mirror<R> {
             bad_blocks: self.mending.bad_count(),
             checksum_errors: self.mending.found,
             repaired_blocks: self.mending.mended,
+            compared: self.comparison.status(),
             fault: self.fault.as_ref().map(|fault| ReplicaFault {
                 kind: fault.kind,
                 reason: fault.reason.clone(),

@@ -1,6 +1,8 @@
 //! What a host knows of a volume, for people and programs.
 
-use isthmus_engine::{Epoch, Grant, NodeId, ReplicaId, Seq, SlowReplica, Standing, Time, VolumeId};
+use isthmus_engine::{
+    BlockRange, Epoch, Grant, NodeId, ReplicaId, Seq, SlowReplica, Standing, Time, VolumeId,
+};
 use std::time::Duration;
 
 /// How far copying is.
@@ -57,6 +59,25 @@ impl Overwritten {
     }
 }
 
+/// What comparing a replica with the other members has come to. Counts are since this process started.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Compared {
+    /// Bytes of data that were compared.
+    pub bytes: u64,
+    /// When the last pass ended; none if none has since the start, or the last resync.
+    pub passed_at: Option<Time>,
+    /// Blocks that were found to differ.
+    pub found_blocks: u64,
+    /// Blocks that differed, and were replaced here.
+    pub mended_blocks: u64,
+    /// Bytes of the granules (64 KiB) in which something differs now.
+    pub differing_bytes: u64,
+    /// The first few runs of these.
+    pub differing: Vec<BlockRange>,
+    /// Whose replicas hold something else there.
+    pub differs_from: Vec<NodeId>,
+}
+
 /// One volume's replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VolumeStatus {
@@ -102,6 +123,8 @@ pub struct VolumeStatus {
     pub checksum_errors: u64,
     /// Of these, repaired from a peer.
     pub repaired_blocks: u64,
+    /// What comparing it with the other members has come to.
+    pub compared: Compared,
     /// Why the disk does not let this replica take part, if it doesn't.
     pub fault: Option<ReplicaFault>,
     /// Since when writes that need space are refused here, if they are.

@@ -388,7 +388,58 @@ pub enum Copying {
     },
     /// Member to primary: "a client waits for the volume here: give it back, if nobody has it open where you are".
     Wanted,
+    /// Between members of the set: "what do you hold in this piece?" Since level 2.
+    Compare(Inquiry),
+    /// The answer. The bytes of wanted blocks follow, in order, but for those with the hash [`HOLE`]. Since level 2.
+    Compared {
+        /// Which question.
+        id: u64,
+        /// None if the member can't compare now.
+        content: Option<Content>,
+    },
+    /// Between members of the set: "compare this piece: it differs, or does no more". Since level 2.
+    Hint {
+        /// Its first block.
+        start: u64,
+    },
 }
+
+/// The question of a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inquiry {
+    /// Names the question.
+    pub id: u64,
+    /// The epoch of both.
+    pub epoch: Epoch,
+    /// The last record in the asker's extents.
+    pub as_of: Position,
+    /// At most [`PIECE_BLOCKS`].
+    pub range: BlockRange,
+    /// Blocks (bit i: the i-th) whose bytes are wanted, too.
+    pub wanted: u64,
+}
+
+/// What a member holds in a piece.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Content {
+    /// The last record in its extents.
+    pub as_of: Position,
+    /// Of each block.
+    pub hashes: Vec<BlockHash>,
+    /// Blocks (bit i: the i-th) that it can't read.
+    pub bad: u64,
+    /// Blocks that later records of its log touch.
+    pub in_doubt: u64,
+    /// False from a resync to it until it was found equal to the others.
+    pub is_proven: bool,
+    /// The first block of its first extent in use that ends behind the piece.
+    pub next: Option<u64>,
+}
+
+/// Blocks that are compared at once: 256 KiB.
+pub const PIECE_BLOCKS: u64 = 64;
+/// Stands for the hash of a block that is absent or all zeroes: a resync may turn one into the other.
+pub const HOLE: BlockHash = [0; 16];
 
 /// Says that a joiner takes blocks that are lost.
 pub const TAKES_LOST: u8 = 1;

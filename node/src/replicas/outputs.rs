@@ -19,6 +19,7 @@ fn is_trouble(event: &str) -> bool {
         "bad blocks:",
         "no space:",
         "OVERWRITTEN:",
+        "DIFFERENT:",
         "FROZEN:",
         "UNPROTECTED:",
     ];

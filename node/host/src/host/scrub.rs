@@ -37,7 +37,7 @@ impl<D: Disk, R> Host<D, R> {
         self.next_scrub = now;
     }
 
-    /// Reads one extent to find bad blocks, of the volume whose turn it is.
+    /// Reads one extent to find bad blocks, of the volume whose turn it is. Those that were resynced come first.
     pub(super) fn scrub(&mut self, now: Time) {
         if now < self.next_scrub || self.scrub.bytes_per_second == 0 {
             return;
@@ -47,7 +47,8 @@ impl<D: Disk, R> Host<D, R> {
             due.is_some_and(|due| due <= now)
         };
         let due = self.schedule.scrubs.due(now).filter(wants);
-        let next = due.min_by_key(|volume| (*volume <= self.scrubbed, *volume));
+        let may_wait = |volume: &VolumeId| !self.mirrors[volume].awaits_first_comparison();
+        let next = due.min_by_key(|volume| (may_wait(volume), *volume <= self.scrubbed, *volume));
         let Some(volume) = next else { return };
         self.scrubbed = volume;
         self.schedule.wake(volume);

@@ -81,6 +81,7 @@ impl<R> Mirror<R> {
             let asker = match work {
                 StoreWork::Source(read) => &mut read.asker,
                 StoreWork::Mending(read) => &mut read.asker,
+                StoreWork::Comparison(read) => &mut read.asker,
                 _ => continue,
             };
             *asker = asker.filter(|asker| !are_gone(asker.node));

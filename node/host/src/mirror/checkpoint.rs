@@ -3,6 +3,7 @@
 //! What the log holds beyond the committed position has to survive in the journal, so it is journalled again first ("carried
 //! forward"); the checkpoint is begun once that is durable, and replay starts there.
 
+use super::comparison::StoredFindings;
 use super::fault::ShortMark;
 use super::{AbsentMap, Context, Mirror, StoreWork};
 use crate::digest::Digest;
@@ -100,6 +101,8 @@ pub(super) struct Behind {
     pub life: u16,
     /// Of all committed records (I10).
     pub digest: Option<Digest>,
+    /// What comparing with other members has found.
+    pub findings: StoredFindings,
 }
 
 impl Behind {
@@ -107,6 +110,7 @@ impl Behind {
         state.extend(encode_state(&self.scrub_at));
         state.extend(encode_state(&self.life));
         state.extend(encode_state(&self.digest));
+        state.extend(encode_state(&self.findings));
     }
 
     pub(super) fn decode(rest: &[u8]) -> Behind {
@@ -116,7 +120,9 @@ impl Behind {
             behind.scrub_at = scrub_at;
             let (life, rest) = decode_state(rest)?;
             behind.life = life;
-            (behind.digest, _) = decode_state(rest)?;
+            let (digest, rest) = decode_state(rest)?;
+            behind.digest = digest;
+            (behind.findings, _) = decode_state(rest)?;
             Ok::<_, Malformed>(())
         };
         // Where it ends, an older version wrote it.
@@ -233,6 +239,7 @@ impl<R> Mirror<R> {
             scrub_at: self.scrub.position(),
             life: self.life,
             digest: self.digest,
+            findings: self.comparison.findings.stored(self.checkpoint.was_full),
         };
         behind.encode_to(&mut state);
         self.checkpoint = Checkpoint {
@@ -315,6 +322,7 @@ mod tests {
         let behind = Behind {
             scrub_at: 700,
             life: 3,
+            findings: StoredFindings::default(),
             digest: Some(Digest::default()),
         };
         let mut state = Vec::new();
@@ -323,6 +331,7 @@ mod tests {
             let behind = Behind::decode(bytes);
             (behind.scrub_at, behind.life, behind.digest)
         };
+        state.truncate(state.len() - encode_state(&behind.findings).len());
         let digest_bytes = encode_state(&behind.digest).len();
         let life_bytes = encode_state(&behind.life).len();
         let without_digest = &state[..state.len() - digest_bytes];

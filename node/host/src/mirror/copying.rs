@@ -93,6 +93,9 @@ impl<R> Mirror<R> {
         ));
         // A good copy that was asked for as a member may be older than what is found to be equal now.
         self.stop_mending();
+        if let Some(source) = self.engine.configuration().primary {
+            self.comparison.note_resync(source);
+        }
         self.target = Some(Target {
             from,
             cursor: 0,
@@ -302,6 +305,12 @@ impl<R> Mirror<R> {
                 bad,
                 checksums,
             } => self.on_mended(context, from, (id, as_of), (holes, bad), &checksums, body),
+            Copying::Compare(inquiry) => self.on_inquiry(context, from, &inquiry),
+            Copying::Compared { id, content } => self.on_compared(context, from, id, content, body),
+            Copying::Hint { start } => {
+                self.on_hint(start);
+                Ok(())
+            }
             Copying::Wanted => {
                 self.on_wanted_elsewhere(context, from);
                 Ok(())

@@ -316,6 +316,7 @@ impl<R> Mirror<R> {
             target.note_newer(entry.range, entry.position.seq);
         }
         self.mending.touch(entry.range);
+        self.comparison.touch(entry.range);
         if Mutation::TrimOutOfOrder.is_on()
             && entry.kind == RecordKind::Clear
             && !self.engine.is_serving()

@@ -22,6 +22,7 @@ impl<R> Mirror<R> {
             return;
         }
         self.store.grow(blocks);
+        self.comparison.findings.grow(blocks);
         for map in self.absent.values_mut() {
             map.regions.grow(blocks);
         }

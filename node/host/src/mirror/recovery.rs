@@ -2,6 +2,7 @@
 
 use super::answering::Answering;
 use super::checkpoint::{Behind, STATE_VERSION, State, first_state};
+use super::comparison::{Comparison, Findings};
 use super::effects::JournalledChange;
 use super::fault::{Backoff, ShortMark, mark_of, short_mark_of};
 use super::measuring::Measures;
@@ -152,6 +153,7 @@ impl<R> Recovering<R> {
             space: Space::default(),
             mending: Mending::default(),
             scrub: Scrub::from(behind.scrub_at),
+            comparison: Comparison::new(Findings::recovered(behind.findings, spec.blocks)),
             measures: Measures::default(),
             overwritten: None,
             store_busy: true,
@@ -391,6 +393,7 @@ impl<R> Mirror<R> {
         {
             self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
         }
+        self.on_comparison_terms(context.catalog);
         self.measure_view(&view);
         self.tell_of_set(context, &view);
         // What is kept of absent replicas is for their return; those that were removed do not come back to it.

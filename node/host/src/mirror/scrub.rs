@@ -1,4 +1,6 @@
 //! The scrub: every block that is kept is read now and then, so that one that went bad is found while there is a good copy.
+//!
+//! While all members of the set can compare, the `comparison` takes its turns and does the reading.
 
 use super::{Context, Mirror, StoreWork};
 use isthmus_engine::{BlockRange, Time};
@@ -17,7 +19,7 @@ pub(super) struct Scrub {
     /// One extent is read at a time.
     reading: bool,
     /// What of it was in doubt when it was read: records that may be in the extents from before a restart, without their checksums. They are applied
-    /// again, or are no part of the volume.
+    /// again, or are no part of the volume. And what a resync had yet to copy, which may be half written.
     doubtful: Vec<BlockRange>,
     /// Extents in which a bad block was met: the others in them are looked at without waiting for their turn.
     soon: BTreeSet<u64>,
@@ -37,6 +39,11 @@ impl Scrub {
         self.at
     }
 
+    pub(super) fn end_pass(&mut self, next_pass: Time) {
+        self.at = 0;
+        self.next_pass = next_pass;
+    }
+
     /// A bad block was met in this extent.
     pub(super) fn look_at(&mut self, extent: u64) {
         if self.soon.len() < SOON_MAX {
@@ -49,12 +56,15 @@ impl<R> Mirror<R> {
     /// When the next extent may be read; none while one is being read, or nothing can be.
     #[must_use]
     pub fn next_scrub(&self) -> Option<Time> {
-        (!self.scrub.reading && self.fault.is_none()).then_some(self.scrub.next_pass)
+        let is_busy = self.scrub.reading || self.comparison.is_under_way();
+        let alone = self.scrub.next_pass;
+        (!is_busy && self.fault.is_none()).then(|| self.next_comparison(alone).unwrap_or(alone))
     }
 
     /// Begins a pass now, whenever the last one was.
     pub fn scrub_now(&mut self) {
         self.scrub.next_pass = Time::default();
+        self.comparison.pass_now();
     }
 
     /// Reads the extents that are to be looked at soon, one at a time.
@@ -76,6 +86,9 @@ impl<R> Mirror<R> {
 
     /// Reads the next extent, or ends the pass; `pause` is the time to the next one. Returns how many bytes are read.
     pub fn scrub_on(&mut self, now: Time, pause: Duration) -> u64 {
+        if self.next_comparison(now).is_some() {
+            return self.compare_on(now, pause);
+        }
         match self.store.extent_in_use_from(self.scrub.at) {
             Some(range) => {
                 self.scrub.at = range.end();
@@ -83,8 +96,7 @@ impl<R> Mirror<R> {
                 range.bytes()
             }
             None => {
-                self.scrub.at = 0;
-                self.scrub.next_pass = now + pause;
+                self.scrub.end_pass(now + pause);
                 0
             }
         }
@@ -94,6 +106,10 @@ impl<R> Mirror<R> {
         self.scrub.reading = true;
         let in_doubt = self.window.iter().map(|doubtful| doubtful.entry.range);
         self.scrub.doubtful = in_doubt.filter(|it| it.overlaps(range)).collect();
+        if let Some(todo) = &self.todo {
+            let to_copy = (range.start..range.end()).filter(|block| todo.is_marked(*block));
+            (self.scrub.doubtful).extend(to_copy.map(|block| BlockRange::new(block, 1)));
+        }
         let op = self.store_op(StoreWork::Scrub);
         self.store.read(op, range);
     }

@@ -1,5 +1,5 @@
 //! What a disk's faults come to, with two hosts: fault table rows 12 (bad blocks), 13 (a disk full or failing on one side) and 14 (full on both).
-//! And, over the same two, what a host counts and times (`figures`), that replicas find out when they differ (`digests`), that it is said what a
+//! And, over the same two, what a host counts and times (`figures`), that replicas find out when they differ (`digests`, `comparison`), that it is said what a
 //! returning one loses (`diverging`), and a primary without clients (`yielding`).
 
 #![allow(clippy::unwrap_used)] // all of this is a test, but clippy sees no test function around the helpers
@@ -7,6 +7,7 @@
 mod answers;
 mod blocks;
 mod closed;
+mod comparison;
 mod digests;
 mod diverging;
 mod faults;

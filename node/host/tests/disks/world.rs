@@ -5,8 +5,8 @@ mod operator;
 
 use bytes::{Bytes, BytesMut};
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord,
-    Request, RequestId, VolumeRecord,
+    Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Level,
+    NodeRecord, Request, RequestId, VolumeRecord,
 };
 use isthmus_engine::{
     BLOCK_BYTES, DomainId, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId,
@@ -50,7 +50,8 @@ pub struct World {
     frames: VecDeque<(usize, VolumeId, Lane, Bytes)>,
     replies: BTreeMap<u64, Outcome>,
     requests: u64,
-    commands: u64,
+    /// How many kvdb was given.
+    pub commands: u64,
     pub events: Vec<(usize, String)>,
     /// Closed connections: node, volume.
     pub demoted: Vec<(usize, VolumeId)>,
@@ -209,12 +210,23 @@ impl World {
         let mut host = Host::open(disk, identity, settings, shape, Time(self.now)).unwrap();
         host.set_scrub(node.scrub);
         self.nodes[index].host = Some(host);
-        self.apply(Command::NodeStartedIn {
-            node: me(index).node,
-            incarnation: me(index).incarnation,
-            starts,
-            // The one before ended by a loss of power.
-            boot: BootId(starts.into()),
+        let ReplicaId { node, incarnation } = me(index);
+        // The one before ended by a loss of power.
+        let boot = BootId(starts.into());
+        self.apply(match self.catalog.level {
+            Level::FIRST => Command::NodeStartedIn {
+                node,
+                incarnation,
+                starts,
+                boot,
+            },
+            _ => Command::NodeStartedWith {
+                node,
+                incarnation,
+                starts,
+                boot,
+                terms: self.terms(index),
+            },
         });
         self.tell_catalog(index);
         if self.nodes[1 - index].host.is_some() {

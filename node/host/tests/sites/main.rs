@@ -3,7 +3,7 @@
 //! (no drifting clocks, no failing disks, an atomic kvdb) and has more replicas.
 //!
 //! What is checked: a read gives what a register may hold (acknowledged writes survive, nothing is stale, nothing read is taken back), the catalog's
-//! rules after each commit, and at the end, when all is healed, that every volume becomes whole and all its replicas hold the same.
+//! rules after each commit, that the scrub never finds the members different, and at the end, when all is healed, that every volume becomes whole and all its replicas hold the same.
 
 #![allow(
     clippy::unwrap_used,
@@ -37,6 +37,7 @@ fn two_replicas_in_each_site_lose_nothing_and_become_whole_again() {
     println!("seeds {from} to {}: {counts:?}", from + count - 1);
     // A world in which nothing happens shows nothing.
     assert!(counts.written > count * 100, "{counts:?}");
+    assert!(counts.compared_bytes > count * 100_000, "{counts:?}");
     assert!(counts.read > count * 100, "{counts:?}");
     assert!(
         counts.taken_over > 0 && counts.removed > 0 && counts.deactivated > 0,

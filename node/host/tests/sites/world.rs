@@ -8,14 +8,14 @@ mod faults;
 use crate::register::{Register, Value};
 use bytes::{Bytes, BytesMut};
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, Request,
-    RequestId, VolumePolicy,
+    Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Level,
+    NodeRecord, NodeTerms, Request, RequestId, VolumePolicy,
 };
 use isthmus_engine::{
     BLOCK_BYTES, DomainId, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId,
 };
 use isthmus_host::{
-    ClientRequest, Host, Identity, Lane, Outcome, OutgoingFrame, Outputs, command_of,
+    ClientRequest, Host, Identity, Lane, Outcome, OutgoingFrame, Outputs, ScrubPace, command_of,
 };
 use isthmus_journal::Shape;
 use isthmus_simulated_disk::{Random, SimulatedDisk};
@@ -50,6 +50,7 @@ pub struct Counts {
     pub added: u64,
     pub removed: u64,
     pub deactivated: u64,
+    pub compared_bytes: u64,
 }
 
 impl Counts {
@@ -62,6 +63,7 @@ impl Counts {
         self.added += more.added;
         self.removed += more.removed;
         self.deactivated += more.deactivated;
+        self.compared_bytes += more.compared_bytes;
     }
 }
 
@@ -228,6 +230,10 @@ impl World {
             log: VecDeque::new(),
         };
         world.commit(form());
+        world.commit(Command::RaiseLevel {
+            to: Level::NEWEST,
+            reports: BTreeMap::new(),
+        });
         for index in 0..NODES {
             world.commit(started(index, 1));
             world.nodes[index].starts = 1;
@@ -266,6 +272,11 @@ impl World {
             self.step();
         }
         self.compare();
+        for host in self.nodes.iter().filter_map(|node| node.host.as_ref()) {
+            for status in host.status(Time(self.now)) {
+                self.counts.compared_bytes += status.compared.bytes;
+            }
+        }
         self.counts
     }
 
@@ -415,7 +426,12 @@ impl World {
             node: me(index).node,
             incarnation: me(index).incarnation,
         };
-        node.host = Some(Host::open(disk, identity, settings(), SHAPE, Time(now)).unwrap());
+        let mut host = Host::open(disk, identity, settings(), SHAPE, Time(now)).unwrap();
+        host.set_scrub(ScrubPace {
+            pause: Duration::from_millis(200),
+            ..ScrubPace::default()
+        });
+        node.host = Some(host);
         self.note(|| format!("n{} starts", index + 1));
         for peer in 0..NODES {
             self.connect(index, peer);
@@ -504,9 +520,10 @@ impl World {
 
     fn take(&mut self, index: usize, outputs: Outputs<u64>) {
         for (_, event) in outputs.events {
-            self.assert(!event.contains("STOPPED"), || {
-                format!("n{}: {event}", index + 1)
-            });
+            self.assert(
+                !event.contains("STOPPED") && !event.contains("DIFFERENT"),
+                || format!("n{}: {event}", index + 1),
+            );
             self.note(|| format!("n{} {event}", index + 1));
         }
         let life = self.nodes[index].life;
@@ -728,7 +745,12 @@ impl World {
 }
 
 fn started(index: usize, starts: u64) -> Command {
-    Command::NodeStarted {
+    Command::NodeStartedWith {
+        boot: BootId(starts.into()),
+        terms: NodeTerms {
+            newest: Level::NEWEST,
+            lease_ms: settings().lease.as_millis() as u32,
+        },
         node: me(index).node,
         incarnation: me(index).incarnation,
         starts,

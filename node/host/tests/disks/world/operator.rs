@@ -1,7 +1,9 @@
 //! What an operator does.
 
 use super::{MIB, SILENT, World, me};
-use isthmus_catalog::{Answer, Command, Durability, NodeRecord, OnPeerLoss, VolumePolicy};
+use isthmus_catalog::{
+    Answer, Command, Durability, Level, NodeRecord, NodeReport, NodeTerms, OnPeerLoss, VolumePolicy,
+};
 use isthmus_engine::{DomainId, Incarnation, NodeId, Time, VolumeId};
 use isthmus_host::Outputs;
 use std::collections::BTreeSet;
@@ -124,6 +126,26 @@ impl World {
             preferred_domain: None,
         });
         assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
+    }
+
+    pub(super) fn terms(&self, node: usize) -> NodeTerms {
+        NodeTerms {
+            newest: Level::NEWEST,
+            lease_ms: self.settings[node].lease.as_millis() as u32,
+        }
+    }
+
+    /// The cluster rises to the newest level.
+    pub fn finish_upgrade(&mut self) {
+        let report = |node: usize| {
+            let (starts, terms) = (self.nodes[node].starts, self.terms(node));
+            (me(node).node, NodeReport { starts, terms })
+        };
+        let (to, reports) = (Level::NEWEST, (0..2).map(report).collect());
+        assert_eq!(
+            self.apply(Command::RaiseLevel { to, reports }),
+            Answer::Done
+        );
     }
 
     pub fn expand(&mut self, volume: u64, mib: u64) {
