@@ -45,6 +45,8 @@ pub struct View {
     pub preferred_domain: Option<DomainId>,
     /// For how long the grants of any node of the cluster last at most, as far as kvdb knows.
     pub lease_max: Option<Duration>,
+    /// Every member holds whatever any replica has committed from this epoch on; none where kvdb keeps no mark.
+    pub unbroken_since: Option<Epoch>,
 }
 
 impl View {

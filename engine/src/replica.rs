@@ -17,7 +17,7 @@
 //! Where to find which invariant: I4 (fence by epoch) and the grants' side of I3 in `adoption` and `grants`; I3 and I5 (promotion,
 //! reconcile) in `promotion` and `following`; I1, I9, I11 (acknowledge, step down, read committed) in `serving`,
 //! for volumes that answer what is held also in `flushing`; I2 (shrink) in `membership`, I6 (grow) in `joiners`, what slow links and slow
-//! replicas have to do with them in `pacing` and `trial`; I7 (divergence) in `following` and in [`Change::Rebase`].
+//! replicas have to do with them in `pacing` and `trial`; I7 (divergence) in `following` and in [`Change::Rebase`]; I13 in `shortfall`.
 //!
 //! Extents hold committed entries only, so reconciling cuts and fills logs and never undoes data; why this keeps the rules is in
 //! `docs/decisions/0001-extents-hold-committed-records-only.md`.
@@ -33,6 +33,7 @@ mod mending;
 mod pacing;
 mod promotion;
 mod serving;
+mod shortfall;
 mod trial;
 mod unable;
 
@@ -82,6 +83,8 @@ pub struct Replica {
     /// The leases of peers, as they said with their last messages about grants.
     leases: BTreeMap<NodeId, Duration>,
     started: Time,
+    /// Where its log ended then.
+    end_at_start: Seq,
     /// Peers with a session.
     sessions: BTreeSet<NodeId>,
     /// Peers that said, on the session that they have now, that they can't take part.
@@ -100,6 +103,8 @@ pub struct Replica {
     next_tick: Time,
     /// Found broken (I10): the replica takes part in nothing any more.
     damaged: Option<String>,
+    /// What was found is that it lacks records which it had confirmed (I13).
+    is_short: bool,
     /// The disk does not let it take part now, for this reason.
     unable: Option<String>,
 }
@@ -279,6 +284,7 @@ impl Replica {
         Replica {
             me,
             settings,
+            end_at_start: durable.end(),
             log: Log::recovered(durable.history, durable.committed, durable.tail),
             configuration: durable.configuration,
             adopted: Token::default(),
@@ -298,6 +304,7 @@ impl Replica {
             persisted: Token::default(),
             next_tick: now,
             damaged: None,
+            is_short: false,
             unable: None,
         }
     }
@@ -625,6 +632,12 @@ impl Replica {
         self.damaged = Some(reason.clone());
         self.tell_unable(effects);
         effects.push(Effect::Damaged { reason });
+    }
+
+    /// Whether this replica has stopped because a rule was broken.
+    #[must_use]
+    pub fn is_damaged(&self) -> bool {
+        self.damaged.is_some()
     }
 
     /// Whether this replica has stopped, or its disk does not let it take part.

@@ -1,7 +1,7 @@
 //! How a question reaches the leader: here, if this node leads; else by asking it; else over any node that reaches it.
 
 use futures_util::future::{Either, select};
-use isthmus_catalog::{Answer, Catalog, Command, Request};
+use isthmus_catalog::{Answer, Catalog, Command, Refusal, Request};
 use isthmus_engine::NodeId;
 use openraft::ReadPolicy;
 use openraft::errors::{
@@ -164,6 +164,7 @@ impl<R: Runtime> Shared<R> {
         question: &Question,
         deadline: InstantOf<R>,
     ) -> Result<Reply<R>, String> {
+        self.may_ask()?;
         let mut leader = None;
         let mut last = match self.answer_as_leader(question, deadline).await {
             Reply::NotLeader { leader: known } => {
@@ -197,7 +198,7 @@ impl<R: Runtime> Shared<R> {
     }
 
     /// Voters first, then all other nodes.
-    fn others(&self) -> Vec<NodeId> {
+    pub(crate) fn others(&self) -> Vec<NodeId> {
         let (voters, learners) = members(&self.raft.metrics().borrow_and_update());
         let known = voters.into_iter().chain(learners).map(|member| member.node);
         known.chain(self.config.nodes.iter().copied()).collect()
@@ -254,6 +255,9 @@ impl<R: Runtime> Shared<R> {
     }
 
     async fn answer_as_leader(&self, question: &Question, deadline: InstantOf<R>) -> Reply<R> {
+        if self.leads_unproven() {
+            return Reply::NotLeader { leader: None };
+        }
         let within = deadline
             .saturating_duration_since(runtime::now::<R>())
             .min(ATTEMPT_WITHIN);
@@ -283,6 +287,16 @@ impl<R: Runtime> Shared<R> {
             }
             if let Err(refusal) = self.catalog().check_rise(*to, reports) {
                 return Reply::Answer(Answer::Refused(refusal));
+            }
+        } else if let Command::FormAt { cluster_id, .. } = &request.command {
+            if let Err(reply) = Box::pin(self.catch_up()).await {
+                return reply;
+            }
+            // A cluster that is there may have members that can't read this.
+            match self.catalog().cluster_id {
+                0 => {}
+                ours if ours == *cluster_id => return Reply::Answer(Answer::Done),
+                ours => return Reply::Answer(Answer::Refused(Refusal::OtherCluster(ours))),
             }
         } else if request.command.level() > self.catalog().level {
             // Just elected, it may not have applied the rise yet.
@@ -329,7 +343,7 @@ impl<R: Runtime> Shared<R> {
         drop(runtime::timeout::<R, _>(self.config.heartbeat, heard).await);
     }
 
-    async fn read_index(&self) -> Reply<R> {
+    pub(crate) async fn read_index(&self) -> Reply<R> {
         match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Reply::ReadIndex(Some(read.index())),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => not_leader(&to),

@@ -1,6 +1,6 @@
 //! What a node tells kvdb at its start.
 
-use isthmus_catalog::Lineage;
+use isthmus_catalog::{Level, Lineage};
 use isthmus_engine::{Incarnation, NodeId};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::group::MemberId;
 pub struct KvdbConfig {
     /// This node.
     pub node: NodeId,
-    /// The incarnation of its store (I12).
+    /// The incarnation by which the Raft group knows its store (I12): see [`isthmus_catalog::Catalog::seat_of`].
     pub incarnation: Incarnation,
     /// The cluster's generation, as the store has it.
     pub lineage: Lineage,
@@ -33,6 +33,8 @@ pub struct KvdbConfig {
     pub reachable_within: Duration,
     /// Log entries from one snapshot to the next.
     pub snapshot_entries: u64,
+    /// The level at which [`crate::Kvdb::form`] begins a cluster.
+    pub forms_at: Level,
 }
 
 impl KvdbConfig {
@@ -56,6 +58,7 @@ impl KvdbConfig {
             within: Duration::from_secs(5),
             reachable_within: Duration::from_secs(3),
             snapshot_entries: 1000,
+            forms_at: Level::FIRST,
         }
     }
 

@@ -76,6 +76,7 @@ impl<R: Runtime> Detour<R> {
 
     /// The catalog by a linearizable read begun after the call; none when no majority can be asked.
     pub async fn confirm(&self, within: Duration) -> Option<Arc<Catalog>> {
+        self.kvdb.shared.may_ask().ok()?;
         if !self.is_cut_off() {
             return self.kvdb.confirm_within(within).await.ok();
         }
@@ -97,7 +98,7 @@ impl<R: Runtime> Detour<R> {
         let mut newest = 0;
         loop {
             runtime::sleep::<R>(PERIOD).await;
-            if !self.is_cut_off() {
+            if !self.is_cut_off() || self.kvdb.shared.may_ask().is_err() {
                 continue;
             }
             for peer in self.reached() {
@@ -131,7 +132,7 @@ impl<R: Runtime> Kvdb<R> {
     /// For a peer that takes a detour: the applied catalog, encoded, if it is newer than `revision`; else nothing.
     pub fn newer_catalog(&self, revision: u64) -> Bytes {
         let catalog = self.catalog();
-        if catalog.revision > revision {
+        if catalog.revision > revision && self.shared.may_ask().is_ok() {
             encoded(&catalog)
         } else {
             Bytes::new()

@@ -1,7 +1,7 @@
 //! What a node holds of kvdb.
 
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRecord, NodeRecord, Request, RequestId,
+    Answer, Catalog, Cause, Command, DomainRecord, Level, NodeRecord, Request, RequestId,
 };
 use isthmus_engine::{DomainId, NodeId};
 use isthmus_journal::Disk;
@@ -23,6 +23,7 @@ use crate::membership;
 use crate::metrics::KvdbMetrics;
 use crate::network::Network;
 use crate::peers::Peers;
+use crate::roll_call::{self, Gate};
 use crate::runtime::{self, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
 use crate::serve::Assembly;
 use crate::storage::{DiskOwner, Storage};
@@ -56,6 +57,7 @@ pub(crate) struct Shared<R: Runtime> {
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) log: LogStore<R>,
     pub(crate) assembly: Mutex<Option<Assembly>>,
+    pub(crate) gate: Mutex<Gate<R>>,
     storage: Storage<R>,
     published: WatchReceiverOf<R, Arc<Catalog>>,
     requests: AtomicU64,
@@ -130,7 +132,10 @@ impl<R: Runtime> Kvdb<R> {
         };
         let started = Raft::new(member, Arc::new(raft_config), network, log.clone(), machine).await;
         let raft = started.map_err(|error| KvdbError::Stopped(error.to_string()))?;
+        let calls_the_roll = published.borrow_watched().level > Level::FIRST;
+        raft.runtime_config().elect(!calls_the_roll);
         let shared = Arc::new(Shared {
+            gate: Mutex::new(Gate::new(calls_the_roll)),
             config,
             raft,
             peers,
@@ -140,8 +145,9 @@ impl<R: Runtime> Kvdb<R> {
             published,
             requests: AtomicU64::new(0),
         });
-        // It ends with Raft.
+        // They end with Raft.
         runtime::spawn::<R>(membership::converge(Arc::downgrade(&shared)));
+        runtime::spawn::<R>(Box::pin(roll_call::attend(Arc::downgrade(&shared))));
         Ok(Kvdb { shared })
     }
 
@@ -177,16 +183,22 @@ impl<R: Runtime> Kvdb<R> {
         }
         let domains = domains.into_iter().collect();
         let nodes = nodes.into_iter().collect();
-        self.propose(
-            Command::Form {
+        let command = match self.shared.config.forms_at {
+            Level::FIRST => Command::Form {
                 cluster_name,
                 cluster_id,
                 domains,
                 nodes,
             },
-            cause,
-        )
-        .await
+            level => Command::FormAt {
+                level,
+                cluster_name,
+                cluster_id,
+                domains,
+                nodes,
+            },
+        };
+        self.propose(command, cause).await
     }
 
     /// Commits a command, and returns how the catalog answered. Tries, also over other nodes, for [`KvdbConfig::within`];
@@ -305,6 +317,10 @@ fn raft_config(config: &KvdbConfig) -> Result<Config, openraft::ConfigError> {
         // A leader sends entries on while its own disk still writes them, and a crash may lose them there. Leading on in the same
         // term it would give their places to others, which members that hold the first ones could not tell from these.
         enable_leader_restore: Some(false),
+        // The roll call switches it on.
+        enable_elect: false,
+        // A member that went back gets the log again.
+        allow_log_reversion: Some(true),
         ..Config::default()
     };
     raft.validate()

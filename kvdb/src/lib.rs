@@ -11,7 +11,7 @@
 //!
 //! Reading order: [`peers`] (the seam to the network), [`handle`], `ask` (how a command reaches the leader), `detour` (how news comes
 //! while it can't be reached), `serve`,
-//! `membership`, `succession` (the leader's process is gone), then what openraft asks for: `group` (its types), `network`, `log_store`, `machine`, and below these
+//! `membership`, `roll_call` (whether this member may take part), `succession` (the leader's process is gone), then what openraft asks for: `group` (its types), `network`, `log_store`, `machine`, and below these
 //! `storage`: `records`, `retained`, `writer`, `snapshots`. [`decoders`] is the way in for tests that feed them anything.
 
 mod ask;
@@ -29,6 +29,7 @@ mod membership;
 mod metrics;
 mod network;
 pub mod peers;
+mod roll_call;
 mod runtime;
 mod serve;
 mod storage;
@@ -47,6 +48,7 @@ pub use handle::{Kvdb, Own};
 pub use machine::Observer;
 pub use metrics::KvdbMetrics;
 pub use peers::Peers;
+pub use roll_call::Admission;
 pub use runtime::{Runtime, Tokio};
 pub use storage::{AwaitedDisk, DiskOwner, force, format, format_with};
 pub use watch::CatalogWatch;

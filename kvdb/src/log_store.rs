@@ -1,12 +1,12 @@
 //! openraft's log and vote: in memory back to the last purge for reading, in the journal for keeping.
 
 use bytes::Bytes;
-use isthmus_catalog::codec;
+use isthmus_catalog::{RequestId, codec};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{LogState, OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
@@ -26,6 +26,27 @@ struct Memory {
     purged: Option<LogId>,
     /// With their encoded lengths.
     entries: BTreeMap<u64, (Entry, usize)>,
+}
+
+/// Names an entry in all pasts: a leader that went back may give the same log id to another request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EntryName {
+    pub id: LogId,
+    /// None where it is not known, or the entry is Raft's own.
+    pub request: Option<RequestId>,
+}
+
+impl EntryName {
+    pub(crate) fn of(entry: &Entry) -> EntryName {
+        let request = match &entry.payload {
+            EntryPayload::Normal(proposal) => Some(proposal.0.id),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        };
+        EntryName {
+            id: entry.log_id(),
+            request,
+        }
+    }
 }
 
 /// The log. Clones read and write the same one.
@@ -59,6 +80,35 @@ impl<R: Runtime> LogStore<R> {
         LogStore {
             memory: Arc::new(Mutex::new(memory)),
             storage,
+        }
+    }
+
+    /// Where the log ends.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        let memory = self.memory.lock();
+        let last = memory.entries.last_key_value();
+        last.map(|(_, (entry, _))| entry.log_id()).or(memory.purged)
+    }
+
+    /// The last entry that is known here as committed.
+    pub(crate) fn committed(&self) -> Option<EntryName> {
+        let memory = self.memory.lock();
+        let id = memory.committed.max(memory.purged)?;
+        let entry = memory.entries.get(&id.index);
+        let entry = entry.filter(|(entry, _)| entry.log_id() == id);
+        let request = entry.and_then(|(entry, _)| EntryName::of(entry).request);
+        Some(EntryName { id, request })
+    }
+
+    /// Whether the entry is in the log, or may have been before it was purged.
+    pub(crate) fn holds(&self, name: EntryName) -> bool {
+        let memory = self.memory.lock();
+        match memory.entries.get(&name.id.index) {
+            Some((entry, _)) if name.request.is_some() => EntryName::of(entry) == name,
+            Some((entry, _)) => entry.log_id() == name.id,
+            None => {
+                (memory.purged).is_some_and(|last| name.id <= last && name.id.index <= last.index)
+            }
         }
     }
 
@@ -138,14 +188,10 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
     type LogReader = LogStore<R>;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types<R>>> {
-        let memory = self.memory.lock();
-        let last = memory
-            .entries
-            .last_key_value()
-            .map(|(_, (entry, _))| entry.log_id());
+        let purged = self.memory.lock().purged;
         Ok(LogState {
-            last_purged_log_id: memory.purged,
-            last_log_id: last.or(memory.purged),
+            last_purged_log_id: purged,
+            last_log_id: self.last(),
         })
     }
 

@@ -166,8 +166,8 @@ fn registered(catalog: &Catalog) -> BTreeMap<NodeId, MemberId> {
     let member = |node, incarnation| (node, MemberId::of(node, incarnation, &catalog.lineage));
     catalog
         .nodes
-        .iter()
-        .filter_map(|(node, record)| Some(member(*node, record.incarnation?)))
+        .keys()
+        .filter_map(|node| Some(member(*node, catalog.seat_of(*node)?)))
         .collect()
 }
 

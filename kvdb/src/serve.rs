@@ -46,6 +46,7 @@ impl<R: Runtime> Kvdb<R> {
                     .answer(&question, may_forward, Duration::from_millis(within_ms))
                     .await
             }
+            Ok(Message::RollCall(call)) => Box::pin(self.shared.answer_roll_call(from, call)).await,
             Err(error) => Reply::Failed(error.to_string()),
         };
         wire::encode_reply(&reply)
@@ -68,6 +69,9 @@ impl<R: Runtime> Shared<R> {
         };
         if speaker.node != from {
             return Reply::Failed(format!("node {from} can't speak for member {speaker}"));
+        }
+        if let Err(reason) = self.lets_in(from, &protocol) {
+            return Reply::Failed(reason.to_owned());
         }
         let failed = |error: &dyn std::fmt::Display| Reply::Failed(error.to_string());
         match protocol {

@@ -16,6 +16,7 @@ use crate::group::{MemberId, Vote};
 use crate::handle::Kvdb;
 use crate::membership::is_witness;
 use crate::metrics::{RaftMetrics, members};
+use crate::roll_call::Admission;
 use crate::runtime::{self, Runtime, WatchReceiver as _};
 
 /// How often a voter stands. The others may hear a moment later that the leader is gone, and say no before.
@@ -25,6 +26,7 @@ impl<R: Runtime> Kvdb<R> {
     /// To be told when the session with a peer is over, whatever the reason. If that peer leads, this node sees to it that another one does
     /// soon. Returns when there is nothing more to do about it, within some heartbeats.
     pub async fn session_over(&self, peer: NodeId) {
+        self.shared.note_session_over(peer);
         let raft = &self.shared.raft;
         let metrics = raft.metrics().borrow_and_update().clone();
         let (vote, leader) = (metrics.vote, metrics.vote.leader_id.node_id);
@@ -43,7 +45,10 @@ impl<R: Runtime> Kvdb<R> {
         let heartbeat = self.shared.config.heartbeat;
         let mut pause = heartbeat * turn;
         for attempt in 0..TRIES_MAX {
-            if self.is_voted_on(vote, pause).await || raft.trigger().elect(true).await.is_err() {
+            if self.is_voted_on(vote, pause).await
+                || self.admission() != Admission::Current
+                || raft.trigger().elect(true).await.is_err()
+            {
                 return;
             }
             pause = heartbeat / 4 * 2_u32.pow(attempt);

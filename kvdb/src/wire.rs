@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::group::{MemberId, SnapshotMeta, Types, Vote, kind};
 use crate::peers::CALL_BYTES_MAX;
+use crate::roll_call::{Call, Presence};
 use crate::runtime::{Runtime, Tokio};
 
 /// Bytes of a snapshot in one message.
@@ -70,6 +71,8 @@ pub(crate) enum Message<R: Runtime> {
         may_forward: bool,
         within_ms: u64,
     },
+    /// What do you hold? Since level 2.
+    RollCall(Call),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -88,6 +91,7 @@ pub(crate) enum Reply<R: Runtime> {
         leader: Option<NodeId>,
     },
     Failed(String),
+    Present(Box<Presence>),
 }
 
 pub(crate) fn encode_message<R: Runtime>(message: &Message<R>) -> Result<Bytes, CodecError> {

@@ -24,6 +24,7 @@ mod places;
 mod reads;
 mod recovery;
 pub mod replicas;
+mod rollbacks;
 pub mod routes;
 pub mod server;
 mod upgrade;

@@ -1,8 +1,9 @@
 //! Which run of its machine's kernel this process lives in: what is written and not synced is gone with it.
 
 use crate::random;
-use isthmus_catalog::BootId;
-use std::path::PathBuf;
+use isthmus_catalog::{BootId, LockId};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 /// The kernel's word; Linux makes a random one at each boot.
 const FILE: &str = "/proc/sys/kernel/random/boot_id";
@@ -24,6 +25,17 @@ pub fn boot_id() -> std::io::Result<BootId> {
             Ok(BootId(half()? << 64 | half()?))
         }
     }
+}
+
+/// Names the lock of a data directory under this boot. A copy of the directory has another one.
+///
+/// # Errors
+/// What the file system said.
+pub fn lock_id(data_dir: &Path) -> std::io::Result<LockId> {
+    let lock = std::fs::metadata(data_dir.join("lock"))?;
+    Ok(LockId(
+        u128::from(lock.dev()) << 64 | u128::from(lock.ino()),
+    ))
 }
 
 /// 32 hexadecimal digits, with hyphens anywhere.

@@ -8,6 +8,7 @@ use crate::links::Links;
 use crate::metrics::{Metrics, events};
 use crate::neighbours::Neighbours;
 use crate::peers::{Outlet, SERVICE_RUNTIME};
+use crate::rollback::Alarms;
 use crate::serve::DataPath;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
@@ -17,7 +18,7 @@ use isthmus_catalog::{
     Answer, Catalog, Cause, Command, Lineage, NodeTerms, Request, RequestId, starts_counted,
 };
 use isthmus_engine::NodeId;
-use isthmus_kvdb::Kvdb;
+use isthmus_kvdb::{Admission, Kvdb};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +58,8 @@ pub struct OwnState {
     pub links: Links,
     /// What its version can do.
     pub terms: NodeTerms,
+    /// Where to say that this process must not go on.
+    pub alarms: Alarms,
 }
 
 impl OwnState {
@@ -114,6 +117,12 @@ impl OwnState {
                 .map(|node| node.0)
                 .collect(),
             waits_for: self.founding.waits_for(),
+            outvoted: self.kvdb.admission() == Admission::Outvoted,
+            behind: self.kvdb.admission() == Admission::CatchingUp,
+            clones: (self.outlet.transport().iter())
+                .flat_map(|transport| transport.twins())
+                .map(|(node, address)| (node.0, address.to_string()))
+                .collect(),
         }
     }
 }

@@ -160,7 +160,7 @@ pub fn apply(folder: &Path, store: &mut Store, change: Change) -> anyhow::Result
                 &store.kvdb_folder(),
                 &store::kvdb_folder(&lineage),
                 store.node,
-                store.incarnation,
+                store.seat(),
                 random::number()?,
                 force,
             );

@@ -26,6 +26,7 @@ mod proposing;
 mod quickstart;
 mod random;
 mod replicas;
+mod rollback;
 mod run;
 mod serve;
 mod standard_output;

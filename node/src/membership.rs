@@ -3,14 +3,16 @@
 use crate::founding::meeting::Founding;
 use crate::generation;
 use crate::links::Links;
+use crate::rollback::age_of_copy;
 use crate::run::{own_cause, terms};
 use crate::store::Store;
 use isthmus_catalog::{
-    Answer, BootId, Command, DomainRecord, DomainRole, DomainState, Level, NodeRecord, Refusal,
+    Answer, BootId, Command, DomainRecord, DomainRole, DomainState, Finding, Level, LockId,
+    NodeRecord, Refusal, Start,
 };
 use isthmus_config::{Config, Member, NodeRole, Role};
-use isthmus_engine::{DomainId, NodeId};
-use isthmus_kvdb::{Kvdb, KvdbError};
+use isthmus_engine::{DomainId, NodeId, ReplicaId};
+use isthmus_kvdb::{Admission, Kvdb, KvdbError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +20,8 @@ use std::time::Duration;
 /// Between tries while no majority is there.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
 
-/// Forms the cluster where that is up to this node, and registers this start. Tries until it is done.
+/// Forms the cluster where that is up to this node, and registers this start. Tries until it is done. Returns what shows instead that
+/// the store went back in time: kvdb's refusal, or the roll call's `objection`.
 ///
 /// # Errors
 /// One line for the operator: the cluster refuses this store, or kvdb has stopped. The node must stop then.
@@ -28,7 +31,14 @@ pub async fn join(
     config: Config,
     store: Store,
     links: Links,
-) -> anyhow::Result<()> {
+    objection: impl Fn() -> Option<Finding>,
+) -> anyhow::Result<Option<Finding>> {
+    while kvdb.admission() == Admission::Calling && kvdb.metrics().stopped.is_none() {
+        tokio::time::sleep(RETRY_PERIOD / 4).await;
+    }
+    if let Some(finding) = objection() {
+        return Ok(Some(finding));
+    }
     let is_diskless = config.role_of(config.this_member()) == NodeRole::Diskless;
     // Only the first generation is formed: in any later one there is a cluster already, whoever answers just now.
     let is_first = store.lineage.number() == 0;
@@ -54,13 +64,21 @@ pub async fn join(
         propose(&kvdb, &config, "be one of its nodes", command).await?;
     }
     admitted(&kvdb, &links, &store).await;
-    let boot = crate::boot::boot_id()?;
-    let mut command = start_command(&config, &store, boot, kvdb.catalog().level);
+    let machine = (
+        crate::boot::boot_id()?,
+        crate::boot::lock_id(&config.data_dir)?,
+    );
+    let mut command = start_command(&config, &store, machine, kvdb.catalog().level);
     let mut answer = propose_any(&kvdb, &config, "register this start", command.clone()).await?;
     if matches!(answer, Answer::Refused(Refusal::Invalid(_))) && command.level() == Level::FIRST {
         // The cluster's level may have risen since this node has heard of it last.
-        command = start_command(&config, &store, boot, Level::NEWEST);
+        command = start_command(&config, &store, machine, Level::NEWEST);
         answer = propose_any(&kvdb, &config, "register this start", command.clone()).await?;
+    }
+    if matches!(answer, Answer::Refused(Refusal::RolledBack { .. }))
+        && command.level() > Level::FIRST
+    {
+        return Ok(Some(Finding::Life));
     }
     if answer == Answer::Refused(Refusal::UnknownNode(store.node)) && !is_diskless {
         // It was not there when the cluster was formed: it comes to it now.
@@ -78,11 +96,16 @@ pub async fn join(
     }
     tracing::info!(node = config.node, "registered with the cluster");
     forget_others(&kvdb, &config, &store).await;
-    Ok(())
+    Ok(None)
 }
 
 /// By what a cluster of this level is told that the node has started.
-fn start_command(config: &Config, store: &Store, boot: BootId, level: Level) -> Command {
+fn start_command(
+    config: &Config,
+    store: &Store,
+    (boot, lock): (BootId, LockId),
+    level: Level,
+) -> Command {
     let (node, incarnation, starts) = (store.node, store.incarnation, store.starts);
     match level {
         Level::FIRST => Command::NodeStartedIn {
@@ -91,13 +114,15 @@ fn start_command(config: &Config, store: &Store, boot: BootId, level: Level) -> 
             starts,
             boot,
         },
-        _ => Command::NodeStartedWith {
-            node,
-            incarnation,
+        _ => Command::Start(Box::new(Start {
+            replica: ReplicaId { node, incarnation },
             starts,
+            earlier: store.earlier.clone(),
             boot,
+            lock,
             terms: terms(config),
-        },
+            renewal: store.renewal,
+        })),
     }
 }
 
@@ -115,11 +140,7 @@ async fn say_where(kvdb: &Kvdb, config: &Config, node: NodeId) -> anyhow::Result
 /// Returns once the links to the other data domains are good enough for a new member, or kvdb here says that this store is none: kvdb
 /// brings nothing to who is not registered.
 async fn admitted(kvdb: &Kvdb, links: &Links, store: &Store) {
-    let is_registered = || {
-        let catalog = kvdb.catalog();
-        let record = catalog.nodes.get(&store.node);
-        record.is_some_and(|record| record.incarnation == Some(store.incarnation))
-    };
+    let is_registered = || kvdb.catalog().seat_of(store.node) == Some(store.seat());
     let mut said = None;
     while !is_registered()
         && let Err(reason) = links.admit()
@@ -165,8 +186,13 @@ async fn propose_any(
     what: &str,
     command: Command,
 ) -> anyhow::Result<Answer> {
+    let renewal = match &command {
+        Command::Start(start) => start.renewal.as_ref(),
+        _ => None,
+    };
+    let why = renewal.map_or_else(|| "start".to_owned(), age_of_copy);
     retried(what, || {
-        kvdb.propose(command.clone(), own_cause(config, "start"))
+        kvdb.propose(command.clone(), own_cause(config, &why))
     })
     .await
 }

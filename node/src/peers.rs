@@ -2,6 +2,7 @@
 
 use crate::cluster::OwnState;
 use crate::replicas::detour;
+use crate::rollback::Alarm;
 use crate::serve::DataPath;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
@@ -106,6 +107,10 @@ impl Handler for Switchboard {
 
     fn other_generation(&self, peer: NodeId, lineage: Vec<u64>) {
         self.own.generation.met(peer, lineage);
+    }
+
+    fn runs_twice(&self, told_by: NodeId) {
+        self.own.alarms.raise(Alarm::RunsTwice(told_by));
     }
 
     fn other_cluster(&self, peer: NodeId) {

@@ -15,6 +15,7 @@ mod report;
 use crate::clock;
 use crate::forwarding::{Clients, ForwardedExports, Taker};
 use crate::peers::Outlet;
+use crate::rollback::Alarms;
 use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage};
 use crate::store::Store;
 use anyhow::Context;
@@ -100,6 +101,7 @@ impl Replicas {
         store: &Store,
         kvdb: &Kvdb,
         outlet: &Outlet,
+        alarms: &Alarms,
         data: &Handle,
     ) -> anyhow::Result<Replicas> {
         let OpenDirectory {
@@ -146,7 +148,7 @@ impl Replicas {
             detour.clone(),
             Handle::current(),
         );
-        let living = data.spawn(host_loop.live(completions));
+        let living = data.spawn(host_loop.live(completions, alarms.clone()));
         let forwarded = Arc::new(ForwardedExports::new(store.node, outlet.clone()));
         let clients = forwarded.clients();
         let (host, forwarding) = (inputs.clone(), Arc::clone(&forwarded));

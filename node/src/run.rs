@@ -18,6 +18,7 @@ use crate::metrics::{Metrics, events, listener};
 use crate::neighbours::Neighbours;
 use crate::peers::{KvdbPeers, Outlet, Switchboard};
 use crate::replicas::{OpenDirectory, Replicas};
+use crate::rollback::{Alarm, Alarms, Lookout, Sequel};
 use crate::serve::{DataPath, NoReplicas};
 use crate::store::space::StoreSpace;
 use crate::store::{self, Store};
@@ -57,6 +58,13 @@ pub fn run(config: Config, form_without: &[String]) -> anyhow::Result<()> {
         .context("can't start")?;
     match runtime.block_on(live(&config, store, plan))? {
         End::Stopped => Ok(()),
+        End::WentBack(mut store, sequel) => {
+            drop(runtime);
+            if let Sequel::Renewed(renewal) = sequel {
+                store.renew(&config.data_dir, renewal)?;
+            }
+            Err(generation::start_anew())
+        }
         End::Changes(mut store, change) => {
             drop(runtime);
             generation::apply(&config.data_dir, &mut store, change)?;
@@ -72,6 +80,8 @@ enum End {
     Stopped,
     /// It goes on in another generation.
     Changes(Store, generation::Change),
+    /// Its store, or most others, went back in time.
+    WentBack(Store, Sequel),
 }
 
 /// As many open files as the process may have: each client is one, each volume a few; and what a shell gives is 1,024.
@@ -96,7 +106,11 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let record = Record::open(&config.data_dir, &store, kvdb.is_initialized().await?)?;
     let founding = Founding::new(plan, record, store.lineage.clone(), &kvdb, &outlet);
     let founding = Arc::new(founding);
-    let data_path = start_data_path(config, directory, &store, &kvdb, &outlet, &data).await?;
+    let alarms = Alarms::default();
+    let holds_replicas = config.role_of(config.this_member()) == NodeRole::Data;
+    let lookout = Lookout::new(&config.data_dir, &store, &kvdb, &alarms, holds_replicas);
+    let data_path =
+        start_data_path(config, directory, &store, &kvdb, &outlet, &alarms, &data).await?;
     let waiting = UpdatesWaiting::default();
     let generation = Generation::new(store.lineage.clone());
     let neighbours = Neighbours::new(config, &kvdb);
@@ -119,6 +133,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
             Arc::clone(&data_path),
         ),
         terms: terms(config),
+        alarms: alarms.clone(),
     });
     own.links.probe_these(&neighbours.now());
     let transport = start_transport(config, &kvdb, &data_path, &own, &data)?;
@@ -137,6 +152,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         config.clone(),
         store.clone(),
         own.links.clone(),
+        lookout.objection(),
     ));
     let driving = tokio::spawn(driver::drive(
         Arc::clone(&cluster),
@@ -156,9 +172,15 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         _ = terminate.recv() => Ok(End::Stopped),
         _ = interrupt.recv() => Ok(End::Stopped),
         change = generation.changed() => Ok(End::Changes(store, change)),
+        sequel = lookout.watch() => sequel.map(|sequel| End::WentBack(store, sequel)),
         refused = async {
             match (&mut joining).await {
-                Ok(Ok(())) => std::future::pending().await,
+                Ok(Ok(finding)) => {
+                    if let Some(finding) = finding {
+                        alarms.raise(Alarm::WentBack(finding));
+                    }
+                    std::future::pending().await
+                }
                 Ok(Err(refused)) => refused,
                 Err(error) => anyhow::anyhow!("joining the cluster ended: {error}"),
             }
@@ -238,7 +260,8 @@ async fn start_kvdb(config: &Config, store: &mut Store, outlet: &Outlet) -> anyh
         .iter()
         .map(|member| NodeId(member.id))
         .collect();
-    let mut settings = KvdbConfig::new(store.node, store.incarnation, random::number()?, nodes);
+    let mut settings = KvdbConfig::new(store.node, store.seat(), random::number()?, nodes);
+    settings.forms_at = Level::NEWEST;
     settings.lineage = store.lineage.clone();
     settings.folder = store.kvdb_folder();
     (settings.heartbeat, settings.election_timeout) = config.kvdb_pace();
@@ -272,12 +295,22 @@ async fn start_data_path(
     store: &Store,
     kvdb: &Kvdb,
     outlet: &Outlet,
+    alarms: &Alarms,
     data: &DataThread,
 ) -> anyhow::Result<Arc<dyn DataPath>> {
     Ok(match config.role_of(config.this_member()) {
-        NodeRole::Data => {
-            Arc::new(Replicas::start(config, directory, store, kvdb, outlet, data.handle()).await?)
-        }
+        NodeRole::Data => Arc::new(
+            Replicas::start(
+                config,
+                directory,
+                store,
+                kvdb,
+                outlet,
+                alarms,
+                data.handle(),
+            )
+            .await?,
+        ),
         NodeRole::Witness => Arc::new(NoReplicas::new(kvdb.clone())),
         NodeRole::Diskless => {
             Arc::new(Diskless::start(config, store, kvdb, outlet, data.handle()).await?)

@@ -4,13 +4,15 @@
 //! crash in the middle of it leaves the other one whole. The page with the higher start count is current.
 //!
 //! A page, little-endian: magic `ISTHSTOR`, version u32, crc32 u32 of all that follows, incarnation u64, starts u64,
-//! cluster u64, node u32, formatted u32 (0 or 1), generations that were forced u32, zero u32, the id of each u64, zeroes to the end.
+//! cluster u64, node u32, formatted u32 (0 or 1), generations that were forced u32, zero u32, the id of each u64;
+//! from byte 1024 on its `past`; zeroes between and to the end.
 
+mod past;
 pub mod space;
 
 use crate::random;
 use anyhow::{Context, bail};
-use isthmus_catalog::{Lineage, starts_counted};
+use isthmus_catalog::{Finding, Lineage, Renewal, Start, starts_counted};
 use isthmus_engine::{Incarnation, NodeId};
 use std::fs::File;
 use std::io;
@@ -25,6 +27,16 @@ const CHECKED_FROM: usize = 16;
 
 /// Where the count of forced generations lies.
 const LINEAGE_AT: usize = 48;
+/// Where its past lies.
+const PAST_AT: usize = 1024;
+const _: () = assert!(
+    LINEAGE_AT + 8 + Lineage::MAX * 8 <= PAST_AT,
+    "the past follows the lineage"
+);
+const _: () = assert!(
+    PAST_AT + past::BYTES_MAX <= PAGE_BYTES,
+    "the past fits into the page"
+);
 
 /// The identity of a data directory's store, this start counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,9 +55,43 @@ pub struct Store {
     pub formatted: bool,
     /// The cluster's generation to which kvdb's part of the store belongs.
     pub lineage: Lineage,
+    /// What `starts` was before, oldest first: its earlier lives (I13).
+    pub earlier: Vec<u64>,
+    /// Set where it took its incarnation because it had gone back in time.
+    pub renewal: Option<Renewal>,
 }
 
 impl Store {
+    /// The incarnation by which kvdb's Raft group knows it.
+    #[must_use]
+    pub fn seat(&self) -> Incarnation {
+        self.renewal
+            .map_or(self.incarnation, |renewal| renewal.seat)
+    }
+
+    /// Takes a new incarnation durably, and keeps its data. One that was outvoted gives up its part of kvdb, and its seat with that.
+    ///
+    /// # Errors
+    /// What the file system said: then nothing has changed.
+    pub fn renew(&mut self, folder: &Path, mut renewal: Renewal) -> anyhow::Result<()> {
+        let mut store = self.next_life()?;
+        store.incarnation = Incarnation(random::number().context("no random numbers")?);
+        if renewal.finding == Finding::Outvoted {
+            (store.formatted, renewal.seat) = (false, store.incarnation);
+        }
+        store.renewal = Some(renewal);
+        self.replace(folder, store)
+    }
+
+    fn next_life(&self) -> anyhow::Result<Store> {
+        let forgotten = (self.earlier.len() + 1).saturating_sub(Start::EARLIER_MAX);
+        Ok(Store {
+            starts: next_start(self.starts)?,
+            earlier: [&self.earlier[forgotten..], &[self.starts]].concat(),
+            ..self.clone()
+        })
+    }
+
     /// The folder of kvdb's log and vote. Each generation has its own: so noting the generation is what changes from one to the other.
     #[must_use]
     pub fn kvdb_folder(&self) -> String {
@@ -67,8 +113,7 @@ impl Store {
         let store = Store {
             lineage,
             formatted,
-            starts: next_start(self.starts)?,
-            ..self.clone()
+            ..self.next_life()?
         };
         self.replace(folder, store)
     }
@@ -163,10 +208,7 @@ pub fn start(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Store>
             current.node
         );
     }
-    let store = Store {
-        starts: next_start(current.starts)?,
-        ..current
-    };
+    let store = current.next_life()?;
     file.write_all_at(&encode(&store), store.place())
         .and_then(|()| file.sync_data())
         .with_context(|| format!("can't count this start in {}", path.display()))?;
@@ -196,6 +238,8 @@ fn create(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Store> {
         node,
         formatted: false,
         lineage: Lineage::default(),
+        earlier: Vec::new(),
+        renewal: None,
     };
     let mut bytes = encode(&Store {
         starts: 0,
@@ -236,6 +280,8 @@ fn encode(store: &Store) -> Vec<u8> {
     for id in &store.lineage.0 {
         page.extend(id.to_le_bytes());
     }
+    page.resize(PAST_AT, 0);
+    past::encode(store.renewal, &store.earlier, &mut page);
     page.resize(PAGE_BYTES, 0);
     let checksum = crc32fast::hash(&page[CHECKED_FROM..]);
     page[12..16].copy_from_slice(&checksum.to_le_bytes());
@@ -264,7 +310,10 @@ fn decode(page: &[u8]) -> Option<Store> {
         return None;
     }
     let ids = (1..=generations as usize).map(|place| number(LINEAGE_AT + place * 8));
+    let (renewal, earlier) = past::decode(&page[PAST_AT..])?;
     Some(Store {
+        renewal,
+        earlier,
         lineage: Lineage(ids.collect::<Option<Vec<u64>>>()?),
         incarnation: Incarnation(number(16)?),
         starts: number(24)?,
@@ -283,12 +332,22 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let first = start(folder.path(), 7, NodeId(1)).unwrap();
         assert_eq!(starts_counted(first.starts), 1);
+        let mut lives = vec![first.starts];
         for count in 2..6 {
             let store = start(folder.path(), 7, NodeId(1)).unwrap();
             let starts = store.starts;
             assert_eq!(starts_counted(starts), count);
             let first = first.clone();
-            assert_eq!(store, Store { starts, ..first });
+            let earlier = lives.clone();
+            assert_eq!(
+                store,
+                Store {
+                    starts,
+                    earlier,
+                    ..first
+                }
+            );
+            lives.push(starts);
         }
     }
 
@@ -314,7 +373,15 @@ mod tests {
         let next = start(folder.path(), 7, NodeId(1)).unwrap();
         assert_eq!(starts_counted(next.starts), 2);
         let starts = next.starts;
-        assert_eq!(next, Store { starts, ..store });
+        let earlier = vec![store.starts];
+        assert_eq!(
+            next,
+            Store {
+                starts,
+                earlier,
+                ..store
+            }
+        );
         assert!(next.formatted);
     }
 
@@ -391,6 +458,14 @@ mod tests {
             node: NodeId(1),
             formatted: true,
             lineage: Lineage(vec![0xfedc, 1, u64::MAX]),
+            earlier: (1..=Start::EARLIER_MAX as u64).collect(),
+            renewal: Some(Renewal {
+                former: Incarnation(4),
+                seat: Incarnation(5),
+                finding: Finding::Replica(isthmus_engine::VolumeId(6)),
+                copied_ms: 8,
+                with_all: true,
+            }),
         };
         let mut page = encode(&store);
         assert_eq!(decode(&page), Some(store));

@@ -34,6 +34,9 @@ pub fn report(client: &Client, selection: &Selection) -> Result<(), Failure> {
 fn text(report: &FailoverReport) -> String {
     let verdict = match report.zero_data_loss {
         true => "no acknowledged write was lost (RPO 0)",
+        false if report.volumes.iter().all(|volume| volume.unproven) => {
+            "NOT PROVEN: no loss was accepted, and none can be ruled out"
+        }
         false => "a LOSS was accepted: see the volumes",
     };
     let by = match report.automatic {
@@ -50,6 +53,9 @@ fn text(report: &FailoverReport) -> String {
         report.cluster_domain,
         timestamp::to_the_second(report.at_ms),
     );
+    if !report.rests_on.is_empty() {
+        text.push_str(&format!("Rests on:  {}\n", report.rests_on));
+    }
     if !report.volumes.is_empty() {
         let rows: Vec<Vec<String>> = report.volumes.iter().map(row).collect();
         text.push_str(&table::render(
@@ -79,7 +85,12 @@ fn row(volume: &FailoverVolume) -> Vec<String> {
     vec![
         volume.name.clone(),
         if volume.moved { "yes" } else { "no" }.to_owned(),
-        if volume.zero_data_loss { "0" } else { "LOSS" }.to_owned(),
+        match (volume.zero_data_loss, volume.unproven) {
+            (true, _) => "0",
+            (false, true) => "?",
+            (false, false) => "LOSS",
+        }
+        .to_owned(),
         volume
             .committed_seq
             .map_or_else(|| "?".to_owned(), |seq| format!("{}#{seq}", volume.epoch)),

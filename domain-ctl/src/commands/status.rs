@@ -55,6 +55,9 @@ fn text(status: &Status) -> String {
     for site in &status.site_loss {
         text.push_str(&verdict(site, status.observed.at_ms));
     }
+    let lines = status.disks.iter();
+    let lines = lines.map(|disk| format!("{}: {}\n", coloured("Disk", Colour::Yellow), disk.text));
+    text.push_str(&first_of(lines, "disks: domain-ctl status -o json"));
     text.push_str("Domains:\n");
     for domain in &status.domains {
         let sync = domain.sync_status.map_or(String::new(), |sync| {

@@ -54,10 +54,9 @@ impl Replica {
                 self.log.committed(),
                 self.log.end()
             );
-            let is_short = to > self.log.end();
-            self.damage(reason, effects);
-            if is_short {
-                effects.push(Effect::Short);
+            match to > self.log.end() {
+                true => self.fall_short(reason, effects),
+                false => self.damage(reason, effects),
             }
             return;
         }

@@ -231,6 +231,13 @@ impl Replica {
             return;
         }
         let common = self.log.history().common(self.log.end(), &history, end);
+        if self.is_shown_short(from, (&history, end, committed), common) {
+            let reason = format!(
+                "the log on {from} (end {end}, committed {committed}) shows that ours (end {}, committed {ours}) has lost records",
+                self.log.end()
+            );
+            return self.fall_short(reason, effects);
+        }
         let Some(primary) = self.primary_mut() else {
             return;
         };

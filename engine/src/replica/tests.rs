@@ -51,6 +51,7 @@ fn view(number: u32, primary: Option<ReplicaId>, opened: bool, in_sync: &[Replic
         rebooted: BTreeSet::new(),
         preferred_domain: None,
         lease_max: None,
+        unbroken_since: None,
     }
 }
 

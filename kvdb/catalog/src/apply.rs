@@ -2,7 +2,7 @@
 //!
 //! [`Catalog::apply`] finds repeats, hands the command to its topic, and records what changed. Each topic's functions first
 //! check everything, then change: a refusal leaves the catalog exactly as it was. Reading order: `cluster` (form),
-//! `nodes` (start of a store), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
+//! `nodes` (start of a store), `lives` and `marks` (stores that went back), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
 //! volume's sets, and `audit`.
@@ -15,6 +15,8 @@ mod failovers;
 mod fencing;
 mod generations;
 mod levels;
+mod lives;
+mod marks;
 mod nodes;
 mod places;
 mod replicas;
@@ -35,6 +37,15 @@ enum Outcome {
     Changed(Answer),
     /// The state changed by an operator's wish: the text goes into the audit trail.
     Audited(Answer, String),
+}
+
+impl Outcome {
+    fn done(is_new: bool) -> Outcome {
+        match is_new {
+            true => Outcome::Changed(Answer::Done),
+            false => Outcome::Unchanged(Answer::Done),
+        }
+    }
 }
 
 impl Catalog {
@@ -69,10 +80,14 @@ impl Catalog {
 
     fn execute(&mut self, request: &Request) -> Result<Outcome, Refusal> {
         let at_ms = request.cause.at_ms;
-        if self.cluster_id == 0 && !matches!(request.command, Command::Form { .. }) {
+        let forms = matches!(
+            request.command,
+            Command::Form { .. } | Command::FormAt { .. }
+        );
+        if self.cluster_id == 0 && !forms {
             return Err(Refusal::NotFormed);
         }
-        let is_rise = matches!(request.command, Command::RaiseLevel { .. });
+        let is_rise = forms || matches!(request.command, Command::RaiseLevel { .. });
         if request.command.level() > self.level && !is_rise {
             return Err(Refusal::Invalid(format!(
                 "this needs level {} of the cluster, which is at level {}: see domain-ctl upgrade status",
@@ -119,6 +134,38 @@ impl Catalog {
                 }
                 Ok(outcome)
             }
+            Command::FormAt {
+                level,
+                cluster_name,
+                cluster_id,
+                domains,
+                nodes,
+            } => {
+                let outcome = self.form(cluster_name, *cluster_id, domains, nodes, at_ms)?;
+                if !matches!(outcome, Outcome::Unchanged(_)) {
+                    self.level = Level::FIRST.max(*level);
+                }
+                Ok(outcome)
+            }
+            Command::Start(start) => self.start(start, at_ms),
+            Command::ShrinkAt {
+                volume,
+                epoch,
+                primary,
+                leaving,
+                committed,
+            } => self.shrink_at((*volume, *epoch, *primary), leaving, *committed, at_ms),
+            Command::ReleaseAt {
+                volume,
+                epoch,
+                primary,
+                committed,
+            } => self.release_at((*volume, *epoch, *primary), *committed),
+            Command::NoteMarks { replica, sightings } => {
+                self.note_marks(*replica, sightings, at_ms)
+            }
+            Command::WentOnWithout { node, silent } => self.went_on_without(*node, silent),
+            Command::Agrees { node } => Ok(self.agrees(*node)),
             Command::RaiseLevel { to, reports } => self.raise_level(*to, reports),
             Command::CaughtUp {
                 volume,

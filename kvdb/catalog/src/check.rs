@@ -1,5 +1,6 @@
 //! What holds of every catalog that came about by [`Catalog::apply`]: for tests and for the simulator's checkers.
 
+use crate::evidence::Evidence;
 use crate::level::Level;
 use crate::record::{Catalog, Durability, VolumeRecord};
 use isthmus_engine::VolumeId;
@@ -55,6 +56,14 @@ impl Catalog {
         if self.level == Level::FIRST && !self.leases.is_empty() {
             broken.push("leases are known, and the level does not know of them".to_owned());
         }
+        if self.level == Level::FIRST && self.evidence != Evidence::default() {
+            broken.push("evidence is kept, and the level does not know of it".to_owned());
+        }
+        for id in self.evidence.stranded.keys() {
+            if !self.unproven.contains(id) {
+                broken.push(format!("{id} is stranded, and its set counts"));
+            }
+        }
         for node in self.leases.keys() {
             if !self.nodes.contains_key(node) {
                 broken.push(format!("{node} has a lease, and is no member"));
@@ -109,6 +118,10 @@ impl Catalog {
         rule(
             !volume.opened || volume.primary.is_none() || volume.granted_set == volume.in_sync,
             "the next primary sees out the grants that this one needs",
+        );
+        rule(
+            (self.evidence.marks.get(&id)).is_none_or(|mark| mark.epoch <= volume.epoch),
+            "a mark is of an epoch that there was",
         );
         rule(id.0 < self.next_volume, "volume ids are never used again");
         rule(

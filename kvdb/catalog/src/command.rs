@@ -4,6 +4,7 @@ use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::evidence::{Committed, Sighting, Start};
 use crate::level::{Level, NodeReport, NodeTerms};
 use crate::record::{BootId, DomainRecord, Durability, NodeRecord, OnPeerLoss, VolumePolicy};
 
@@ -448,6 +449,64 @@ pub enum Command {
         /// What it knows, and for how long its grants last.
         terms: NodeTerms,
     },
+    /// As `Form`, for a cluster that begins at a later level than the first: it has no older version to go back to. Since level 2.
+    FormAt {
+        /// The level.
+        level: Level,
+        /// As in `Form`.
+        cluster_name: String,
+        /// As in `Form`.
+        cluster_id: u64,
+        /// As in `Form`.
+        domains: Vec<(DomainId, DomainRecord)>,
+        /// As in `Form`.
+        nodes: Vec<(NodeId, NodeRecord)>,
+    },
+    /// As `NodeStartedWith`, by a store that shows its lives (I13). The rights of the process before end as taken, unless it is proven gone. Since level 2.
+    Start(Box<Start>),
+    /// As `Shrink`, by a primary that serves; refused if it is behind the volume's mark. Since level 2.
+    ShrinkAt {
+        /// Which volume.
+        volume: VolumeId,
+        /// The epoch that the primary serves.
+        epoch: Epoch,
+        /// Its primary.
+        primary: ReplicaId,
+        /// Who leaves.
+        leaving: BTreeSet<ReplicaId>,
+        /// What it has committed.
+        committed: Committed,
+    },
+    /// As `Release`, by a primary that has committed all that it ordered. Since level 2.
+    ReleaseAt {
+        /// Which volume.
+        volume: VolumeId,
+        /// The epoch that the primary serves.
+        epoch: Epoch,
+        /// Its primary.
+        primary: ReplicaId,
+        /// What it has committed.
+        committed: Committed,
+    },
+    /// What a node's replicas have committed, or hold of stranded volumes. Since level 2.
+    NoteMarks {
+        /// The node and its store.
+        replica: ReplicaId,
+        /// Each with the volume's epoch that it is about.
+        sightings: Vec<(VolumeId, Epoch, Sighting)>,
+    },
+    /// A voter takes part by what its disk holds, though other voters were silent. Since level 2.
+    WentOnWithout {
+        /// The voter.
+        node: NodeId,
+        /// The silent ones.
+        silent: BTreeSet<NodeId>,
+    },
+    /// Such a silent one follows the log again, and knew nothing that it lacks. Since level 2.
+    Agrees {
+        /// Which.
+        node: NodeId,
+    },
 }
 
 /// How a domain update ends.
@@ -542,7 +601,7 @@ pub enum Refusal {
     NotInSync(ReplicaId),
     /// Nobody has said yet which replica counts in this generation.
     #[error(
-        "volume {0} is unproven (a generation was forced, or all that were in sync were declared off): name the replica that counts with: domain-ctl recover volume {0} --from NODE"
+        "volume {0} is unproven (a generation was forced, or all that were in sync were declared off or went back in time): name the replica that counts with: domain-ctl recover volume {0} --from NODE"
     )]
     Unproven(String),
     /// There is nothing to say about which replica counts.

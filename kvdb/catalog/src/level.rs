@@ -82,7 +82,15 @@ impl Command {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
-            Command::RaiseLevel { .. } | Command::NodeStartedWith { .. } => Level(2),
+            Command::RaiseLevel { .. }
+            | Command::NodeStartedWith { .. }
+            | Command::FormAt { .. }
+            | Command::Start(_)
+            | Command::ShrinkAt { .. }
+            | Command::ReleaseAt { .. }
+            | Command::NoteMarks { .. }
+            | Command::WentOnWithout { .. }
+            | Command::Agrees { .. } => Level(2),
             _ => Level::FIRST,
         }
     }

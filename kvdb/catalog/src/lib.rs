@@ -3,13 +3,14 @@
 //! A command that breaks a rule is *refused*, the same way on every node; it never panics (invariant I10), and nothing has
 //! changed then. Reading order: [`record`] says what is kept, [`command`] what may be asked, [`apply`] what a command does,
 //! [`plan`] what a deactivation would do, [`failover`] when its leader asks for one by itself, [`voters`] who votes in kvdb,
-//! [`level`] what all nodes know, [`check`] what
+//! [`level`] what all nodes know, [`evidence`] what proves a store current, [`check`] what
 //! holds of every catalog, [`codec`] its bytes.
 
 pub mod apply;
 pub mod check;
 pub mod codec;
 pub mod command;
+pub mod evidence;
 pub mod failover;
 pub mod level;
 pub mod plan;
@@ -18,6 +19,9 @@ pub mod voters;
 
 pub use codec::CodecError;
 pub use command::{Answer, Cause, Command, Refusal, Request, RequestId, UpdateEnd};
+pub use evidence::{
+    Committed, Evidence, Finding, Holding, LockId, Mark, Renewal, Rollback, Sighting, Start,
+};
 pub use level::{Level, LevelPlan, NodeReport, NodeTerms, Obstacle};
 pub use plan::DeactivationPlan;
 pub use record::{

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 use crate::command::{Answer, RequestId};
+use crate::evidence::Evidence;
 use crate::level::Level;
 
 /// All that the cluster has agreed on.
@@ -60,10 +61,12 @@ pub struct Catalog {
     /// Nodes that an operator has declared off: until each is started anew, it serves nothing, has promised nothing, and its replicas may be in no
     /// set. Since schema 6.
     pub declared_off: BTreeSet<NodeId>,
-    /// What all nodes know. Since schema 7, which is written from level 2 on.
+    /// What all nodes know. Since schema 7.
     pub level: Level,
     /// For how long the grants of each node last, in ms, as it said at its last start. Since schema 7; empty at the first level.
     pub leases: BTreeMap<NodeId, u32>,
+    /// What proves a store current. Since schema 8.
+    pub evidence: Evidence,
 }
 
 /// The random ids of all forced generations up to the present one; none of the first. A generation descends from another one if its

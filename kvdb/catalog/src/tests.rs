@@ -4,6 +4,7 @@ mod codec;
 mod configuration;
 mod diskless;
 mod domains;
+mod evidence;
 mod fencing;
 mod generations;
 mod levels;

@@ -14,8 +14,14 @@ pub struct FailoverReport {
     pub automatic: bool,
     /// When, in ms since 1970.
     pub at_ms: u64,
-    /// Whether every volume kept all that was acknowledged.
+    /// Whether it is shown that every volume kept all that was acknowledged.
     pub zero_data_loss: bool,
+    /// What that verdict rests on, in words.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub rests_on: String,
+    /// The nodes whose disks were not proven current: with any, no volume is shown to have kept everything.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unproven_disks: Vec<String>,
     /// The proof that no node of the domain could serve any more; empty while it is not there yet.
     pub proof: String,
     /// Volumes that are not listed, since there are too many: their primary was elsewhere, and nothing was missing.
@@ -33,6 +39,9 @@ pub struct FailoverVolume {
     pub moved: bool,
     /// Whether it is shown that no acknowledged write was lost: a survivor was in the in-sync set.
     pub zero_data_loss: bool,
+    /// Whether no loss was accepted for it, and yet none is ruled out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unproven: bool,
     /// Its epoch before.
     pub epoch: String,
     /// The nodes that held every acknowledged write before.

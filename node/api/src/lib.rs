@@ -46,7 +46,9 @@ pub use observed::Observed;
 pub use recovery::{
     KvdbSnapshot, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence, VolumeRecovery,
 };
-pub use status::{BadBlocks, KvdbStatus, Resync, SiteLoss, Status, VolumeProblem};
+pub use status::{
+    BadBlocks, DiskNotice, DiskNoticeKind, KvdbStatus, Resync, SiteLoss, Status, VolumeProblem,
+};
 pub use upgrade::{FinishUpgrade, Terms, Upgrade, UpgradeNode};
 pub use volumes::{
     AddReplica, ChangePolicy, CreateVolume, Durability, ExpandVolume, OnPeerLoss, PublishVolume,

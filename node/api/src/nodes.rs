@@ -114,6 +114,15 @@ pub struct KvdbView {
     /// What this node waits for while it belongs to no cluster; empty once it does.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub waits_for: String,
+    /// Whether this node has committed what kvdb's leader lacks, and so takes no part.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outvoted: bool,
+    /// Whether it does not stand for election yet, because another node holds a newer log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub behind: bool,
+    /// Second processes of other nodes that it has refused lately: the nodes' ids, with the addresses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clones: Vec<(u32, String)>,
 }
 
 /// What a node says about itself, and about the volumes of which it holds a replica.

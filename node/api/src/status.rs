@@ -102,6 +102,33 @@ pub struct Resync {
     pub seconds_left: Option<u64>,
 }
 
+/// Something to know about whether a node's disk is current.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskNotice {
+    /// The node's name.
+    pub node: String,
+    /// What it is about.
+    pub kind: DiskNoticeKind,
+    /// When the copy was taken that it went back to, in ms since 1970, where that is known.
+    pub copied_ms: Option<u64>,
+    /// What happened, and what to do.
+    pub text: String,
+}
+
+/// What such a notice is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskNoticeKind {
+    /// The disk went back in time, and the node returned as a new replica.
+    WentBack,
+    /// kvdb rests on what the disk holds, and a voter that could confirm that is silent.
+    Unconfirmed,
+    /// The node knows decisions that most voters lack.
+    Outvoted,
+    /// A second process of the node was refused.
+    Clone,
+}
+
 /// The cluster at one glance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
@@ -133,6 +160,9 @@ pub struct Status {
     pub bad_blocks: Vec<BadBlocks>,
     /// Replicas that are being brought back. At most 100.
     pub resyncs: Vec<Resync>,
+    /// Disks that went back in time, or are not proven current.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<DiskNotice>,
     /// Nodes that do not answer.
     pub nodes_silent: Vec<String>,
     /// The cluster's level: what all its nodes know. 0 where the answering node does not speak of levels.

@@ -1,6 +1,7 @@
 //! The host: the volumes of one node, their journal, and the loop that lets them go on. How they are found at a start: `opening`.
 
 mod closed;
+mod marks;
 mod measured;
 mod opening;
 mod schedule;
@@ -20,6 +21,7 @@ use closed::{answer_for_closed, say_unable};
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{Epoch, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Lsn, OpId, Shape};
+use marks::Marking;
 use opening::{Folders, give_journal_up};
 use schedule::Schedule;
 pub use scrub::ScrubPace;
@@ -87,6 +89,7 @@ pub struct Host<D: Disk, R> {
     completions: Vec<(OpId, io::Result<isthmus_journal::Done>)>,
     pace: Pace,
     questions: QuestionNumbers,
+    marking: Marking,
     journal_failed: bool,
     /// Replicas whose extents are damaged: they are made anew once the set is without them.
     damaged: BTreeSet<VolumeId>,
@@ -194,6 +197,7 @@ impl<D: Disk, R> Host<D, R> {
             completions: Vec::new(),
             pace: Pace::default(),
             questions: QuestionNumbers::default(),
+            marking: Marking::default(),
             journal_failed: false,
             damaged,
             announced,
@@ -229,6 +233,10 @@ impl<D: Disk, R> Host<D, R> {
     /// kvdb has committed something: makes, removes and informs replicas. To be called only from when kvdb has noted this start of
     /// the node (`NodeStarted`) on.
     pub fn on_catalog(&mut self, now: Time, catalog: Arc<Catalog>, outputs: &mut Outputs<R>) {
+        if let Some(volume) = self.behind_its_mark(&catalog) {
+            outputs.went_back = Some(volume);
+            return;
+        }
         self.catalog = Arc::clone(&catalog);
         let gone: Vec<VolumeId> = self
             .mirrors
@@ -497,6 +505,8 @@ impl<D: Disk, R> Host<D, R> {
         catalog: Option<&Catalog>,
         outputs: &mut Outputs<R>,
     ) {
+        // That catalog comes as news, too, and ends this host: until then it is no grant.
+        let catalog = catalog.filter(|catalog| self.behind_its_mark(catalog).is_none());
         self.wake_all();
         for (volume, mirror) in &mut self.mirrors {
             let epoch = mirror.engine().configuration().epoch;
@@ -563,6 +573,11 @@ impl<D: Disk, R> Host<D, R> {
         let mut busy = false;
         self.each_awake(|host, volume| {
             if let Some(mirror) = host.mirrors.get_mut(&volume) {
+                // Without a mark the members were never reconciled, and may differ.
+                if mirror.engine().is_short() && host.catalog.evidence.marks.contains_key(&volume) {
+                    outputs.went_back = Some(volume);
+                    return;
+                }
                 busy |= mirror.step_store(context!(host, now, outputs), &mut host.disk);
             }
         });

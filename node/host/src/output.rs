@@ -133,6 +133,9 @@ pub struct Outputs<R> {
     pub events: Vec<(VolumeId, String)>,
     /// What replicas here held alone and lose, for the audit trail.
     pub overwritten: Vec<(VolumeId, Overwritten)>,
+    /// The replica of this volume shows that the store went back in time (I13). Nothing else of these outputs is to be done then: the host
+    /// ends, and the store takes a new incarnation.
+    pub went_back: Option<VolumeId>,
 }
 
 impl<R> Default for Outputs<R> {
@@ -145,6 +148,7 @@ impl<R> Default for Outputs<R> {
             demoted: Vec::new(),
             events: Vec::new(),
             overwritten: Vec::new(),
+            went_back: None,
         }
     }
 }

@@ -31,13 +31,14 @@ pub struct Observation {
 impl Observation {
     /// What the node says, if it answered just now and its process is the one that the catalog counts on. One whose disk was replaced is not; nor
     /// is one that was started anew and whose start the catalog has not noted: it may have lost with its kernel's memory what the catalog
-    /// takes it to hold, and it serves nothing before.
+    /// takes it to hold, and it serves nothing before. Nor is one that has not compared its replicas with the catalog's marks yet (I13).
     pub fn registered(&self, catalog: &Catalog, node: NodeId) -> Option<&NodeRuntime> {
         let record = catalog.nodes.get(&node)?;
         let (incarnation, starts) = (record.incarnation?, starts_counted(record.starts));
         let runtime = self.runtime.as_ref().filter(|_| self.answers)?;
         let is_known = incarnation.to_string() == runtime.incarnation && starts == runtime.starts;
-        is_known.then_some(runtime)
+        let is_compared = catalog.evidence.marks.is_empty() || runtime.acted_on_revision > 0;
+        (is_known && is_compared).then_some(runtime)
     }
 }
 

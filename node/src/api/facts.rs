@@ -109,6 +109,12 @@ impl Facts {
             .is_some_and(|observation| observation.answers)
     }
 
+    /// Whether a node answered just now, with the store and the start that the catalog knows.
+    pub fn is_registered(&self, node: NodeId) -> bool {
+        let seen = self.observations.get(&node);
+        seen.is_some_and(|seen| seen.registered(&self.catalog, node).is_some())
+    }
+
     /// The nodes that answered just now, with the stores that the catalog knows.
     pub fn answering(&self) -> BTreeSet<NodeId> {
         answering(&self.catalog, &self.observations)

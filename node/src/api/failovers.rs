@@ -1,6 +1,7 @@
 //! Reports of failovers: what each deactivation of a data domain meant for the volumes.
 
 use crate::api::facts::Facts;
+use crate::api::rollbacks;
 use isthmus_api::{FailoverReport, FailoverReportList, FailoverVolume};
 use isthmus_catalog::UpdateStatus;
 use isthmus_engine::NodeId;
@@ -22,23 +23,43 @@ fn one(facts: &Facts, report: &isthmus_catalog::FailoverReport) -> FailoverRepor
         .iter()
         .find(|update| update.name == report.name);
     let proof = update.filter(|update| update.status == UpdateStatus::Successful);
+    let doubted = facts.catalog.evidence.doubted_failovers.get(&report.name);
+    let is_doubted = doubted.is_some_and(|disks| !disks.is_empty());
     FailoverReport {
         name: report.name.clone(),
         cluster_domain: facts.domain_name(report.domain),
         automatic: report.automatic,
         at_ms: report.at_ms,
-        zero_data_loss: report.volumes.iter().all(|volume| !volume.lost),
+        zero_data_loss: !is_doubted && report.volumes.iter().all(|volume| !volume.lost),
+        rests_on: rests_on(facts, doubted),
+        unproven_disks: (doubted.into_iter().flatten())
+            .map(|node| facts.node_name(*node))
+            .collect(),
         proof: proof.map_or_else(String::new, |update| update.detail.clone()),
         others: report.others,
         volumes: report
             .volumes
             .iter()
-            .map(|volume| one_volume(facts, volume))
+            .map(|volume| one_volume(facts, volume, is_doubted))
             .collect(),
     }
 }
 
-fn one_volume(facts: &Facts, volume: &isthmus_catalog::FailoverVolume) -> FailoverVolume {
+/// `doubted` is what the catalog noted with the report: nothing at all where it kept no evidence yet.
+fn rests_on(facts: &Facts, doubted: Option<&BTreeSet<NodeId>>) -> String {
+    match doubted {
+        None => "the in-sync sets in kvdb, and that no survivor's disk was restored or reverted: at level 1 the cluster did not check that".to_owned(),
+        Some(disks) if disks.is_empty() => "the in-sync sets in kvdb, and the survivors' disks, which were checked against kvdb's record of their starts and of each volume's position; \
+            a disk that went back only behind writes that kvdb had not noted yet (some seconds, while it has a majority) would not show".to_owned(),
+        Some(disks) => format!("the disk of {}, which was not proven current: if it was restored or reverted, writes since that copy may be lost", rollbacks::names(facts, disks)),
+    }
+}
+
+fn one_volume(
+    facts: &Facts,
+    volume: &isthmus_catalog::FailoverVolume,
+    is_doubted: bool,
+) -> FailoverVolume {
     let names = |nodes: &BTreeSet<NodeId>| -> Vec<String> {
         nodes.iter().map(|node| facts.node_name(*node)).collect()
     };
@@ -52,6 +73,8 @@ fn one_volume(facts: &Facts, volume: &isthmus_catalog::FailoverVolume) -> Failov
             "a loss was accepted: the in-sync set was {}, and {survivors} was not in it",
             names(&volume.in_sync_before).join(" and ")
         )
+    } else if is_doubted {
+        format!("not proven: {survivors} {were} in the last in-sync set that is known")
     } else if volume.unprotected_since_ms.is_some() {
         format!("no loss: {survivors} {were} in the in-sync set, which lacked a site already")
     } else {
@@ -60,7 +83,8 @@ fn one_volume(facts: &Facts, volume: &isthmus_catalog::FailoverVolume) -> Failov
     FailoverVolume {
         name: volume.name.clone(),
         moved: volume.moved,
-        zero_data_loss: !volume.lost,
+        zero_data_loss: !volume.lost && !is_doubted,
+        unproven: !volume.lost && is_doubted,
         epoch: volume.epoch.to_string(),
         in_sync_before: names(&volume.in_sync_before),
         in_sync_after: names(&volume.in_sync_after),

@@ -24,6 +24,12 @@ pub fn next(facts: &Facts) -> String {
     }
     match (facts.confirmed, start(facts)) {
         (true, _) => String::new(),
+        (false, _) if facts.kvdb.outvoted => {
+            crate::rollback::outvoted(&facts.node_name(facts.this_node))
+        }
+        (false, None) if is_a_voter_behind(facts) => format!(
+            "a voter lacks decisions that another node knows; if that lasts, its disk went back in time: start all other nodes, or as the last resort: {LAST_RESORT}"
+        ),
         (false, None) => {
             "enough of kvdb's voters answer: they agree on a leader within seconds".to_owned()
         }
@@ -61,6 +67,14 @@ pub fn remedies(facts: &Facts) -> Vec<Remedy> {
              Without --dry-run a new generation begins from the node that is asked, and of each volume you name the replica that counts",
         ),
     ]
+}
+
+fn is_a_voter_behind(facts: &Facts) -> bool {
+    let seen = (facts.kvdb.voters.iter()).filter_map(|id| facts.observations.get(&NodeId(*id)));
+    let mut said = seen
+        .filter(|seen| seen.answers)
+        .flat_map(|seen| &seen.runtime);
+    said.any(|runtime| runtime.kvdb.behind)
 }
 
 /// Which voters to start; none where enough of them answer.

@@ -193,7 +193,9 @@ pub async fn recover_volume<A: ClusterAccess>(
     let mut better: Vec<String> = others
         .filter_map(|(other, shown)| holds_more(said(*node)?, &chosen.node, said(*other), shown))
         .collect();
-    if !chosen.was_in_sync {
+    if facts.catalog.evidence.stranded.contains_key(&volume) {
+        better.push("the disks of all in-sync replicas went back in time".to_owned());
+    } else if !chosen.was_in_sync {
         better.push(format!(
             "{from} was not in the last in-sync set that is known"
         ));

@@ -23,6 +23,9 @@ pub fn state(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId) -
         .in_sync
         .iter()
         .any(|replica| replica.node == node && Some(replica.incarnation) == registered);
+    if in_set && facts.answers(node) && !facts.is_registered(node) {
+        return ReplicaState::Unknown; // Just started: its disk is not proven current yet.
+    }
     if in_set {
         return ReplicaState::InSync;
     }

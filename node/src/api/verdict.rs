@@ -1,7 +1,7 @@
 //! The cluster at one glance: would any acknowledged write be lost if a site failed now?
 
 use crate::api::facts::Facts;
-use crate::api::{domains, links, majority, volumes};
+use crate::api::{domains, links, majority, rollbacks, volumes};
 use isthmus_api::{
     BadBlocks, KvdbStatus, ReplicaState, Resync, SiteLoss, Status, SyncStatus, Volume,
     VolumeProblem,
@@ -43,6 +43,7 @@ pub fn status(facts: &Facts) -> Status {
             .take(LINES_MAX)
             .collect(),
         resyncs: volumes.iter().flat_map(resyncs).take(LINES_MAX).collect(),
+        disks: rollbacks::notices(facts),
         nodes_silent: facts
             .catalog
             .nodes
@@ -101,6 +102,7 @@ pub fn at_risk(facts: &Facts, lost: DomainId) -> impl Iterator<Item = (VolumeId,
         let kept = in_sync.any(|node| {
             is_outside(facts, lost, node)
                 && facts.in_active_domain(node)
+                && facts.is_registered(node)
                 && facts.can_serve(node, *id)
         });
         !kept || facts.catalog.is_unproven(*id)
@@ -140,6 +142,7 @@ pub fn site_loss(facts: &Facts, lost: DomainId) -> SiteLoss {
             alone.join(", ")
         ));
     }
+    reasons.extend(rollbacks::may_know_more(facts, lost));
     let zero_data_loss = reasons.is_empty();
     let voters = &facts.kvdb.voters;
     let left = voters

@@ -118,7 +118,10 @@ fn catching_up(facts: &Facts, id: VolumeId) -> String {
 }
 
 /// Why the in-sync set of a volume counts no more.
-fn why_unproven(facts: &Facts) -> String {
+fn why_unproven(facts: &Facts, id: VolumeId) -> String {
+    if facts.catalog.evidence.stranded.contains_key(&id) {
+        return "the disks of all in-sync replicas went back in time, and acknowledged writes may be missing".to_owned();
+    }
     match facts.catalog.lineage.0.is_empty() {
         true => "all nodes that were in sync were declared off".to_owned(),
         false => format!(
@@ -135,7 +138,7 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
             ServiceState::Stopped,
             format!(
                 "nobody has said yet which replica counts: {}",
-                why_unproven(facts)
+                why_unproven(facts, id)
             ),
             format!(
                 "domain-ctl recover volume {} shows what there is, --from NODE names one",

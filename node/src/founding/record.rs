@@ -65,13 +65,13 @@ impl Record {
     pub fn open(folder: &Path, store: &Store, is_taken: bool) -> anyhow::Result<Record> {
         let path = folder.join(FILE);
         let nothing = Remembered {
-            store: store.incarnation,
+            store: store.seat(),
             promised: None,
             cluster: None,
         };
         let remembered = match std::fs::read(&path) {
             Ok(bytes) => match serde_json::from_slice::<Remembered>(&bytes) {
-                Ok(remembered) if remembered.store == store.incarnation => remembered,
+                Ok(remembered) if remembered.store == store.seat() => remembered,
                 Ok(_) => nothing,
                 // It is written anew as soon as kvdb has the catalog here.
                 Err(_) if is_taken => nothing,
@@ -89,7 +89,7 @@ impl Record {
             folder: folder.to_path_buf(),
             founder: Founder {
                 node: store.node,
-                store: store.incarnation,
+                store: store.seat(),
             },
             generation: store.lineage.id(),
             now: Mutex::new(Now {

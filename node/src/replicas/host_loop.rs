@@ -4,8 +4,9 @@ use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, T
 use super::report;
 use crate::clock;
 use crate::peers::Outlet;
+use crate::rollback::{Alarm, Alarms};
 use crate::serve::FiguresPage;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, Finding};
 use isthmus_disk::FileDisk;
 use isthmus_engine::{Epoch, NodeId, Standing, Time, VolumeId};
 use isthmus_host::{Host, Lane, Outputs};
@@ -100,7 +101,7 @@ impl HostLoop {
     }
 
     /// Lives until the node stops. `completions` becomes readable as the disk completes what it does without threads.
-    pub async fn live(mut self, completions: Option<OwnedFd>) {
+    pub async fn live(mut self, completions: Option<OwnedFd>, alarms: Alarms) {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         let mut alarm = pin!(sleep_until(Instant::now()));
         // SAFETY: the descriptor is owned, and closed by no one else.
@@ -136,9 +137,24 @@ impl HostLoop {
             }
             for input in batch.drain(..) {
                 self.take(input);
+                if self.outputs.went_back.is_some() {
+                    break;
+                }
             }
             self.look_at_crowded();
-            at_once = self.host.run(clock::now(), &mut self.outputs);
+            let now = clock::now();
+            at_once = self.host.run(now, &mut self.outputs);
+            if let Some(volume) = self.outputs.went_back {
+                for client in self.clients.values().flat_map(BTreeMap::values) {
+                    client
+                        .connection
+                        .close("the disk of this node went back in time".to_owned());
+                }
+                return alarms.raise(Alarm::WentBack(Finding::Replica(volume)));
+            }
+            if let Some(command) = self.host.marks_due(now) {
+                self.note_marks(command);
+            }
             let handed_out = self.hand_out();
             if self.host.disk_mut().is_to_start() {
                 if handed_out {

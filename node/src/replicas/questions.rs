@@ -17,7 +17,7 @@ const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
 impl HostLoop {
     pub(super) fn propose(&self, volume: VolumeId, proposal: Proposal) {
         let me = self.host.me();
-        let command = isthmus_host::command_of(volume, me, &proposal);
+        let command = self.host.command_for(volume, &proposal);
         let cause = Cause {
             who: me.node.to_string(),
             why: String::new(),
@@ -40,6 +40,21 @@ impl HostLoop {
                 }
             };
             inputs.send(Input::Answer { volume, done });
+        });
+    }
+
+    /// Tells kvdb what the replicas here hold.
+    pub(super) fn note_marks(&self, command: Command) {
+        let cause = Cause {
+            who: self.catalog.node_name(self.host.me().node),
+            why: "what the replicas hold was compared".to_owned(),
+            at_ms: now_ms(),
+        };
+        let kvdb = self.kvdb.clone();
+        self.runtime.spawn(async move {
+            if let Err(error) = kvdb.propose(command, cause).await {
+                tracing::debug!(%error, "no marks were made");
+            }
         });
     }
 

@@ -11,7 +11,7 @@
 //! | 17, 18 | clocks jump, a process stops for a while | [`clocks`] |
 //! | 19 | peers that talk nonsense | [`peers`] |
 //! | 21, 22 | rolling restarts, kvdb without leader or quorum | [`restarts`] |
-//! | 24 | a disk is emptied, replaced or rolled back | [`replaced`] |
+//! | 24 | a disk is emptied, replaced or rolled back | [`replaced`]; to a copy of a running node, or cloned: [`restored`] |
 //! | 25 | a client dies while I/O is frozen, another one comes | [`successors`] |
 //!
 //! What can't be made from outside is made in the engine's tests and the simulator; `docs/reliability.md` lists all rows.
@@ -26,6 +26,7 @@ mod peers;
 mod power;
 mod replaced;
 mod restarts;
+mod restored;
 mod returning;
 mod sites;
 mod successors;

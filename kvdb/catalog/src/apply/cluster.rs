@@ -154,6 +154,10 @@ impl Catalog {
         self.declared_off.remove(&id);
         self.boots.remove(&id);
         self.leases.remove(&id);
+        self.evidence.locks.remove(&id);
+        self.evidence.rollbacks.remove(&id);
+        self.evidence.unconfirmed.remove(&id);
+        self.agrees(id);
         Ok(Outcome::Audited(Answer::Done, what))
     }
 }

@@ -44,6 +44,7 @@ impl Catalog {
         volume.primary = Some(candidate);
         volume.opened = false;
         volume.in_sync = in_sync;
+        self.mark_promotion(id, epoch);
         self.note_protection(id, at_ms);
         Ok(Outcome::Changed(Answer::Epoch(epoch)))
     }
@@ -94,7 +95,7 @@ impl Catalog {
     }
 
     /// The volume, if `primary` is its primary under exactly this epoch.
-    fn led_by(
+    pub(super) fn led_by(
         &self,
         id: VolumeId,
         epoch: Epoch,
@@ -135,6 +136,7 @@ impl Catalog {
         volume.follow_set();
         // All members are level with a primary that kept what it held.
         self.rebooted.remove(&id);
+        self.mark_opening(id);
         Ok(Outcome::Changed(Answer::Epoch(epoch)))
     }
 

@@ -197,6 +197,7 @@ impl Catalog {
             volume.in_sync = survivors.clone();
             volume.opened_set = survivors;
             volume.opened = true;
+            self.drop_mark(volume_id);
             self.rebooted.remove(&volume_id);
         }
         self.note_protection(volume_id, at_ms);

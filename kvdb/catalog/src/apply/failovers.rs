@@ -1,7 +1,8 @@
 //! Reports of failovers: what a deactivation of a data domain meant for each volume, kept with the decision itself.
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::command::Refusal;
+use crate::level::Level;
 use crate::record::{Catalog, FailoverReport, FailoverVolume, VolumeRecord};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,6 +84,21 @@ impl Catalog {
         while self.failovers.len() > Catalog::FAILOVERS_MAX {
             self.failovers.pop_front();
         }
+        self.note_doubt(name);
+    }
+
+    /// Notes on whose disks the failover rests without proof: voters that went on by what they hold, and members that went back.
+    fn note_doubt(&mut self, name: &str) {
+        let evidence = &mut self.evidence;
+        let stranded = evidence.stranded.keys();
+        let stranded = stranded.filter_map(|id| self.volumes.get(id));
+        let mut disks: BTreeSet<NodeId> = stranded.flat_map(|it| nodes(&it.opened_set)).collect();
+        disks.extend(evidence.unconfirmed.keys());
+        let is_kept = |name: &str| self.failovers.iter().any(|report| report.name == name);
+        (evidence.doubted_failovers).retain(|doubted, _| doubted != name && is_kept(doubted));
+        if self.level > Level::FIRST {
+            evidence.doubted_failovers.insert(name.to_owned(), disks);
+        }
     }
 
     pub(super) fn note_failover(
@@ -108,9 +124,6 @@ impl Catalog {
                 is_new = true;
             }
         }
-        Ok(match is_new {
-            true => Outcome::Changed(Answer::Done),
-            false => Outcome::Unchanged(Answer::Done),
-        })
+        Ok(Outcome::done(is_new))
     }
 }

@@ -37,12 +37,14 @@ impl Catalog {
                 volume.epoch = epoch;
                 volume.end_taken();
             }
+            self.drop_mark(id);
         }
         self.lineage = self.lineage.forced(id);
         self.unproven = self.volumes.keys().copied().collect();
         self.unheard.push((unheard, next_volume));
         self.next_volume = next_volume;
         self.relocations.clear();
+        self.evidence.unconfirmed.clear();
         let what = format!(
             "forced generation {}: the in-sync sets of {} volumes count no more until a replica is named for each",
             self.lineage,
@@ -83,6 +85,7 @@ impl Catalog {
         self.note_protection(id, at_ms);
         self.rebooted.remove(&id);
         self.unproven.remove(&id);
+        self.drop_mark(id);
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))
     }
 

@@ -255,6 +255,7 @@ impl Catalog {
         self.volumes.remove(&id);
         self.rebooted.remove(&id);
         self.unproven.remove(&id);
+        self.drop_mark(id);
         self.relocations.remove(&id);
         Ok(Outcome::Audited(Answer::Done, what))
     }

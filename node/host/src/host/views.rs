@@ -50,5 +50,6 @@ pub(super) fn view(catalog: &Catalog, volume: VolumeId, record: &VolumeRecord) -
         rebooted: catalog.rebooted.get(&volume).cloned().unwrap_or_default(),
         preferred_domain: record.policy.preferred_domain,
         lease_max: catalog.lease_max(),
+        unbroken_since: (catalog.evidence.marks.get(&volume)).map(|mark| mark.unbroken_since),
     }
 }

@@ -1,4 +1,4 @@
-//! Comparing with the primary what was committed (I10).
+//! Comparing what was committed: with the primary (I10), and with kvdb's mark (I13).
 //!
 //! Each request for a grant tells how far is committed, and with it goes the primary's digest of that; so a member compares at a position
 //! that both know, several times a lease, and once more when a volume is released or has a new primary. Two digests that differ mean that
@@ -7,7 +7,9 @@
 
 use super::{Context, Mirror};
 use crate::digest::Digest;
-use isthmus_engine::{Epoch, Message, NodeId, Seq};
+use crate::status::FaultKind;
+use isthmus_catalog::Committed;
+use isthmus_engine::{Epoch, Message, NodeId, Position, Seq};
 
 /// The digest that came with a message, and the epoch under which it was sent; `rest` is what followed the message in its frame.
 pub(super) fn told_digest(message: &Message, rest: &[u8]) -> Option<(Epoch, Digest)> {
@@ -22,6 +24,39 @@ impl<R> Mirror<R> {
     fn applied(&self) -> Seq {
         let first_in_doubt = self.window.front().map(|doubtful| doubtful.entry.position);
         first_in_doubt.map_or(self.engine.log().committed(), |first| Seq(first.seq.0 - 1))
+    }
+
+    /// Whether its log can be believed. One that has stopped, or has lost its journal, says so already.
+    pub(crate) fn knows_what_it_holds(&self) -> bool {
+        let is_lost = (self.fault.as_ref()).is_some_and(|fault| fault.kind == FaultKind::Lost);
+        !is_lost && !self.engine.is_damaged()
+    }
+
+    /// What it knows as committed, for a mark.
+    pub(crate) fn committed(&self) -> Committed {
+        let log = self.engine.log();
+        let seq = log.committed();
+        let epoch = log.history().epoch_of(seq).unwrap_or_default();
+        let digest = self.digest.filter(|digest| digest.through == seq);
+        Committed {
+            last: Position { epoch, seq },
+            digest: digest.map(|digest| (digest.since, digest.value)),
+        }
+    }
+
+    /// Whether it holds the records that a mark names, as far as its history and its digest can tell.
+    pub(crate) fn holds(&self, marked: Committed) -> bool {
+        let (log, through) = (self.engine.log(), marked.last.seq);
+        let theirs = (marked.digest).map(|(since, value)| Digest {
+            since,
+            through,
+            value,
+        });
+        let mut digests = self.digest.iter().zip(&theirs);
+        self.engine.is_whole()
+            && log.end() >= through
+            && (log.history().epoch_of(through)).is_none_or(|epoch| epoch == marked.last.epoch)
+            && !digests.any(|(ours, theirs)| ours.contradicts(theirs))
     }
 
     /// What goes with a message of this primary.

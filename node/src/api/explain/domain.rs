@@ -2,7 +2,7 @@
 
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
-use crate::api::{domains, majority, replicas, verdict};
+use crate::api::{domains, majority, replicas, rollbacks, verdict};
 use isthmus_api::{ClusterDomain, DomainRole, DomainState, Explanation, Remedy, SyncStatus};
 use isthmus_catalog::{DeactivationPlan, DomainRecord, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
@@ -39,6 +39,10 @@ fn says(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String]) -
     if !shown.reason.is_empty() {
         said.push(shown.reason.clone());
     }
+    said.extend(rollbacks::lines(
+        facts,
+        facts.nodes_of(id).map(|(node, _)| node),
+    ));
     let elsewhere = facts.nodes_of(id);
     let elsewhere = elsewhere.filter(|(node, _)| facts.kvdb.of_other_cluster.contains(&node.0));
     said.extend(elsewhere.map(|(_, node)| {

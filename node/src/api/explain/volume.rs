@@ -3,7 +3,7 @@
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
-use crate::api::{majority, volumes};
+use crate::api::{majority, rollbacks, volumes};
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
     Volume, size, timestamp,
@@ -55,6 +55,10 @@ impl Story<'_> {
             )
         }));
         facts.extend(self.grants());
+        facts.extend(rollbacks::lines(
+            self.facts,
+            self.record.replicas.iter().copied(),
+        ));
         if !self.is_unproven() {
             facts.push(format!(
                 "its in-sync set, as kvdb has it: {} (epoch {})",
@@ -144,7 +148,7 @@ impl Story<'_> {
             }
             ServiceState::Stopped if self.is_unproven() => {
                 "where a generation was forced, its survivor may not have heard of the last changes of the set; where all its members were \
-                 declared off, nobody is left to ask: so an operator has to say which replica counts"
+                 declared off or went back in time, nobody is left to ask: so an operator has to say which replica counts"
                     .to_owned()
             }
             ServiceState::Stopped => {

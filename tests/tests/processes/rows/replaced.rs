@@ -130,9 +130,8 @@ fn row_24_a_disk_that_was_rolled_back_is_outside_every_set_and_never_promoted() 
     assert!(opened.is_err(), "a rolled back replica serves");
     println!("b1 said: {said:?}");
 
-    // As the node says: emptied, it comes back as a new replica.
+    // It comes back as a new replica by itself, also when it is started once more.
     cluster.kill(Node::B1);
-    fs::remove_dir_all(&place).expect("b1's data can be removed");
     cluster.start_node(Node::A1);
     cluster.start_node(Node::B1);
     cluster.until_in_sync(SOON);

@@ -1,0 +1,209 @@
+//! Which of Raft's messages reach a member that has not proven yet that it is current.
+
+use isthmus_catalog::{Finding, Level};
+use isthmus_engine::NodeId;
+use openraft::raft::AppendEntriesRequest;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::group::{LogId, Types};
+use crate::handle::{Kvdb, Shared};
+use crate::log_store::EntryName;
+use crate::metrics::members;
+use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
+use crate::wire::Protocol;
+
+const CALLING: &str = "this node waits to hear what the other voters hold";
+const OUTVOTED: &str = "this node has committed what kvdb's leader lacks";
+
+/// How far a member takes part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// Not yet: it asks the others.
+    Calling,
+    /// It takes the log, does not stand for election, and votes only for the newest log that it has heard of.
+    CatchingUp,
+    /// In everything.
+    Current,
+    /// Not in this process: it has committed what the leader lacks, so a majority went back.
+    Outvoted,
+}
+
+/// What a member knows of its own standing.
+pub(crate) struct Gate<R: Runtime> {
+    pub(super) admission: Admission,
+    /// Whether its first roll call is over.
+    pub(super) was_admitted: bool,
+    /// The log that it has to reach.
+    pub(super) floor: Option<LogId>,
+    /// What others know as committed: the floor never sinks below it.
+    pub(super) committed: Option<LogId>,
+    pub(super) lost_entries: bool,
+    /// Whether this process is known to have run beside another that outlived the one before.
+    pub(super) was_outlived: bool,
+    /// The first process of each node that this one met; none where it began without a roll call, and so can't tell.
+    met: Option<BTreeMap<NodeId, u64>>,
+    /// Who has spoken to it while it called: its own log may not know them.
+    pub(super) knocked: BTreeSet<NodeId>,
+    /// Peers whose sessions have ended since `led_at`.
+    parted: BTreeSet<NodeId>,
+    /// When it last followed a leader, or led a majority.
+    led_at: InstantOf<R>,
+}
+
+impl<R: Runtime> Gate<R> {
+    pub(crate) fn new(calls_the_roll: bool) -> Gate<R> {
+        Gate {
+            admission: match calls_the_roll {
+                true => Admission::Calling,
+                false => Admission::Current,
+            },
+            was_admitted: !calls_the_roll,
+            floor: None,
+            committed: None,
+            lost_entries: false,
+            was_outlived: !calls_the_roll,
+            met: calls_the_roll.then(BTreeMap::new),
+            knocked: BTreeSet::new(),
+            parted: BTreeSet::new(),
+            led_at: runtime::now::<R>(),
+        }
+    }
+
+    /// Notes a peer's process. Returns whether this one may have run beside an earlier one of that node.
+    pub(super) fn meet(&mut self, node: NodeId, process: u64) -> bool {
+        (self.met.as_mut()).is_none_or(|met| *met.entry(node).or_insert(process) != process)
+    }
+
+    /// It is in touch with the group.
+    pub(super) fn note_contact(&mut self) {
+        self.parted.clear();
+        self.led_at = runtime::now::<R>();
+    }
+}
+
+impl<R: Runtime> Kvdb<R> {
+    /// How far this member takes part.
+    #[must_use]
+    pub fn admission(&self) -> Admission {
+        self.shared.gate.lock().admission
+    }
+
+    /// What the roll call has found out about this store, if it is not the cluster's present.
+    #[must_use]
+    pub fn finding(&self) -> Option<Finding> {
+        let gate = self.shared.gate.lock();
+        match gate.admission {
+            Admission::Outvoted => Some(Finding::Outvoted),
+            _ => gate.lost_entries.then_some(Finding::Log),
+        }
+    }
+
+    /// Whether all nodes that answered its first roll call were started anew since this node last ran.
+    #[must_use]
+    pub fn started_with_all(&self) -> bool {
+        !self.shared.gate.lock().was_outlived
+    }
+}
+
+impl<R: Runtime> Shared<R> {
+    pub(super) fn admit(&self, gate: &mut Gate<R>, admission: Admission) {
+        if gate.admission != admission && gate.admission != Admission::Outvoted {
+            tracing::debug!(?admission, "kvdb's roll call");
+            gate.admission = admission;
+            (self.raft.runtime_config()).elect(admission == Admission::Current);
+            // A leader that is behind lets the others elect another.
+            (self.raft.runtime_config())
+                .heartbeat(matches!(admission, Admission::Calling | Admission::Current));
+        }
+    }
+
+    /// Why this node may ask nothing of kvdb, if it may not: the answer could be of another past than its own.
+    pub(crate) fn may_ask(&self) -> Result<(), &'static str> {
+        let gate = self.gate.lock();
+        match gate.admission {
+            Admission::Outvoted => Err(OUTVOTED),
+            _ if !gate.was_admitted => Err(CALLING),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether it believes to lead, and has to prove first that its log is the newest.
+    pub(crate) fn leads_unproven(&self) -> bool {
+        let is_current = self.gate.lock().admission == Admission::Current;
+        !is_current && self.raft.metrics().borrow_watched().state.is_leader()
+    }
+
+    /// A machine that was reverted together with its memory notices nothing but that all its sessions end.
+    pub(crate) fn note_session_over(&self, peer: NodeId) {
+        let (mut voters, _) = members(&self.raft.metrics().borrow_and_update());
+        let votes = voters.remove(&self.member());
+        if !votes || voters.is_empty() || self.catalog().level == Level::FIRST {
+            return;
+        }
+        let mut gate = self.gate.lock();
+        gate.parted.insert(peer);
+        if voters.iter().all(|voter| gate.parted.contains(&voter.node)) {
+            self.admit(&mut gate, Admission::Calling);
+        }
+    }
+
+    /// Why Raft must not hear this, if it must not.
+    pub(crate) fn lets_in(&self, from: NodeId, protocol: &Protocol<R>) -> Result<(), &'static str> {
+        let mut gate = self.gate.lock();
+        let catches_up = match gate.admission {
+            Admission::Calling => {
+                gate.knocked.insert(from);
+                return Err(CALLING);
+            }
+            Admission::Outvoted => return Err(OUTVOTED),
+            Admission::CatchingUp => true,
+            Admission::Current => false,
+        };
+        match protocol {
+            Protocol::Vote(_) | Protocol::PreVote(_) if gate.parted.contains(&from) => {
+                self.admit(&mut gate, Admission::Calling);
+                Err(CALLING)
+            }
+            Protocol::Vote(request) | Protocol::PreVote(request)
+                if catches_up && request.last_log_id < gate.floor =>
+            {
+                Err("another voter holds a newer log")
+            }
+            Protocol::Append(request) => self.lets_in_append(&mut gate, request),
+            _ => Ok(()),
+        }
+    }
+
+    fn lets_in_append(
+        &self,
+        gate: &mut Gate<R>,
+        request: &AppendEntriesRequest<Types<R>>,
+    ) -> Result<(), &'static str> {
+        if request.vote < self.raft.metrics().borrow_watched().vote {
+            // Raft tells it that it was deposed.
+            return Ok(());
+        }
+        // This member may have forgotten that it voted for a later one.
+        let deposed = |floor: LogId| floor.leader_id > request.vote.leader_id;
+        if gate.admission == Admission::CatchingUp && gate.floor.is_some_and(deposed) {
+            return Err("another voter follows a later leader");
+        }
+        let committed = self.log.committed().map(|name| name.id.index);
+        let before = request
+            .prev_log_id
+            .map(|id| EntryName { id, request: None });
+        let names = before
+            .into_iter()
+            .chain(request.entries.iter().map(EntryName::of));
+        let mut settled = names.take_while(|name| Some(name.id.index) <= committed);
+        if settled.all(|name| self.log.holds(name)) {
+            gate.note_contact();
+            return Ok(());
+        }
+        // While another leader is heard, it is this one that went back.
+        if gate.led_at.elapsed() > self.config.reachable_within {
+            self.admit(gate, Admission::Outvoted);
+        }
+        Err(OUTVOTED)
+    }
+}

@@ -1,0 +1,206 @@
+//! Calling the roll, answering it, and telling the catalog who stayed silent.
+
+use futures_util::future::join_all;
+use isthmus_catalog::{Cause, Command, Request};
+use isthmus_engine::NodeId;
+use std::collections::BTreeSet;
+use std::sync::Weak;
+
+use super::gate::Admission;
+use super::tally::{Call, Presence, Tally};
+use crate::group::MemberId;
+use crate::handle::{Kvdb, Shared};
+use crate::metrics::members;
+use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
+use crate::wire::{self, Message, Reply};
+
+/// What is carried from round to round.
+struct Rounds<R: Runtime> {
+    /// Since when it could go on, and waits for silent members only.
+    waits_since: Option<InstantOf<R>>,
+    /// Voters without which it went on, until the catalog knows.
+    unheard: BTreeSet<NodeId>,
+}
+
+/// Runs until kvdb is dropped, or stops.
+pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
+    let mut rounds = Rounds::<R> {
+        waits_since: None,
+        unheard: BTreeSet::new(),
+    };
+    while let Some(shared) = shared.upgrade() {
+        let kvdb = Kvdb { shared };
+        let (metrics, heartbeat) = (kvdb.metrics(), kvdb.shared.config.heartbeat);
+        let pause = match kvdb.admission() {
+            _ if metrics.stopped.is_some() => return,
+            Admission::Outvoted => return,
+            Admission::Calling | Admission::CatchingUp => {
+                let tally = kvdb.shared.call_the_roll().await;
+                rounds.count(&kvdb.shared, &tally);
+                heartbeat / 2
+            }
+            Admission::Current => {
+                if metrics
+                    .quorum_contact
+                    .is_some_and(|ago| ago < heartbeat * 2)
+                {
+                    kvdb.shared.gate.lock().note_contact();
+                }
+                Box::pin(rounds.tell_catalog(&kvdb)).await;
+                heartbeat
+            }
+        };
+        drop(kvdb);
+        runtime::sleep::<R>(pause).await;
+    }
+}
+
+impl<R: Runtime> Rounds<R> {
+    fn count(&mut self, kvdb: &Shared<R>, tally: &Tally) {
+        let mut awaited = kvdb.awaited().into_iter();
+        let all_answer = awaited.all(|node| tally.others.contains_key(&node));
+        let mut gate = kvdb.gate.lock();
+        for (node, other) in &tally.others {
+            gate.meet(*node, other.process);
+        }
+        gate.lost_entries |= tally.lost_entries();
+        gate.was_outlived |= !gate.was_admitted && tally.was_outlived();
+        gate.committed = gate.committed.max(tally.committed());
+        if tally.leader().is_some_and(|leader| !leader.holds_callers) {
+            return kvdb.admit(&mut gate, Admission::Outvoted);
+        }
+        let is_proven = tally.leader().is_some() || all_answer && tally.unheard().is_empty();
+        // Machines that come up after a power cut need longer than it takes to reach one that runs.
+        let patience = match gate.was_admitted || gate.was_outlived {
+            true => kvdb.config.election_timeout * 2,
+            false => kvdb.config.reachable_within,
+        };
+        let waits = !is_proven && tally.could_go_on();
+        self.waits_since = waits.then(|| self.waits_since.unwrap_or_else(runtime::now::<R>));
+        let has_caught_up = gate.admission == Admission::CatchingUp && tally.own.last >= gate.floor;
+        if !has_caught_up {
+            if !is_proven
+                && self
+                    .waits_since
+                    .is_none_or(|since| since.elapsed() < patience)
+            {
+                return;
+            }
+            self.unheard.extend(tally.unheard());
+            gate.floor = tally.newest().max(gate.committed);
+            gate.was_admitted = true;
+            gate.note_contact();
+        }
+        if tally.own.last < gate.floor {
+            return kvdb.admit(&mut gate, Admission::CatchingUp);
+        }
+        self.waits_since = None;
+        kvdb.admit(&mut gate, Admission::Current);
+    }
+
+    /// Says without whom this member went on; or that it agrees, where others went on without it.
+    async fn tell_catalog(&mut self, kvdb: &Kvdb<R>) {
+        let (node, catalog) = (kvdb.member().node, kvdb.catalog());
+        let mut unconfirmed = catalog.evidence.unconfirmed.values();
+        let command = if !self.unheard.is_empty() {
+            let silent = self.unheard.clone();
+            Command::WentOnWithout { node, silent }
+        } else if unconfirmed.any(|silent| silent.contains(&node)) {
+            Command::Agrees { node }
+        } else {
+            return;
+        };
+        let cause = Cause {
+            who: catalog.node_name(node),
+            why: "roll call".to_owned(),
+            at_ms: 0,
+        };
+        let request = Request {
+            id: kvdb.next_request(),
+            cause,
+            command,
+        };
+        let within = kvdb.shared.config.election_timeout;
+        if kvdb.propose_request(request, within).await.is_ok() {
+            self.unheard.clear();
+        }
+    }
+}
+
+impl<R: Runtime> Shared<R> {
+    /// The other members that may have voted since this one's log ends.
+    fn awaited(&self) -> BTreeSet<NodeId> {
+        let (voters, learners) = members(&self.raft.metrics().borrow_and_update());
+        let catalog = self.catalog();
+        (voters.union(&learners).map(|member| member.node))
+            .filter(|node| *node != self.config.node)
+            .filter(|node| !catalog.diskless.contains(node) && !catalog.declared_off.contains(node))
+            .collect()
+    }
+
+    async fn call_the_roll(&self) -> Tally {
+        let me = self.config.node;
+        let call = Call {
+            generation: self.config.lineage.id(),
+            member: self.member(),
+            process: self.config.client,
+            committed: self.log.committed(),
+        };
+        let request = wire::encode_message(&Message::<R>::RollCall(call)).unwrap_or_default();
+        let mut called: BTreeSet<NodeId> = self.others().into_iter().collect();
+        called.extend(&self.gate.lock().knocked);
+        let catalog = self.catalog();
+        called.retain(|node| *node != me && !catalog.diskless.contains(node));
+        let within = self.config.election_timeout;
+        let calls: Vec<_> = (called.iter())
+            .map(|node| self.peers.call(*node, request.clone(), within))
+            .collect();
+        let answers = called.into_iter().zip(join_all(calls).await);
+        let others = answers.filter_map(|(node, answer)| match wire::decode_reply(&answer.ok()?) {
+            Ok(Reply::<R>::Present(presence)) => Some((node, *presence)),
+            _ => None,
+        });
+        Tally {
+            me,
+            others: others.collect(),
+            own: self.presence(&call),
+        }
+    }
+
+    pub(crate) async fn answer_roll_call(&self, from: NodeId, call: Call) -> Reply<R> {
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let takes_part =
+            metrics.running_state.is_ok() && self.gate.lock().admission != Admission::Outvoted;
+        if !takes_part || call.generation != self.config.lineage.id() {
+            return Reply::Failed("this node takes no part in the caller's kvdb".to_owned());
+        }
+        let leads = metrics.state.is_leader() && {
+            let confirmed = runtime::timeout::<R, _>(self.config.heartbeat * 2, self.read_index());
+            matches!(confirmed.await, Ok(Reply::ReadIndex(_)))
+        };
+        let outlived_caller = self.gate.lock().meet(from, call.process);
+        Reply::Present(Box::new(Presence {
+            leads,
+            outlived_caller,
+            ..self.presence(&call)
+        }))
+    }
+
+    fn presence(&self, call: &Call) -> Presence {
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let nodes = |voters: &BTreeSet<MemberId>| voters.iter().map(|voter| voter.node).collect();
+        let voters = metrics.membership_config.membership().get_joint_config();
+        Presence {
+            process: self.config.client,
+            outlived_caller: false,
+            vote: metrics.vote,
+            last: self.log.last(),
+            committed: self.log.committed().map(|name| name.id),
+            voters: voters.iter().map(nodes).collect(),
+            leads: false,
+            holds_callers: call.committed.is_none_or(|name| self.log.holds(name)),
+            caller_confirmed: (metrics.replication.as_ref())
+                .and_then(|all| *all.get(&call.member)?),
+        }
+    }
+}

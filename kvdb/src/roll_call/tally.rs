@@ -1,0 +1,115 @@
+//! The roll call's question, its answers, and what follows from them.
+
+use isthmus_engine::NodeId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::group::{LogId, MemberId, Vote};
+use crate::log_store::EntryName;
+
+/// What do you hold?
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Call {
+    /// The id of the caller's generation.
+    pub generation: u64,
+    pub member: MemberId,
+    /// A random number of the caller's process.
+    pub process: u64,
+    pub committed: Option<EntryName>,
+}
+
+/// What a member holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Presence {
+    /// A random number of its process.
+    pub process: u64,
+    /// Whether that process ran beside an earlier one of the caller: they were not restored together.
+    pub outlived_caller: bool,
+    pub vote: Vote,
+    pub last: Option<LogId>,
+    pub committed: Option<LogId>,
+    /// Who votes by its log: two sets while that changes.
+    pub voters: Vec<BTreeSet<NodeId>>,
+    /// Whether a majority has confirmed since the call that it leads.
+    pub leads: bool,
+    /// Whether its log holds what the caller has committed.
+    pub holds_callers: bool,
+    /// What the caller had confirmed to it as its leader.
+    pub caller_confirmed: Option<LogId>,
+}
+
+impl Presence {
+    fn counts_as_voter(&self, node: NodeId) -> bool {
+        self.voters.iter().any(|voters| voters.contains(&node))
+    }
+}
+
+/// The answers of one round.
+pub(super) struct Tally {
+    pub me: NodeId,
+    pub own: Presence,
+    pub others: BTreeMap<NodeId, Presence>,
+}
+
+impl Tally {
+    /// The leader that a majority has confirmed.
+    pub fn leader(&self) -> Option<&Presence> {
+        let leaders = self.others.values().filter(|other| other.leads);
+        leaders.max_by_key(|leader| leader.holds_callers)
+    }
+
+    /// Whether this member lacks entries that it had confirmed. A leader that was deposed since proves nothing: the next may have cut them off.
+    pub fn lost_entries(&self) -> bool {
+        let mut others = self.others.values();
+        others.any(|other| other.vote >= self.own.vote && other.caller_confirmed > self.own.last)
+    }
+
+    pub fn was_outlived(&self) -> bool {
+        self.others.values().any(|other| other.outlived_caller)
+    }
+
+    /// The newest log that could be elected: this member may have confirmed all of it.
+    pub fn newest(&self) -> Option<LogId> {
+        let voters = self.others.iter();
+        let voters = voters.filter(|(node, other)| other.counts_as_voter(**node));
+        voters.filter_map(|(_, other)| other.last).max()
+    }
+
+    /// What is known as committed. A learner that was restored together with this member does not count: nobody could elect it.
+    pub fn committed(&self) -> Option<LogId> {
+        (self.others.iter())
+            .filter(|(node, other)| other.counts_as_voter(**node) || other.outlived_caller)
+            .filter_map(|(_, other)| other.committed)
+            .max()
+    }
+
+    fn best_informed(&self) -> &Presence {
+        let all = self.others.values().chain([&self.own]);
+        all.max_by_key(|one| one.last).unwrap_or(&self.own)
+    }
+
+    fn answers(&self, node: NodeId) -> bool {
+        node == self.me || self.others.contains_key(&node)
+    }
+
+    /// Whether going on could lead anywhere: a majority answers, or anybody where this member has no vote.
+    pub fn could_go_on(&self) -> bool {
+        let known = self.best_informed();
+        if !known.counts_as_voter(self.me) {
+            return !self.others.is_empty();
+        }
+        known.voters.iter().all(|voters| {
+            voters.iter().filter(|node| self.answers(**node)).count() * 2 > voters.len()
+        })
+    }
+
+    /// The silent voters with which this member may have committed what it has forgotten.
+    pub fn unheard(&self) -> BTreeSet<NodeId> {
+        let known = self.best_informed();
+        if self.leader().is_some() || !known.counts_as_voter(self.me) {
+            return BTreeSet::new();
+        }
+        let voters = known.voters.iter().flatten().copied();
+        voters.filter(|node| !self.answers(*node)).collect()
+    }
+}

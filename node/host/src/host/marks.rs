@@ -1,0 +1,138 @@
+//! Replicas against kvdb's marks (I13, decision 34): whether this store went back, and what kvdb is told of it.
+
+use super::Host;
+use crate::mirror::Mirror;
+use crate::proposal::command_of;
+use isthmus_catalog::{Catalog, Command, Holding, Level, Sighting, VolumeRecord};
+use isthmus_engine::{Position, Proposal, Time, VolumeId};
+use isthmus_journal::Disk;
+use std::time::Duration;
+
+/// From one command with marks to the next.
+const MARK_PERIOD: Duration = Duration::from_secs(3);
+/// From one look that found nothing to say to the next.
+const LOOK_PERIOD: Duration = Duration::from_millis(500);
+/// Volumes in one command: each takes at most 70 of its 256 Ki bytes.
+const SIGHTINGS_MAX: usize = 3500;
+
+/// Whose marks are made next, and when.
+#[derive(Debug, Default)]
+pub(super) struct Marking {
+    due: Time,
+    /// The number of the volume to begin with, so that each has its turn where one command does not hold all.
+    first: u64,
+}
+
+impl<D: Disk, R> Host<D, R> {
+    /// A volume whose replica here lacks what kvdb knows it to have held.
+    pub(super) fn behind_its_mark(&self, catalog: &Catalog) -> Option<VolumeId> {
+        let mut marks = catalog.evidence.marks.iter();
+        let behind = marks.find(|(volume, mark)| {
+            let record = catalog.volumes.get(volume);
+            let Some(record) = record.filter(|record| record.opened_set.contains(&self.me)) else {
+                return false;
+            };
+            let Some(mirror) = self.mirrors.get(volume) else {
+                return !self.closed.contains_key(volume);
+            };
+            let engine = mirror.engine();
+            let taken = engine.configuration().epoch;
+            // A serving primary has made the mark itself.
+            let has_forgotten = engine.is_serving()
+                && record.primary == Some(self.me)
+                && engine.log().committed() < mark.committed.last.seq;
+            // One that is ahead of this catalog may be copied over by now.
+            taken <= record.epoch
+                && mirror.knows_what_it_holds()
+                && (taken < mark.epoch || has_forgotten || !mirror.holds(mark.committed))
+        });
+        behind.map(|(volume, _)| *volume)
+    }
+
+    /// The command for what a replica here proposes: with a mark, where the cluster's level allows it.
+    #[must_use]
+    pub fn command_for(&self, volume: VolumeId, proposal: &Proposal) -> Command {
+        let plain = command_of(volume, self.me, proposal);
+        let mirror = self.mirrors.get(&volume);
+        let mirror =
+            mirror.filter(|it| self.catalog.level > Level::FIRST && it.knows_what_it_holds());
+        let Some(mirror) = mirror else { return plain };
+        let (engine, committed) = (mirror.engine(), mirror.committed());
+        match plain {
+            Command::Shrink {
+                volume,
+                epoch,
+                primary,
+                leaving,
+            } if engine.is_serving() => Command::ShrinkAt {
+                volume,
+                epoch,
+                primary,
+                leaving,
+                committed,
+            },
+            Command::Release {
+                volume,
+                epoch,
+                primary,
+            } if engine.log().end() == committed.last.seq => Command::ReleaseAt {
+                volume,
+                epoch,
+                primary,
+                committed,
+            },
+            plain => plain,
+        }
+    }
+
+    /// What to tell kvdb now, if anything. Call it at least once a second. The command needs no answer: what has not arrived is said again.
+    pub fn marks_due(&mut self, now: Time) -> Option<Command> {
+        if now < self.marking.due || self.catalog.level == Level::FIRST {
+            return None;
+        }
+        let (volumes, first) = (&self.catalog.volumes, VolumeId(self.marking.first));
+        let sightings: Vec<_> = (volumes.range(first..).chain(volumes.range(..first)))
+            .filter(|(_, record)| record.replicas.contains(&self.me.node))
+            .filter_map(|(id, record)| Some((*id, record.epoch, self.sighting(*id, record)?)))
+            .take(SIGHTINGS_MAX)
+            .collect();
+        self.marking.due = now + LOOK_PERIOD;
+        self.marking = Marking {
+            first: sightings.last()?.0.0 + 1,
+            due: now + MARK_PERIOD,
+        };
+        Some(Command::NoteMarks {
+            replica: self.me,
+            sightings,
+        })
+    }
+
+    /// What kvdb does not know yet of the replica here.
+    fn sighting(&self, id: VolumeId, record: &VolumeRecord) -> Option<Sighting> {
+        let mirror = self.mirrors.get(&id);
+        let mirror = mirror.filter(|it| it.knows_what_it_holds() && it.engine().is_whole());
+        if let Some(said) = self.catalog.evidence.stranded.get(&id) {
+            let holding = mirror.map_or(Holding::Nothing, |mirror| self.holding(mirror));
+            let is_news = said.get(&self.me) != Some(&holding);
+            return (is_news && self.catalog.in_active_domain(self.me.node))
+                .then_some(Sighting::Holds(holding));
+        }
+        // A primary that is there speaks for all.
+        let is_led = (record.primary).is_some_and(|primary| self.sessions.contains(&primary.node));
+        let mirror =
+            mirror.filter(|it| !is_led && it.engine().configuration().epoch <= record.epoch)?;
+        let committed = mirror.committed();
+        (self.catalog.moves_mark(id, self.me, committed)).then_some(Sighting::Committed(committed))
+    }
+
+    fn holding(&self, mirror: &Mirror<R>) -> Holding {
+        let last = Position {
+            epoch: mirror.engine().end_epoch(),
+            seq: mirror.engine().log().end(),
+        };
+        match self.catalog.evidence.marks.get(&mirror.volume()) {
+            Some(mark) if mirror.holds(mark.committed) => Holding::Marked(last),
+            Some(_) | None => Holding::Older(last),
+        }
+    }
+}
