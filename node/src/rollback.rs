@@ -126,7 +126,7 @@ impl Lookout {
                     return Ok(Sequel::Renewed(self.renewal(finding)));
                 }
                 Some(Alarm::RunsTwice(peer)) => anyhow::bail!(
-                    "node {} runs already: {} is in touch with another process of it, so this one is a clone. Stop one of them; to add a node, use: isthmusd config new-node",
+                    "node {} runs already: {} is in touch with another process of it, so one of the two is a clone. Stop one of them; to add a node, use: isthmusd config new-node",
                     name(),
                     catalog.node_name(peer)
                 ),

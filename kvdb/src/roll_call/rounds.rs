@@ -34,6 +34,8 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
         let pause = match kvdb.admission() {
             _ if metrics.stopped.is_some() => return,
             Admission::Outvoted => return,
+            // Raft has not told yet what it found on the disk.
+            _ if metrics.voters.is_empty() => heartbeat / 2,
             Admission::Calling | Admission::CatchingUp => {
                 let tally = kvdb.shared.call_the_roll().await;
                 rounds.count(&kvdb.shared, &tally);

@@ -87,7 +87,7 @@ fn row_24_a_reverted_disk_of_an_idle_volume_returns_by_itself_each_time() {
         restore(&mut cluster, &[B1]);
         wait_until("an event says so", SOON, || {
             let events = cluster.domain_ctl(&["get", "events"]).out;
-            (events.matches("b1 went back in time").count() == round.into()).then_some(())
+            (events.matches("b1 went back in time").count() == usize::from(round)).then_some(())
         });
         cluster.until_in_sync(SOON);
     }
