@@ -80,6 +80,21 @@ groups:
           summary: "{{ $value }} bad blocks of {{ $labels.volume }} on {{ $labels.node }} are not repaired"
           description: "No in-sync replica has given a good copy. Reads of these blocks fail."
           runbook: docs/runbook.md#isthmusbadblocksstay
+      - alert: IsthmusReplicasDiffer
+        expr: isthmus_volume_differing_bytes > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The replica of {{ $labels.volume }} on {{ $labels.node }} differs from another in-sync one"
+          description: "Nothing proves which is right; domain-ctl explain volume shows the ranges and the commands to answer."
+          runbook: docs/runbook.md#isthmusreplicasdiffer
+      - alert: IsthmusDifferenceFound
+        expr: increase(isthmus_volume_differing_blocks_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Blocks of {{ $labels.volume }} on {{ $labels.node }} differed from another in-sync replica"
+          description: "No write explains it. Even if they are mended, the cause is not."
+          runbook: docs/runbook.md#isthmusdifferencefound
       - alert: IsthmusEpochsChangeOften
         expr: sum by (volume, node) (increase(isthmus_volume_epoch_changes_total{reason=~"shrink|growth|takeover"}[10m])) > 6
         labels: {severity: warning}

@@ -10,7 +10,7 @@ mod tests;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use upgrade::Upgrade;
 pub use volumes::{
-    Add, AddReplica, Create, Delete, Describe, Durability, Expand, Move, OnPeerLoss, Publish,
+    Add, AddReplica, Create, Delete, Describe, Durability, Expand, Mend, Move, OnPeerLoss, Publish,
     Remove, RemoveReplica, Set, Unpublish,
 };
 
@@ -109,6 +109,12 @@ pub enum Command {
         /// What to expand.
         #[command(subcommand)]
         what: Expand,
+    },
+    /// Say which replica is right, where the scrub has found that they differ
+    Mend {
+        /// What to mend.
+        #[command(subcommand)]
+        what: Mend,
     },
     /// Change what was chosen for a volume
     Set {

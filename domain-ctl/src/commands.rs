@@ -16,7 +16,8 @@ mod upgrade;
 mod volumes;
 
 use crate::arguments::{
-    Activate, Arguments, Command, Create, Deactivate, Delete, Describe, Expand, Get, Report, Set,
+    Activate, Arguments, Command, Create, Deactivate, Delete, Describe, Expand, Get, Mend, Report,
+    Set,
 };
 use crate::client::Client;
 use crate::failure::Failure;
@@ -91,6 +92,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Expand {
             what: Expand::Volume { name, size, reason },
         } => volumes::expand(&client, &name, size, reason),
+        Command::Mend {
+            what: Mend::Volume { name, from, reason },
+        } => volumes::mend(&client, &name, from, reason),
         Command::Set {
             what:
                 Set::Volume {

@@ -9,6 +9,7 @@
 
 pub mod access;
 mod changes;
+mod differences;
 mod domains;
 mod errors;
 mod explain;

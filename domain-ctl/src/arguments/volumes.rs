@@ -140,6 +140,25 @@ pub enum Delete {
     },
 }
 
+/// What to mend.
+#[derive(Debug, Subcommand)]
+pub enum Mend {
+    /// A volume: where its replicas are known to differ, the others take the blocks of one, and lose their own
+    #[command(
+        after_help = "Example:\n  domain-ctl mend volume vm1 --from a1\nTo see what differs: domain-ctl explain volume vm1"
+    )]
+    Volume {
+        /// The volume's name
+        name: String,
+        /// The node whose replica is right
+        #[arg(long, value_name = "NODE")]
+        from: String,
+        /// Why, for the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
+}
+
 /// What to expand.
 #[derive(Debug, Subcommand)]
 pub enum Expand {

@@ -8,7 +8,7 @@ use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
 use isthmus_api::size;
 use isthmus_api::{
-    ApiError, ChangePolicy, CreateVolume, ExpandVolume, Replica, ReplicaState, Volume,
+    ApiError, ChangePolicy, CreateVolume, ExpandVolume, MendVolume, Replica, ReplicaState, Volume,
     VolumeCreated, VolumeDeleted, VolumeList,
 };
 use ureq::http::Method;
@@ -82,6 +82,19 @@ pub fn expand(client: &Client, name: &str, bytes: u64, reason: String) -> Result
             "Volume {} has {} now\n",
             volume.name,
             size::format(volume.bytes)
+        )
+    })
+}
+
+/// `mend volume NAME --from NODE`.
+pub fn mend(client: &Client, name: &str, from: String, reason: String) -> Result<(), Failure> {
+    let path = format!("/v1/volumes/{}/mend", segment(name));
+    let wanted = MendVolume { from, reason };
+    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    output::print(&volume, |_| {
+        format!(
+            "Where the replicas of {name} are known to differ, they take what {} holds; to follow it: domain-ctl describe volume {name}\n",
+            wanted.from
         )
     })
 }
@@ -247,6 +260,16 @@ fn text(volume: &Volume, now_ms: u64) -> String {
     }
     for replica in &volume.replicas {
         let disk = &replica.disk;
+        if let Some(comparison) = &disk.comparison {
+            let pass = comparison.passed_at_ms.map_or_else(
+                || "no pass has ended yet".to_owned(),
+                |at_ms| format!("last pass {} ago", timestamp::age(now_ms, at_ms)),
+            );
+            text.push_str(&format!(
+                "Compared at {}: {pass}; {} blocks differed, {} mended here\n",
+                replica.node, comparison.found_blocks, comparison.mended_blocks
+            ));
+        }
         if disk.checksum_errors + disk.bad_blocks > 0 {
             let (found, repaired) = (disk.checksum_errors, disk.repaired_blocks);
             let blocks = bad_blocks(found, repaired, disk.bad_blocks);

@@ -199,6 +199,7 @@ impl Catalog {
             Command::DeleteIdleVolume { volume, epoch } => {
                 self.delete_volume(*volume, Some(*epoch))
             }
+            Command::MendVolume { volume, from } => self.mend_volume(*volume, *from),
             Command::ExpandVolume { volume, bytes } => self.expand_volume(*volume, *bytes),
             Command::ChangePolicy {
                 volume,

@@ -507,6 +507,13 @@ pub enum Command {
         /// Which.
         node: NodeId,
     },
+    /// An operator's word: where the replicas of a volume are known to differ now, the one on this node is right. It is in sync. Since level 2.
+    MendVolume {
+        /// Which volume.
+        volume: VolumeId,
+        /// Whose replica is right.
+        from: NodeId,
+    },
 }
 
 /// How a domain update ends.

@@ -83,6 +83,7 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::RaiseLevel { .. }
+            | Command::MendVolume { .. }
             | Command::NodeStartedWith { .. }
             | Command::FormAt { .. }
             | Command::Start(_)

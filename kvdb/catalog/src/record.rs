@@ -67,6 +67,8 @@ pub struct Catalog {
     pub leases: BTreeMap<NodeId, u32>,
     /// What proves a store current. Since schema 8.
     pub evidence: Evidence,
+    /// The replica that an operator last named as right where a volume's replicas differ, and the revision before that word. Since schema 8.
+    pub rulings: BTreeMap<VolumeId, (ReplicaId, u64)>,
 }
 
 /// The random ids of all forced generations up to the present one; none of the first. A generation descends from another one if its

@@ -8,6 +8,7 @@
 //! compare what is said with what is described.
 
 pub mod caller;
+pub mod comparison;
 pub mod description;
 pub mod domains;
 pub mod error;
@@ -25,6 +26,7 @@ pub mod upgrade;
 pub mod volumes;
 
 pub use caller::CALLER_HEADER;
+pub use comparison::{ByteRange, Comparison, MendVolume};
 pub use domains::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
     DomainChange, DomainChanged, DomainRelocate, DomainRelocated, DomainRole, DomainState,

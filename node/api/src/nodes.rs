@@ -1,5 +1,6 @@
 //! Nodes: as the cluster knows them, and what each says about itself.
 
+use crate::Comparison;
 use crate::domains::DomainState;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;
@@ -231,6 +232,9 @@ pub struct DiskState {
     /// Writes that no other replica had when this one came back; left out when there were none since its node was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overwritten: Option<Overwritten>,
+    /// What comparing it with the others has come to; left out while there is nothing to say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Comparison>,
 }
 
 /// Writes of a returning replica that were overwritten from the in-sync side.

@@ -263,7 +263,7 @@ impl<D: Disk, R> Host<D, R> {
             let course = course(&catalog, *volume, self.me);
             if let Some(mirror) = self.mirrors.get_mut(volume) {
                 mirror.on_size(record.bytes);
-                if mirror.course() != course {
+                if mirror.on_comparison_terms(&catalog) || mirror.course() != course {
                     self.schedule.wake(*volume);
                 }
                 mirror.on_course(context!(self, now, outputs), course);

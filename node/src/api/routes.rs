@@ -2,7 +2,7 @@
 
 use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
-use crate::api::{changes, input, members, modify, places, reads, recovery, upgrade};
+use crate::api::{changes, differences, input, members, modify, places, reads, recovery, upgrade};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -84,6 +84,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64) -> Router {
             get(reads::explain_domain::<A>),
         )
         .route("/v1/volumes/{name}/expand", post(modify::expand::<A>))
+        .route("/v1/volumes/{name}/mend", post(differences::mend::<A>))
         .route("/v1/volumes/{name}/policy", post(modify::policy::<A>))
         .route("/v1/volumes/{name}/publish", post(places::publish::<A>))
         .route("/v1/volumes/{name}/unpublish", post(places::unpublish::<A>))

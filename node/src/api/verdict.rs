@@ -1,7 +1,7 @@
 //! The cluster at one glance: would any acknowledged write be lost if a site failed now?
 
 use crate::api::facts::Facts;
-use crate::api::{domains, links, majority, rollbacks, volumes};
+use crate::api::{differences, domains, links, majority, rollbacks, volumes};
 use isthmus_api::{
     BadBlocks, KvdbStatus, ReplicaState, Resync, SiteLoss, Status, SyncStatus, Volume,
     VolumeProblem,
@@ -143,6 +143,12 @@ pub fn site_loss(facts: &Facts, lost: DomainId) -> SiteLoss {
         ));
     }
     reasons.extend(rollbacks::may_know_more(facts, lost));
+    let mut volumes = facts.catalog.volumes.iter();
+    if let Some((_, volume)) =
+        volumes.find(|(id, volume)| differences::are_known(facts, **id, volume))
+    {
+        reasons.push(format!("not known: the replicas of {} differ", volume.name));
+    }
     let zero_data_loss = reasons.is_empty();
     let voters = &facts.kvdb.voters;
     let left = voters

@@ -1,7 +1,7 @@
 //! Volumes as the API shows them.
 
 use crate::api::facts::Facts;
-use crate::api::{majority, replicas};
+use crate::api::{differences, majority, replicas};
 use isthmus_api::{
     Durability, OnPeerLoss, Published, Relocating, Replica, ServiceState, SyncStatus, Volume,
     VolumeList, VolumeRole,
@@ -37,6 +37,8 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             .map(|replica| replicas::sync_status(&replica.state)),
     );
     let (service, reason, next) = service(facts, id, record);
+    let (difference, answer) = differences::problem(facts, id, record);
+    let (reason, next) = (joined(reason, difference), joined(next, answer));
     let (sync_reason, sync_next) = lack(facts, record, sync_status, &replicas);
     Volume {
         name: record.name.clone(),

@@ -144,6 +144,8 @@ impl Page {
             (series::TRIMMED_BYTES, figures.trims.bytes),
             (series::RESYNC_MOVED, row.moved_bytes),
             (series::CHECKSUM_ERRORS, bad),
+            (series::COMPARED, row.compared_bytes),
+            (series::DIFFERENCES, row.differences),
             (series::REPAIRED, repaired),
         ] {
             self.counter(series, &labels, value);
@@ -178,6 +180,7 @@ impl Page {
             (series::CLIENTS, row.clients),
             (series::USED, row.used_bytes),
             (series::BAD_BLOCKS, bad_now),
+            (series::DIFFERING, row.differing_bytes),
             (series::OVERWRITTEN, row.overwritten_writes),
             (series::FAULT, row.faults),
             (series::SHORT_OF_SPACE, row.short_of_space),

@@ -72,6 +72,12 @@ pub struct Row {
     pub moved_bytes: u64,
     /// Blocks found bad, repaired, and bad still.
     pub blocks: (u64, u64, u64),
+    /// Bytes of data that this replica has compared with the other in-sync ones.
+    pub compared_bytes: u64,
+    /// Blocks found to differ from another in-sync replica, with no write to explain it.
+    pub differences: u64,
+    /// Bytes in which this replica differs from another now, in steps of 64 KiB.
+    pub differing_bytes: u64,
     /// Writes that a returning replica had alone.
     pub overwritten_writes: u64,
     /// Replicas that can't take part.
@@ -103,6 +109,9 @@ impl Row {
         self.moved_bytes += other.moved_bytes;
         let (ours, theirs) = (self.blocks, other.blocks);
         self.blocks = (ours.0 + theirs.0, ours.1 + theirs.1, ours.2 + theirs.2);
+        self.compared_bytes += other.compared_bytes;
+        self.differences += other.differences;
+        self.differing_bytes += other.differing_bytes;
         self.overwritten_writes += other.overwritten_writes;
         self.faults += other.faults;
         self.short_of_space += other.short_of_space;
@@ -244,6 +253,9 @@ fn row(catalog: &Catalog, measured: VolumeFigures, now_ms: u64) -> Row {
             status.repaired_blocks,
             status.bad_blocks,
         ),
+        compared_bytes: status.compared.bytes,
+        differences: status.compared.found_blocks,
+        differing_bytes: status.compared.differing_bytes,
         overwritten_writes: status
             .overwritten
             .map_or(0, |overwritten| overwritten.writes()),

@@ -94,6 +94,9 @@ series! {
     CHECKSUM_ERRORS = Counter "isthmus_volume_checksum_errors_total" VOLUME, "Blocks found bad here.";
     REPAIRED = Counter "isthmus_volume_repaired_blocks_total" VOLUME, "Of these, repaired from a peer.";
     BAD_BLOCKS = Gauge "isthmus_volume_bad_blocks" VOLUME, "Blocks found bad here, and neither repaired nor overwritten since.";
+    COMPARED = Counter "isthmus_volume_compared_bytes_total" VOLUME, "Bytes of data that this replica has compared with the other in-sync ones.";
+    DIFFERENCES = Counter "isthmus_volume_differing_blocks_total" VOLUME, "Blocks found to differ from another in-sync replica, with no write to explain it.";
+    DIFFERING = Gauge "isthmus_volume_differing_bytes" VOLUME, "Bytes in which this replica differs from another now, in steps of 64 KiB.";
     OVERWRITTEN = Gauge "isthmus_volume_overwritten_writes" VOLUME, "Writes that only this replica had when it last came back, and which were overwritten from the in-sync side. 0 when there were none since the node's start.";
     FAULT = Gauge "isthmus_volume_fault" VOLUME, "1 while the disk does not let this replica take part, or something stopped it.";
     SHORT_OF_SPACE = Gauge "isthmus_volume_short_of_space" VOLUME, "1 while writes that need space are refused here.";

@@ -4,11 +4,11 @@ use super::inputs::Ticket;
 use crate::api::access::now_ms;
 use crate::serve::DataPathState;
 use isthmus_api::{
-    DiskState, FaultKind, Grant, Overwritten, ReplicaFault, ReplicaProgress, SlowReplica,
-    VolumeRole, VolumeRuntime,
+    ByteRange, Comparison, DiskState, FaultKind, Grant, Overwritten, ReplicaFault, ReplicaProgress,
+    SlowReplica, VolumeRole, VolumeRuntime,
 };
 use isthmus_disk::FileDisk;
-use isthmus_engine::{NodeId, Standing, Time};
+use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time};
 use isthmus_host::{Host, VolumeStatus};
 use std::time::Duration;
 
@@ -98,7 +98,21 @@ fn ms(duration: Duration) -> u64 {
 fn disk(status: &VolumeStatus, now: Time) -> DiskState {
     // The host counts by a clock that starts with the machine; people read the wall's.
     let at = |since: Time| now_ms().saturating_sub(ms(now.since(since)));
+    let compared = &status.compared;
+    let differing = compared.differing.iter().map(|range| ByteRange {
+        offset: range.start * BLOCK_BYTES,
+        bytes: range.bytes(),
+    });
+    let comparison = Comparison {
+        passed_at_ms: compared.passed_at.map(at),
+        found_blocks: compared.found_blocks,
+        mended_blocks: compared.mended_blocks,
+        differing_bytes: compared.differing_bytes,
+        differing: differing.collect(),
+        differs_from: compared.differs_from.iter().map(|node| node.0).collect(),
+    };
     DiskState {
+        comparison: (comparison != Comparison::default()).then_some(comparison),
         bad_blocks: status.bad_blocks,
         checksum_errors: status.checksum_errors,
         repaired_blocks: status.repaired_blocks,

@@ -6,6 +6,7 @@
 )]
 
 mod clients;
+mod comparison;
 mod diskless;
 mod domains;
 mod founding;

@@ -44,6 +44,7 @@ impl Catalog {
         self.unheard.push((unheard, next_volume));
         self.next_volume = next_volume;
         self.relocations.clear();
+        self.rulings.clear();
         self.evidence.unconfirmed.clear();
         let what = format!(
             "forced generation {}: the in-sync sets of {} volumes count no more until a replica is named for each",

@@ -129,6 +129,22 @@ impl Catalog {
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
+    pub(super) fn mend_volume(&mut self, id: VolumeId, from: NodeId) -> Result<Outcome, Refusal> {
+        let (volume, node) = (self.volume(id)?, self.node_name(from));
+        let name = &volume.name;
+        let right = volume.in_sync.iter().find(|replica| replica.node == from);
+        let Some(right) = right.copied().filter(|_| !self.is_unproven(id)) else {
+            return Err(Refusal::Invalid(format!(
+                "{node} holds no in-sync replica of volume {name}, so nothing can be mended from it: see domain-ctl describe volume {name}"
+            )));
+        };
+        let what = format!(
+            "named the replica on {node} as right where the replicas of volume {name} differ"
+        );
+        self.rulings.insert(id, (right, self.revision));
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
     pub(super) fn change_policy(
         &mut self,
         id: VolumeId,
@@ -257,6 +273,7 @@ impl Catalog {
         self.unproven.remove(&id);
         self.drop_mark(id);
         self.relocations.remove(&id);
+        self.rulings.remove(&id);
         Ok(Outcome::Audited(Answer::Done, what))
     }
 }

@@ -393,7 +393,6 @@ impl<R> Mirror<R> {
         {
             self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
         }
-        self.on_comparison_terms(context.catalog);
         self.measure_view(&view);
         self.tell_of_set(context, &view);
         // What is kept of absent replicas is for their return; those that were removed do not come back to it.

@@ -253,3 +253,54 @@ fn what_a_resync_has_yet_to_copy_is_not_counted_as_bad() {
     assert_eq!(world.status(1, 1).checksum_errors, 1);
     assert!(world.has_event(1, "from block 200 on"));
 }
+
+#[test]
+fn records_that_overtake_a_question_are_no_difference() {
+    let mut world = idle(11);
+    world.attach(0, 1);
+    world.questions_stand_still = true;
+    world.set_scrub(1, FAST);
+    world.run_for(Duration::from_millis(20));
+    // When the answer comes, the asker has applied the first, and has the second in doubt.
+    world.write(0, 1, 3, 1, 9).unwrap();
+    world.write(0, 1, 4, 1, 9).unwrap();
+    world.questions_stand_still = false;
+    pass(&mut world, 1);
+    assert!(!world.has_event(1, "DIFFERENT"), "{:#?}", world.events);
+}
+
+#[test]
+fn a_resync_ends_the_pause_of_the_scrub() {
+    let mut world = idle(12);
+    pass(&mut world, 1);
+    world.attach(0, 1);
+    world.link_is_down = true;
+    world.write(0, 1, 200, 1, 9).unwrap();
+    world.reconnect();
+    world.run_until("a pass", |world| {
+        world.has_event(1, "after its resync: 0 bytes")
+    });
+}
+
+#[test]
+fn an_operators_word_mends_what_was_known_and_nothing_later() {
+    let mut world = idle(13);
+    world.crash(1);
+    make_hole(&mut world, 1);
+    world.start(1);
+    falsify(&mut world, 0, 17);
+    pass(&mut world, 1);
+    falsify(&mut world, 1, 40);
+    world.attach(0, 1);
+    assert!(world.mend(1, 1));
+    world.run_for(SECOND);
+    assert_differing(&world, &[32]);
+    world.crash(0);
+    world.start(0);
+    pass(&mut world, 0);
+    assert_differing(&world, &[32]);
+    world.attach(0, 1);
+    assert!(world.holds(0, 1, 0, BLOCKS_A_MIB, 7) && world.holds(0, 1, FAR, 1, 0));
+    world.deactivate(1);
+    assert!(!world.mend(1, 1), "it is not in sync");
+}

@@ -59,6 +59,8 @@ pub struct World {
     pub link_is_down: bool,
     /// Frames between the nodes are on their way until it is so no more.
     pub link_stands_still: bool,
+    /// The same for the resync lane alone: records overtake questions.
+    pub questions_stand_still: bool,
     /// How long the second node's records are on their way: what is copied overtakes them.
     pub records_take: Duration,
     /// These records and what follows them in order, each with when it was sent.
@@ -112,6 +114,7 @@ impl World {
             demoted: Vec::new(),
             link_is_down: false,
             link_stands_still: false,
+            questions_stand_still: false,
             records_take: Duration::ZERO,
             records: VecDeque::new(),
             stopped: None,
@@ -423,7 +426,7 @@ impl World {
             }
         }
         for (to, volume, lane, bytes) in frames {
-            if self.stopped == Some(to) {
+            if self.stopped == Some(to) || (self.questions_stand_still && lane == Lane::Resync) {
                 self.frames.push_back((to, volume, lane, bytes));
                 continue;
             }

@@ -3,7 +3,7 @@
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
-use crate::api::{majority, rollbacks, volumes};
+use crate::api::{differences, majority, rollbacks, volumes};
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
     Volume, size, timestamp,
@@ -23,6 +23,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     };
     let mut remedies = story.service_remedies();
     remedies.extend(story.sync_remedies());
+    remedies.extend(differences::remedies(facts, id, record));
     let mut said = BTreeSet::new();
     remedies.retain(|remedy| said.insert(remedy.command.clone()));
     Explanation {
@@ -73,6 +74,7 @@ impl Story<'_> {
             facts.extend(bad_blocks(replica));
             facts.extend((replica.disk.overwritten).map(|what| overwritten(&replica.node, what)));
         }
+        facts.extend(differences::findings(self.facts, self.id, self.record));
         if !self.facts.confirmed {
             facts.push(format!(
                 "no majority of kvdb's voters answers ({}): this may be old, and nothing can be committed",

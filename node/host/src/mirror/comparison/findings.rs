@@ -36,8 +36,8 @@ pub(in crate::mirror) struct Findings {
     /// From which.
     pub(super) others: BTreeSet<NodeId>,
     pub(super) ruling: Option<Ruling>,
-    /// The number of the last ruling that it heard of: each counts once.
-    pub(super) ruling_heard: u64,
+    /// The generation and revision of the last ruling that it heard of: each counts once.
+    pub(super) ruling_heard: (usize, u64),
 }
 
 /// [`Findings`] in a checkpoint.
@@ -48,7 +48,7 @@ pub(in crate::mirror) struct StoredFindings {
     differing: Option<Vec<u8>>,
     others: BTreeSet<NodeId>,
     ruling: Option<(ReplicaId, Vec<u8>)>,
-    ruling_heard: u64,
+    ruling_heard: (usize, u64),
 }
 
 impl Findings {

@@ -148,6 +148,12 @@ impl World {
         );
     }
 
+    /// The operator says whose replica is right. Returns whether kvdb takes that.
+    pub fn mend(&mut self, volume: u64, node: usize) -> bool {
+        let (volume, from) = (VolumeId(volume), me(node).node);
+        self.apply(Command::MendVolume { volume, from }) == Answer::Done
+    }
+
     pub fn expand(&mut self, volume: u64, mib: u64) {
         let answer = self.apply(Command::ExpandVolume {
             volume: VolumeId(volume),

@@ -1,0 +1,112 @@
+//! Replicas that are in sync and hold different data: what is said of them, and the operator's answer.
+
+use crate::api::access::ClusterAccess;
+use crate::api::changes::{operator, propose};
+use crate::api::errors::HttpError;
+use crate::api::facts::Facts;
+use crate::api::input;
+use crate::api::modify::{Asked, asked, shown};
+use crate::api::places::node_named;
+use crate::api::reads::ObservedVolume;
+use crate::api::routes::Api;
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use isthmus_api::{Comparison, MendVolume, Remedy, size};
+use isthmus_catalog::{Command, VolumeRecord};
+use isthmus_engine::{NodeId, VolumeId};
+use std::sync::Arc;
+
+/// POST /v1/volumes/{name}/mend
+pub async fn mend<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<Json<ObservedVolume>, HttpError> {
+    let asked: Asked<MendVolume> = asked(&api, &name, &headers, &bytes).await?;
+    let command = Command::MendVolume {
+        volume: asked.volume,
+        from: node_named(&asked.catalog, &asked.wanted.from)?,
+    };
+    let cause = operator(&headers, input::reason(&asked.wanted.reason)?);
+    propose(&api, asked.id, cause, command).await?;
+    shown(&api, &name).await
+}
+
+/// Whether some replica of the volume says that it differs from another.
+pub fn are_known(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> bool {
+    compared(facts, id, record).any(|(_, it)| it.differing_bytes > 0)
+}
+
+/// The alarm, and what to do; both empty if nothing differs.
+pub fn problem(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (String, String) {
+    let mut all = compared(facts, id, record);
+    let first = all.find_map(|(node, comparison)| difference(facts, node, comparison));
+    first.map_or_else(Default::default, |difference| {
+        (
+            format!("REPLICAS DIFFER: {difference}"),
+            format!("say which is right: {}", command(record, "NODE")),
+        )
+    })
+}
+
+/// What each replica has found, and mended.
+pub fn findings(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<String> {
+    let mut findings = Vec::new();
+    for (node, comparison) in compared(facts, id, record) {
+        findings.extend(difference(facts, node, comparison));
+        if comparison.mended_blocks > 0 {
+            findings.push(format!("{} blocks differed at {} and were mended from another replica: its log has the ranges", comparison.mended_blocks, facts.node_name(node)));
+        }
+    }
+    findings
+}
+
+/// The answers that an operator can give.
+pub fn remedies(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<Remedy> {
+    if !are_known(facts, id, record) {
+        return Vec::new();
+    }
+    let nodes = record.in_sync.iter().map(|it| facts.node_name(it.node));
+    let remedies = nodes.map(|node| Remedy {
+        command: command(record, &node),
+        consequence: format!(
+            "where they differ, the other replicas take what {node} holds, and lose their own"
+        ),
+    });
+    remedies.collect()
+}
+
+fn command(record: &VolumeRecord, node: &str) -> String {
+    format!("domain-ctl mend volume {} --from {node}", record.name)
+}
+
+fn compared<'a>(
+    facts: &'a Facts,
+    id: VolumeId,
+    record: &'a VolumeRecord,
+) -> impl Iterator<Item = (NodeId, &'a Comparison)> {
+    let nodes = record.replicas.iter().copied();
+    nodes.filter_map(move |node| Some((node, facts.runtime(node, id)?.disk.comparison.as_ref()?)))
+}
+
+fn difference(facts: &Facts, node: NodeId, comparison: &Comparison) -> Option<String> {
+    if comparison.differing_bytes == 0 {
+        return None;
+    }
+    let others = comparison.differs_from.iter();
+    let others: Vec<String> = others.map(|id| facts.node_name(NodeId(*id))).collect();
+    let ranges = comparison.differing.iter().map(|range| {
+        let last = range.offset.saturating_add(range.bytes.saturating_sub(1));
+        format!("{} to {last}", range.offset)
+    });
+    Some(format!(
+        "{} holds other data than {} within bytes {} ({} in all), and no write explains it",
+        facts.node_name(node),
+        others.join(", "),
+        ranges.collect::<Vec<_>>().join(", "),
+        size::format(comparison.differing_bytes)
+    ))
+}
