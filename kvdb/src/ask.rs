@@ -164,7 +164,7 @@ impl<R: Runtime> Shared<R> {
         question: &Question,
         deadline: InstantOf<R>,
     ) -> Result<Reply<R>, String> {
-        self.may_ask()?;
+        self.may_put(question)?;
         let mut leader = None;
         let mut last = match self.answer_as_leader(question, deadline).await {
             Reply::NotLeader { leader: known } => {

@@ -23,7 +23,12 @@ const ARROWS: [(&str, &[&str]); 19] = [
     ("isthmus-catalog", &["isthmus-engine", "isthmus-mutation"]),
     (
         "isthmus-kvdb",
-        &["isthmus-engine", "isthmus-journal", "isthmus-catalog"],
+        &[
+            "isthmus-engine",
+            "isthmus-journal",
+            "isthmus-catalog",
+            "isthmus-mutation",
+        ],
     ),
     ("isthmus-api", &[]),
     ("isthmus-config", &["isthmus-engine", "isthmus-catalog"]),

@@ -1,6 +1,6 @@
 //! Which of Raft's messages reach a member that has not proven yet that it is current.
 
-use isthmus_catalog::{Finding, Level};
+use isthmus_catalog::{Command, Finding, Level};
 use isthmus_engine::NodeId;
 use openraft::raft::AppendEntriesRequest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use crate::handle::{Kvdb, Shared};
 use crate::log_store::EntryName;
 use crate::metrics::members;
 use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
-use crate::wire::Protocol;
+use crate::wire::{Protocol, Question};
 
 const CALLING: &str = "this node waits to hear what the other voters hold";
 const OUTVOTED: &str = "this node has committed what kvdb's leader lacks";
@@ -44,6 +44,8 @@ pub(crate) struct Gate<R: Runtime> {
     met: Option<BTreeMap<NodeId, u64>>,
     /// Who has spoken to it while it called: its own log may not know them.
     pub(super) knocked: BTreeSet<NodeId>,
+    /// Nodes without which it went on, until the catalog knows.
+    pub(super) unheard: BTreeSet<NodeId>,
     /// Peers whose sessions have ended since `led_at`.
     parted: BTreeSet<NodeId>,
     /// When it last followed a leader, or led a majority.
@@ -64,6 +66,7 @@ impl<R: Runtime> Gate<R> {
             was_outlived: !calls_the_roll,
             met: calls_the_roll.then(BTreeMap::new),
             knocked: BTreeSet::new(),
+            unheard: BTreeSet::new(),
             parted: BTreeSet::new(),
             led_at: runtime::now::<R>(),
         }
@@ -124,6 +127,16 @@ impl<R: Runtime> Shared<R> {
             Admission::Outvoted => Err(OUTVOTED),
             _ if !gate.was_admitted => Err(CALLING),
             _ => Ok(()),
+        }
+    }
+
+    /// The same for one question. A start waits for the note of who was silent: if it is refused, this process ends, and the next one finds a leader.
+    pub(crate) fn may_put(&self, question: &Question) -> Result<(), &'static str> {
+        let is_start =
+            matches!(question, Question::Propose(it) if matches!(it.command, Command::Start(_)));
+        match is_start && !self.gate.lock().unheard.is_empty() {
+            true => Err("this node first tells kvdb which voters were silent"),
+            false => self.may_ask(),
         }
     }
 

@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use isthmus_catalog::{Cause, Command, Request};
 use isthmus_engine::NodeId;
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 use std::sync::Weak;
 
@@ -10,6 +11,7 @@ use super::gate::Admission;
 use super::tally::{Call, Presence, Tally};
 use crate::group::MemberId;
 use crate::handle::{Kvdb, Shared};
+use crate::log_store::EntryName;
 use crate::metrics::members;
 use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
 use crate::wire::{self, Message, Reply};
@@ -18,15 +20,15 @@ use crate::wire::{self, Message, Reply};
 struct Rounds<R: Runtime> {
     /// Since when it could go on, and waits for silent members only.
     waits_since: Option<InstantOf<R>>,
-    /// Voters without which it went on, until the catalog knows.
-    unheard: BTreeSet<NodeId>,
+    /// If it went on as the only voter: the members that have not answered since. They may have got their votes back.
+    missed: BTreeSet<NodeId>,
 }
 
 /// Runs until kvdb is dropped, or stops.
 pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
     let mut rounds = Rounds::<R> {
         waits_since: None,
-        unheard: BTreeSet::new(),
+        missed: BTreeSet::new(),
     };
     while let Some(shared) = shared.upgrade() {
         let kvdb = Kvdb { shared };
@@ -36,6 +38,13 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
             Admission::Outvoted => return,
             // Raft has not told yet what it found on the disk.
             _ if metrics.voters.is_empty() => heartbeat / 2,
+            Admission::Calling if Mutation::SkipRollCall.is_on() => {
+                let mut gate = kvdb.shared.gate.lock();
+                gate.was_admitted = true;
+                gate.note_contact();
+                kvdb.shared.admit(&mut gate, Admission::Current);
+                heartbeat
+            }
             Admission::Calling | Admission::CatchingUp => {
                 let tally = kvdb.shared.call_the_roll().await;
                 rounds.count(&kvdb.shared, &tally);
@@ -48,7 +57,11 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
                 {
                     kvdb.shared.gate.lock().note_contact();
                 }
-                Box::pin(rounds.tell_catalog(&kvdb)).await;
+                Box::pin(Rounds::tell_catalog(&kvdb)).await;
+                if !rounds.missed.is_empty() && !Mutation::LeadOnAlone.is_on() {
+                    let tally = Box::pin(kvdb.shared.call_the_roll()).await;
+                    rounds.count_latecomers(&kvdb.shared, &tally);
+                }
                 heartbeat
             }
         };
@@ -59,8 +72,9 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
 
 impl<R: Runtime> Rounds<R> {
     fn count(&mut self, kvdb: &Shared<R>, tally: &Tally) {
-        let mut awaited = kvdb.awaited().into_iter();
-        let all_answer = awaited.all(|node| tally.others.contains_key(&node));
+        let mut silent = kvdb.awaited();
+        silent.retain(|node| !tally.others.contains_key(node));
+        let (all_answer, catalog) = (silent.is_empty(), kvdb.catalog());
         let mut gate = kvdb.gate.lock();
         for (node, other) in &tally.others {
             gate.meet(*node, other.process);
@@ -88,7 +102,15 @@ impl<R: Runtime> Rounds<R> {
             {
                 return;
             }
-            self.unheard.extend(tally.unheard());
+            gate.unheard.extend(tally.unheard());
+            if tally.votes_alone() && !is_proven {
+                let active = silent
+                    .iter()
+                    .filter(|node| catalog.in_active_domain(**node));
+                gate.unheard
+                    .extend(active.filter(|_| tally.others.is_empty()));
+                self.missed = silent;
+            }
             gate.floor = tally.newest().max(gate.committed);
             gate.was_admitted = true;
             gate.note_contact();
@@ -100,12 +122,22 @@ impl<R: Runtime> Rounds<R> {
         kvdb.admit(&mut gate, Admission::Current);
     }
 
+    /// Nothing is committed without the only voter. If something was, there are two groups, and this one ends.
+    fn count_latecomers(&mut self, kvdb: &Shared<R>, tally: &Tally) {
+        self.missed
+            .retain(|node| tally.votes_alone() && !tally.others.contains_key(node));
+        let lacks = |id| !kvdb.log.holds(EntryName { id, request: None });
+        if tally.votes_alone() && tally.committed_by_voters().any(lacks) {
+            kvdb.admit(&mut kvdb.gate.lock(), Admission::Outvoted);
+        }
+    }
+
     /// Says without whom this member went on; or that it agrees, where others went on without it.
-    async fn tell_catalog(&mut self, kvdb: &Kvdb<R>) {
+    async fn tell_catalog(kvdb: &Kvdb<R>) {
         let (node, catalog) = (kvdb.member().node, kvdb.catalog());
         let mut unconfirmed = catalog.evidence.unconfirmed.values();
-        let command = if !self.unheard.is_empty() {
-            let silent = self.unheard.clone();
+        let silent = kvdb.shared.gate.lock().unheard.clone();
+        let command = if !silent.is_empty() {
             Command::WentOnWithout { node, silent }
         } else if unconfirmed.any(|silent| silent.contains(&node)) {
             Command::Agrees { node }
@@ -124,7 +156,7 @@ impl<R: Runtime> Rounds<R> {
         };
         let within = kvdb.shared.config.election_timeout;
         if kvdb.propose_request(request, within).await.is_ok() {
-            self.unheard.clear();
+            kvdb.shared.gate.lock().unheard.clear();
         }
     }
 }

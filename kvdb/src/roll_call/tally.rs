@@ -83,6 +83,18 @@ impl Tally {
             .max()
     }
 
+    /// Whether this member is the only voter by its own log.
+    pub fn votes_alone(&self) -> bool {
+        self.own.voters == [BTreeSet::from([self.me])]
+    }
+
+    /// What others know as committed that vote by their own logs.
+    pub fn committed_by_voters(&self) -> impl Iterator<Item = LogId> {
+        (self.others.iter())
+            .filter(|(node, other)| other.counts_as_voter(**node))
+            .filter_map(|(_, other)| other.committed)
+    }
+
     fn best_informed(&self) -> &Presence {
         let all = self.others.values().chain([&self.own]);
         all.max_by_key(|one| one.last).unwrap_or(&self.own)

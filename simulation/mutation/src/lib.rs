@@ -108,11 +108,23 @@ pub enum Mutation {
     BelieveEarlierStarts,
     /// Who waits until all promises are over waits for its own lease, not for the longest in the cluster.
     ForgetLongestLease,
+    /// A start is accepted if it counts higher than the last one, whatever lives it shows (I13).
+    IgnoreLives,
+    /// A member does not compare itself with kvdb's marks (I13).
+    IgnoreMarks,
+    /// A member of kvdb takes part without asking the others what they hold (I13).
+    SkipRollCall,
+    /// A node marks volumes of which kvdb knows everything.
+    MarkIdleVolumes,
+    /// Any start counts as proof that the node's process before is gone, also that of a clone (I13).
+    ForgetOriginal,
+    /// The only voter of kvdb never asks those again that were silent at its start (I13).
+    LeadOnAlone,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 50] = [
+    pub const ALL: [Mutation; 56] = [
         Mutation::AcknowledgeBeforePeers,
         Mutation::ShrinkWithoutCommit,
         Mutation::AcknowledgeDuringShrink,
@@ -163,6 +175,12 @@ impl Mutation {
         Mutation::FailOverWithLoss,
         Mutation::BelieveEarlierStarts,
         Mutation::ForgetLongestLease,
+        Mutation::IgnoreLives,
+        Mutation::IgnoreMarks,
+        Mutation::SkipRollCall,
+        Mutation::MarkIdleVolumes,
+        Mutation::ForgetOriginal,
+        Mutation::LeadOnAlone,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

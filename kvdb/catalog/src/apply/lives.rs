@@ -5,6 +5,7 @@ use crate::command::{Answer, Refusal};
 use crate::evidence::{Renewal, Rollback, Start};
 use crate::record::{Catalog, starts_counted};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 
 impl Catalog {
@@ -54,7 +55,7 @@ impl Catalog {
             let rollback = self.evidence.rollbacks.get(&node);
             rollback.is_some_and(|rollback| rollback.retired.contains(&incarnation))
         };
-        match is_other_past {
+        match is_other_past && !Mutation::IgnoreLives.is_on() {
             true => Err(Refusal::RolledBack { node, ours, theirs }),
             false => Ok(record.incarnation),
         }
@@ -64,7 +65,8 @@ impl Catalog {
     fn may_still_serve(&self, start: &Start) -> Vec<(VolumeId, BTreeSet<ReplicaId>)> {
         let node = start.replica.node;
         let is_gone = self.boots.get(&node) == Some(&start.boot)
-            && self.evidence.locks.get(&node) == Some(&start.lock);
+            && self.evidence.locks.get(&node) == Some(&start.lock)
+            || Mutation::ForgetOriginal.is_on();
         (self.volumes.iter())
             .filter(|(_, volume)| !is_gone && volume.opened)
             .filter(|(_, volume)| volume.primary == Some(start.replica))

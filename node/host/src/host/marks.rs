@@ -6,6 +6,7 @@ use crate::proposal::command_of;
 use isthmus_catalog::{Catalog, Command, Holding, Level, Sighting, VolumeRecord};
 use isthmus_engine::{Position, Proposal, Time, VolumeId};
 use isthmus_journal::Disk;
+use isthmus_mutation::Mutation;
 use std::time::Duration;
 
 /// From one command with marks to the next.
@@ -26,6 +27,9 @@ pub(super) struct Marking {
 impl<D: Disk, R> Host<D, R> {
     /// A volume whose replica here lacks what kvdb knows it to have held.
     pub(super) fn behind_its_mark(&self, catalog: &Catalog) -> Option<VolumeId> {
+        if Mutation::IgnoreMarks.is_on() {
+            return None;
+        }
         let mut marks = catalog.evidence.marks.iter();
         let behind = marks.find(|(volume, mark)| {
             let record = catalog.volumes.get(volume);
@@ -122,7 +126,8 @@ impl<D: Disk, R> Host<D, R> {
         let mirror =
             mirror.filter(|it| !is_led && it.engine().configuration().epoch <= record.epoch)?;
         let committed = mirror.committed();
-        (self.catalog.moves_mark(id, self.me, committed)).then_some(Sighting::Committed(committed))
+        (self.catalog.moves_mark(id, self.me, committed) || Mutation::MarkIdleVolumes.is_on())
+            .then_some(Sighting::Committed(committed))
     }
 
     fn holding(&self, mirror: &Mirror<R>) -> Holding {
