@@ -5,9 +5,11 @@
 
 mod acknowledging;
 mod bounds;
+pub mod currency;
 mod failing_over;
 mod flushing;
 pub mod history;
+pub mod marking;
 mod progress;
 mod replicas;
 mod sectors;
@@ -189,7 +191,14 @@ impl Checkers {
         self.all_is_well = true;
     }
 
-    fn stamp(&mut self) -> Stamp {
+    /// All nodes went back together: epochs are given out again.
+    pub fn all_went_back(&mut self) {
+        self.acknowledging = Acknowledging::default();
+        self.serving = Serving::default();
+    }
+
+    /// This moment.
+    pub fn stamp(&mut self) -> Stamp {
         self.stamp += 1;
         self.stamp
     }

@@ -3,30 +3,35 @@
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
 //! as they ship, or an atomic stand-in), `operator` (domains go and come), `policy` (lost ones go without it), `generations` (one node goes on
-//! alone), `clients`, `faults`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
+//! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `settling` (everything heals, and must become well).
 
 mod clients;
+mod clones;
 mod faults;
 mod generations;
 mod kvdb;
 mod link;
+mod marks;
 mod node;
 mod nodes;
 mod operator;
 mod outlet;
 mod policy;
+mod rollbacks;
 mod settling;
 mod versions;
 mod waiting;
 
 use crate::checkers::Checkers;
+use crate::group::Store;
 use crate::group::forming::NAMES;
 use crate::scenario::Scenario;
 use crate::schedule::Schedule;
 use crate::timeline::{Recording, Timeline};
 use clients::Clients;
 use generations::Generations;
+use isthmus_engine::Incarnation;
 use isthmus_simulated_disk::Random;
 use kvdb::Kvdb;
 use link::Links;
@@ -134,6 +139,12 @@ pub struct Summary {
     pub gone_back: u64,
     /// Losses of power at all members of a set, of volumes whose writes are answered when they are held.
     pub kernels_lost: u64,
+    /// Disks that went back in time.
+    pub restored: u64,
+    /// Stores that found it out.
+    pub renewed: u64,
+    /// Runs that ended early because kvdb lost what it had committed, within its bound.
+    pub forked: u64,
 }
 
 impl Summary {
@@ -157,6 +168,9 @@ impl Summary {
             (&mut self.risen, other.risen),
             (&mut self.gone_back, other.gone_back),
             (&mut self.kernels_lost, other.kernels_lost),
+            (&mut self.restored, other.restored),
+            (&mut self.renewed, other.renewed),
+            (&mut self.forked, other.forked),
         ] {
             *sum += more;
         }
@@ -175,6 +189,9 @@ pub struct Simulation {
     kvdb: Kvdb,
     operator: Operator,
     generations: Generations,
+    witness_store: Store,
+    rollbacks: rollbacks::Rollbacks,
+    originals: Vec<clones::Original>,
     clients: Clients,
     settling: Option<Settling>,
     /// Where nothing befalls anybody.
@@ -212,6 +229,9 @@ impl Simulation {
             kvdb,
             operator: Operator::default(),
             generations: Generations::default(),
+            witness_store: Store::new(Incarnation(3), 1),
+            rollbacks: rollbacks::Rollbacks::default(),
+            originals: Vec::new(),
             clients,
             settling: None,
             well_sites,
@@ -260,6 +280,7 @@ impl Simulation {
             }
             self.timeline.mix(self.schedule.now());
             self.take(event);
+            self.end_after_fork();
         }
         if self.failure.is_none()
             && let Err((rule, what)) = self.checkers.at_the_end()

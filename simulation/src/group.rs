@@ -5,8 +5,8 @@
 //! takes what came of it ([`Group::take_outputs`]). Replaced are: the transport (calls get lost, late, or cut off), the kernel's disk, the
 //! process (an executor), and the clock. Everything above these seams is the code of `isthmusd`.
 //!
-//! Reading order: `plan`, `process` (one life of a member), `shared_disk`, `wires`, `calls`, `released` (who runs the version before), [`forming`] (a new cluster), `generations` (one goes
-//! on alone), [`soak`] (a group alone, under everything).
+//! Reading order: `plan`, `store`, `process` (one life of a member), `shared_disk`, `wires`, `calls`, `released` (who runs the version before), [`forming`] (a new cluster), `generations` (one goes
+//! on alone), `rollbacks` (disks go back), [`soak`] (a group alone, under everything).
 
 mod calls;
 pub mod forming;
@@ -14,8 +14,10 @@ mod generations;
 mod plan;
 mod process;
 mod released;
+mod rollbacks;
 mod shared_disk;
 pub mod soak;
+mod store;
 mod wires;
 
 use crate::checkers::history::{Begun, History};
@@ -32,7 +34,7 @@ use isthmus_simulated_disk::{Random, Temper};
 use parking_lot::Mutex;
 use process::{CallAnswer, Process, Said, Service};
 use shared_disk::SharedDisk;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +42,8 @@ use wires::Wires;
 
 pub use plan::{GroupPlan, Output, Version};
 pub use process::Formation;
+pub use rollbacks::MemberCopy;
+pub use store::Store;
 pub use wires::{MEMBERS, MEMBERS_MAX, WiresPlan};
 
 /// How often the sessions' state is looked at.
@@ -104,8 +108,9 @@ struct Member {
     wake_at: u64,
     /// What its process runs, or the next one.
     version: Version,
-    /// The store's incarnation and start of its present process.
-    started: (Incarnation, u64),
+    /// The store of its present process.
+    store: Store,
+    past: rollbacks::Past,
     /// Its disk holds, or it was sent, what the released version can't read.
     needs_newest: bool,
 }
@@ -130,6 +135,10 @@ pub struct Group {
     versions: Versions,
     /// Whether any member has run the released version.
     is_mixed: bool,
+    /// Who votes, by the last leader's word.
+    voters: BTreeSet<NodeId>,
+    /// Whether disks went back so that kvdb may lose what it had committed.
+    may_fork: bool,
     outputs: Vec<Output>,
     hash: u64,
     failure: Option<String>,
@@ -164,7 +173,8 @@ impl Group {
             backlog: VecDeque::new(),
             wake_at: u64::MAX,
             version: Version::default(),
-            started: (Incarnation(0), 0),
+            store: Store::new(Incarnation(0), 0),
+            past: rollbacks::Past::default(),
             needs_newest: false,
         };
         let members = (0..plan.members)
@@ -188,6 +198,8 @@ impl Group {
             votes: Votes::default(),
             versions: Versions::default(),
             is_mixed: false,
+            voters: BTreeSet::new(),
+            may_fork: false,
             outputs: Vec::new(),
             hash: 0,
             failure: None,
@@ -242,11 +254,15 @@ impl Group {
     pub fn failure(&self) -> Option<String> {
         let broken = self.failure.clone();
         let broken_history = |(_, history): &(Lineage, Arc<Mutex<History>>)| {
-            history.lock().broken().map(str::to_owned)
+            history
+                .lock()
+                .broken()
+                .filter(|_| !self.may_fork)
+                .map(str::to_owned)
         };
         let broken = broken.or_else(|| self.histories.iter().find_map(broken_history))?;
         let metrics: Vec<_> = (0..self.members.len())
-            .map(|member| self.metrics(member))
+            .map(|member| (self.admission(member), self.metrics(member)))
             .collect();
         Some(format!("{broken}\n  members: {metrics:#?}"))
     }
@@ -331,6 +347,12 @@ impl Group {
         starts: u64,
         formation: Option<Formation>,
     ) -> u64 {
+        self.start_on(index, Store::new(incarnation, starts), formation)
+    }
+
+    /// The same, for a store with a past.
+    pub fn start_on(&mut self, index: usize, started: Store, formation: Option<Formation>) -> u64 {
+        let incarnation = started.seat();
         let now = self.now();
         let (seed, client) = (self.random.next_u64(), self.random.next_u64());
         let identity = self.random.next_u64();
@@ -343,6 +365,7 @@ impl Group {
         let mut config = KvdbConfig::new(member.node, incarnation, client, nodes);
         config.lineage = member.lineage.clone();
         config.folder = generations::folder(&member.lineage);
+        config.forms_at = plan.forms_at;
         config.snapshot_entries = plan.snapshot_entries;
         config.election_timeout = plan.election_timeout;
         let store = Some((incarnation, member.lineage.clone()));
@@ -357,11 +380,11 @@ impl Group {
             member.formatted = store;
         }
         let (life, node, version) = (member.life, member.node, member.version);
-        member.started = (incarnation, starts);
+        member.store = started.clone();
         let history = self.history_of(index);
         let is_released = version.is_released();
         self.versions
-            .starts(node, (incarnation, starts), is_released);
+            .starts(node, (started.incarnation, started.starts), is_released);
         let member = &mut self.members[index];
         let observe = move |applied: u64, catalog: &Catalog| {
             history.lock().applied(index, life, applied, catalog);
@@ -370,7 +393,7 @@ impl Group {
             seed,
             member.clock.at(now).0,
             config,
-            (starts, BootId(member.boot), version),
+            (started, BootId(member.boot), version),
             member.disk.clone(),
             Box::new(observe),
             formation,
@@ -554,7 +577,10 @@ impl Group {
                     self.run(to);
                 }
             }
-            Event::Sessions => self.look_at_sessions(),
+            Event::Sessions => {
+                self.look_at_sessions();
+                self.look_at_roll_calls();
+            }
             Event::Look => {
                 self.schedule.after(LOOK, Event::Look);
                 for index in 0..self.members.len() {
@@ -676,6 +702,7 @@ impl Group {
                 self.fail(format!("member {index} (life {life}): {refusal}"));
             }
             Said::TooOld(_) => self.is_too_old(index),
+            Said::WentBack(finding) => self.is_found_out(index, finding),
             Said::Registered => {
                 self.mix(index as u64);
                 self.outputs.push(Output::Registered {

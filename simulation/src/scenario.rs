@@ -3,20 +3,22 @@
 //!
 //! Written down, so that a failure can be made smaller by leaving things out (`shrink`), and kept as a transcript that people can read
 //! (`scenarios/`). Modules: `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
-//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `text` (as lines of text, and back).
+//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `text` (as lines of text, and back).
 
 mod drawing;
 mod edges;
 mod late;
+mod rollbacks;
 mod sites;
 mod text;
 mod troubles;
 mod versions;
 
 use crate::checkers::Kind;
+use crate::group::Version;
 use crate::schedule::MICROSECOND;
 use isthmus_catalog::failover::Policy;
-use isthmus_catalog::{Command, Durability, OnPeerLoss, VolumePolicy};
+use isthmus_catalog::{Command, Durability, Level, OnPeerLoss, VolumePolicy};
 use isthmus_engine::{DomainId, Settings};
 use isthmus_journal::Shape;
 use isthmus_simulated_disk::{Ailment, Course};
@@ -91,6 +93,9 @@ pub struct World {
     /// From one pass of the scrub to the next, where that is within a run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scrub_pause_us: Option<Micros>,
+    /// The level at which a cluster without `versions` begins. None: the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub level: Option<Level>,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.
@@ -126,6 +131,21 @@ pub enum KvdbKind {
 }
 
 impl World {
+    /// The level at which the cluster begins.
+    #[must_use]
+    pub fn forms_at(&self) -> Level {
+        self.level
+            .filter(|_| self.versions.is_none())
+            .unwrap_or(Level::FIRST)
+    }
+
+    /// What the nodes run, where that is the same for all.
+    #[must_use]
+    pub fn version(&self) -> Version {
+        let lease_ms = u32::try_from(self.lease_ms).unwrap_or(u32::MAX);
+        Version::Newest { lease_ms }
+    }
+
     /// The protocol's times.
     #[must_use]
     pub fn settings(&self) -> Settings {
@@ -332,6 +352,12 @@ pub enum Fault {
     SlowPeer { node: usize, for_us: Micros },
     /// A disk is replaced by an empty one, where no volume would be lost by it.
     ReplaceDisk { node: usize, for_us: Micros },
+    /// A snapshot is taken of all that a node stores, whether it runs or not.
+    Snapshot { node: usize },
+    /// These nodes lose power, and each starts from its last snapshot: after this time, or up to twice as long.
+    Restore { nodes: NodeSet, for_us: Micros },
+    /// A data node is cut off for good and runs on; a clone starts from its last snapshot.
+    Clone { node: usize, for_us: Micros },
     /// These nodes are cut off from those (where none are named, from all others), also for kvdb; `one_way`: only what they send is lost.
     Partition {
         apart: NodeSet,
@@ -364,12 +390,15 @@ impl Fault {
             | Fault::ReadOnlyDisk { node, .. }
             | Fault::SlowDisk { node, .. }
             | Fault::SickDisk { node, .. }
+            | Fault::Snapshot { node }
+            | Fault::Clone { node, .. }
             | Fault::SlowPeer { node, .. }
             | Fault::ReplaceDisk { node, .. } => Some(node),
             Fault::PowerLossAtBoth { .. }
             | Fault::Cut { .. }
             | Fault::CutOneWay { .. }
             | Fault::Flap
+            | Fault::Restore { .. }
             | Fault::SlowLink { .. }
             | Fault::LateFrames { .. }
             | Fault::Bursts { .. }
@@ -507,6 +536,12 @@ impl Scenario {
     pub fn is_large(&self) -> bool {
         let forces = |planned: &PlannedWish| matches!(planned.wish, Wish::ForceGeneration { .. });
         self.world.nodes() > 3 || self.wishes.iter().any(forces)
+    }
+
+    /// Whether disks go back in time.
+    #[must_use]
+    pub fn has_rollbacks(&self) -> bool {
+        (self.faults.iter()).any(|planned| matches!(planned.fault, Fault::Snapshot { .. }))
     }
 
     /// When faults end, in nanoseconds.

@@ -51,7 +51,15 @@ fn a_leader_that_restarts_at_once_does_not_lead_on_in_its_old_term() {
 }
 
 fn formed(seed: u64) -> (Group, usize) {
-    let mut group = Group::new(seed, GroupPlan::default());
+    formed_at(seed, catalog::Level::NEWEST)
+}
+
+fn formed_at(seed: u64, forms_at: catalog::Level) -> (Group, usize) {
+    let plan = GroupPlan {
+        forms_at,
+        ..GroupPlan::default()
+    };
+    let mut group = Group::new(seed, plan);
     group
         .form(&[1, 2, 3].map(Incarnation), &[1; MEMBERS])
         .unwrap();
@@ -137,7 +145,7 @@ fn a_leader_that_only_one_voter_has_lost_leads_on() {
 #[test]
 fn a_new_leader_raises_the_level_by_nothing_that_is_out_of_date() {
     for seed in 0..20 {
-        let (mut group, leader) = formed(seed);
+        let (mut group, leader) = formed_at(seed, catalog::Level::FIRST);
         let before = group.newest();
         let reports = before.nodes.iter().map(|(node, record)| {
             let (starts, terms) = (record.starts, Version::default().terms());
@@ -159,6 +167,26 @@ fn a_new_leader_raises_the_level_by_nothing_that_is_out_of_date() {
         group.advance(group.now() + 5 * SECOND);
         assert_eq!(group.failure(), None, "seed {seed}");
         assert_eq!(group.newest().level, catalog::Level::FIRST);
+    }
+}
+
+/// A start that is refused ends its process, and the next one finds a leader: nobody would say any more who was silent.
+#[test]
+fn a_voter_says_who_was_silent_before_it_registers_its_start() {
+    for seed in 0..20 {
+        let (mut group, _) = formed(seed);
+        group.advance(group.now() + SECOND);
+        group.stop(0, true);
+        group.stop(1, false);
+        group.start(1, Incarnation(2), 2, None);
+        group.advance(group.now() + 10 * SECOND);
+        let (versions, node) = (group.versions_from(0), isthmus_engine::NodeId(2));
+        let mut versions = versions.iter();
+        let started = versions.find(|it| it.nodes.get(&node).is_some_and(|it| it.starts == 2));
+        assert!(
+            started.unwrap().evidence.unconfirmed.contains_key(&node),
+            "seed {seed}"
+        );
     }
 }
 

@@ -20,6 +20,8 @@ const LATE: usize = 12;
 const LATE_FROM: u64 = 60_000_000;
 const VERSIONS: usize = 20;
 const VERSIONS_FROM: u64 = 90_000_000;
+const ROLLBACKS: usize = 20;
+const ROLLBACKS_FROM: u64 = 1_100;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -119,6 +121,19 @@ fn seeds_with_sick_disks_and_unsteady_links_break_no_rule() {
     let totals = run_all(&scenarios);
     println!("{totals:?}");
     assert!(totals.answered > 1_000 && totals.grown > 5, "{totals:?}");
+}
+
+#[test]
+fn seeds_with_disks_that_go_back_break_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = (ROLLBACKS_FROM..)
+        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
+        .filter(|(_, scenario)| scenario.has_rollbacks() && scenario.length() < 3_000)
+        .take(ROLLBACKS)
+        .collect();
+    let totals = run_all(&scenarios);
+    println!("{totals:?}");
+    assert!(totals.restored > 30 && totals.renewed > 15, "{totals:?}");
+    assert!(totals.forked < 5, "{totals:?}");
 }
 
 fn transcripts() -> Vec<PathBuf> {

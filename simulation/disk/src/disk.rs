@@ -140,6 +140,16 @@ impl SimulatedDisk {
         }
     }
 
+    /// A snapshot: another disk with what this one would hold if it lost power now. It has none of this one's ailments.
+    #[must_use]
+    pub fn snapshot(&self, seed: u64) -> SimulatedDisk {
+        let mut copy = SimulatedDisk::new(seed);
+        (copy.now, copy.slow_per_mille) = (self.now, self.slow_per_mille);
+        copy.files = self.files.clone();
+        copy.crash();
+        copy
+    }
+
     /// Kills the process but not the machine: files are closed and operations in flight may have been applied in part,
     /// but what was written stays readable, synced or not (and can still be lost by a later [`SimulatedDisk::crash`]).
     pub fn reopen(&mut self) {

@@ -15,6 +15,7 @@
 
 use super::{Kind, NEVER, Operation, Stamp};
 use isthmus_engine::VolumeId;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// What happened to which volume, and when.
@@ -32,6 +33,8 @@ pub enum Loss {
     Nothing,
     /// What was not flushed.
     Unflushed,
+    /// What was answered after this moment, at which a disk was copied that is back now. The earlier, the greater the loss.
+    Since(Reverse<Stamp>),
     /// Any write, by the operator's word; and as with `Nothing`, others may come back.
     Accepted,
 }
@@ -87,6 +90,7 @@ impl Flushing {
             let is_gone = match loss {
                 Loss::Nothing => false,
                 Loss::Unflushed => !is_kept(operation, at),
+                Loss::Since(Reverse(copied)) => operation.done > copied,
                 Loss::Accepted => true,
             };
             operation.done < at && is_gone

@@ -21,6 +21,8 @@ pub struct History {
     first: u64,
     /// By revision, from the first one.
     versions: Vec<Arc<Catalog>>,
+    /// What followed them before all members went back: a member's snapshot may bring it back.
+    undone: Vec<Arc<Catalog>>,
     /// The revision after each log index.
     revisions: BTreeMap<u64, u64>,
     /// Where each request has changed something.
@@ -51,6 +53,7 @@ impl From<Arc<Catalog>> for History {
             first: catalog.revision,
             shown: catalog.revision,
             versions: vec![catalog],
+            undone: Vec::new(),
             revisions: BTreeMap::new(),
             changes: BTreeMap::new(),
             applied: BTreeMap::new(),
@@ -71,6 +74,15 @@ impl History {
     pub fn versions_from(&self, revision: u64) -> &[Arc<Catalog>] {
         let place = self.place(revision).unwrap_or_default();
         self.versions.get(place..).unwrap_or_default()
+    }
+
+    /// All members went back: what was committed after this revision may be there or not.
+    pub fn rewind(&mut self, revision: u64) {
+        let kept = self.place(revision).map_or(1, |place| place + 1);
+        self.undone = self.versions.split_off(kept.min(self.versions.len()));
+        self.revisions.retain(|_, of| *of < revision);
+        self.changes.retain(|_, of| *of <= revision);
+        self.shown = revision;
     }
 
     fn place(&self, revision: u64) -> Option<usize> {
@@ -101,6 +113,14 @@ impl History {
             self.breaks(format!(
                 "index {index} comes to revision {known} at one member, to {revision} at member {member}"
             ));
+        }
+        if self.undone.iter().any(|undone| **undone == *catalog) {
+            let missing = self.first + self.versions.len() as u64..revision;
+            let back = self
+                .undone
+                .iter()
+                .filter(|it| missing.contains(&it.revision));
+            self.versions.extend(back.cloned());
         }
         match (self.place(revision), self.version(revision)) {
             (_, Some(known)) if **known == *catalog => {}

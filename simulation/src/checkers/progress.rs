@@ -41,6 +41,11 @@ impl Progress {
         self.epochs.remove(&(node, incarnation, volume));
     }
 
+    /// A node's disk went back, and its epochs with it.
+    pub fn forget(&mut self, node: NodeId) {
+        self.epochs.retain(|(of, ..), _| *of != node);
+    }
+
     /// The operator lets a volume go on with a replica that may lack something.
     pub fn begins_anew(&mut self, volume: VolumeId) {
         self.committed.remove(&volume);

@@ -28,6 +28,11 @@ struct Given {
 }
 
 impl Votes {
+    /// A member's disk went back, and its votes with it.
+    pub fn forget(&mut self, member: usize) {
+        self.0.retain(|(of, _), _| *of != member);
+    }
+
     /// A member's answer gives a vote.
     ///
     /// # Errors

@@ -163,6 +163,9 @@ impl Simulation {
                 }
             }
             Fault::ReplaceDisk { node, for_us } => self.lose_disk(node, for_us),
+            Fault::Snapshot { node } => self.take_snapshot(node),
+            Fault::Restore { nodes, for_us } => self.restore_disks(nodes, for_us),
+            Fault::Clone { node, for_us } => self.clone_takes_over(node, for_us),
             Fault::Partition {
                 apart,
                 from,

@@ -11,6 +11,7 @@
 
 use super::kvdb::Event as KvdbEvent;
 use super::node::{Node, SimulatedHost};
+use super::rollbacks::may_settle_by_itself;
 use super::{Event, Simulation};
 use crate::checkers::Loss;
 use crate::scenario::{Micros, WITNESS};
@@ -119,6 +120,9 @@ impl Simulation {
             let Some(record) = catalog.volumes.get(volume) else {
                 continue;
             };
+            if may_settle_by_itself(catalog, *volume, record) {
+                continue;
+            }
             let said: Vec<Evidence> = (record.replicas.iter())
                 .filter_map(|node| self.evidence(*volume, *node))
                 .collect();

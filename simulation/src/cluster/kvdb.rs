@@ -2,11 +2,12 @@
 //! simulation knows this file only.
 //!
 //! Modules: `replicated` (a [`crate::group::Group`] whose data members live and die with the cluster's nodes), `forced` (one goes on alone),
-//! `versions`, `stand_in`, `leading` (what the node that leads hears).
+//! `versions`, `rollbacks`, `stand_in`, `leading` (what the node that leads hears).
 
 mod forced;
 mod leading;
 mod replicated;
+mod rollbacks;
 mod stand_in;
 mod versions;
 
@@ -17,8 +18,8 @@ use crate::group::MEMBERS_MAX;
 use crate::group::forming::domain_of;
 use crate::scenario::{KvdbKind, Scenario, WITNESS};
 use crate::schedule::SECOND;
-use isthmus_catalog::{BootId, Catalog, Command, DomainState, Durability};
-use isthmus_engine::{Incarnation, NodeId, Proposal, ReplicaId, Time, VolumeId};
+use isthmus_catalog::{Catalog, Command, DomainState, Durability};
+use isthmus_engine::{NodeId, Proposal, ReplicaId, Time, VolumeId};
 pub(super) use leading::Leader;
 use replicated::{Replicated, WitnessEnding};
 use std::collections::BTreeMap;
@@ -102,15 +103,6 @@ impl Kvdb {
     }
 }
 
-fn started(node: NodeId, incarnation: Incarnation, starts: u64, boot: u128) -> Command {
-    Command::NodeStartedIn {
-        node,
-        incarnation,
-        starts,
-        boot: BootId(boot),
-    }
-}
-
 impl Simulation {
     /// A node's host proposes.
     pub(super) fn propose(&mut self, index: usize, volume: VolumeId, proposal: Proposal) {
@@ -148,6 +140,15 @@ impl Simulation {
         }
     }
 
+    /// A node says something that needs no answer.
+    pub(super) fn tell_kvdb(&mut self, index: usize, command: Command) {
+        if self.kvdb.replicated.is_some() {
+            self.propose_at(index, replicated::Asked::Nobody, command);
+        } else {
+            self.tell_stand_in(index, command);
+        }
+    }
+
     pub(super) fn at_kvdb(&mut self, event: Event) {
         if self.kvdb.replicated.is_some() {
             self.at_group(event);
@@ -180,7 +181,7 @@ impl Simulation {
             catalog
                 .nodes
                 .get(&node.id)
-                .is_some_and(|record| record.incarnation == Some(node.incarnation))
+                .is_some_and(|record| record.incarnation == Some(node.store.incarnation))
         })
     }
 
@@ -190,6 +191,7 @@ impl Simulation {
     }
 
     fn committed(&mut self, before: &Catalog, after: &Catalog) {
+        self.follow_rollbacks(before, after);
         let newest = |catalog: &Catalog| catalog.failovers.back().cloned();
         if let Some(report) = newest(after).filter(|report| report.automatic)
             && newest(before).is_none_or(|before| before.name != report.name)
@@ -220,6 +222,7 @@ impl Simulation {
                 };
                 self.summary.taken_over += u64::from(before.is_some_and(is_mate));
                 self.checkers.opened(*volume, record.epoch, primary.node);
+                self.ask_originals(*volume, record.epoch);
             }
             if record.opened
                 && old.opened

@@ -4,11 +4,12 @@
 use super::{Event, NAMES, Simulation};
 use crate::checkers::{Broken, Held, check_bounds};
 use crate::clock::NodeClock;
+use crate::group::Store;
 use crate::group::forming::domain_of;
 use crate::scenario::{Micros, Scenario};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, Finding};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
 use isthmus_host::{ClientRequest, Host, Identity, Lane, Outcome, Outputs, ScrubPace};
 use isthmus_mutation::Mutation;
@@ -69,9 +70,7 @@ pub(super) enum Input {
 pub(super) struct Node {
     pub id: NodeId,
     pub domain: DomainId,
-    pub incarnation: Incarnation,
-    /// Starts of its store.
-    pub starts: u64,
+    pub store: Store,
     /// Names the run of its kernel.
     pub boot: u128,
     /// Counts processes and power failures: what was on its way to an earlier life is lost.
@@ -105,6 +104,10 @@ pub(super) struct Node {
     pub version_arrives: u64,
     /// The revision that its host has acted on.
     pub acted_on: u64,
+    /// The catalog that a host was given last.
+    pub known: Arc<Catalog>,
+    /// When this process last sent marks.
+    pub marked_at: Option<Time>,
 }
 
 impl Node {
@@ -113,8 +116,7 @@ impl Node {
         Node {
             id: id_of(index),
             domain: domain_of(index),
-            incarnation: Incarnation(random.next_u64() | 1),
-            starts: 0,
+            store: Store::new(Incarnation(random.next_u64() | 1), 0),
             boot: index as u128 * 1000 + 1,
             life: 0,
             host: None,
@@ -136,6 +138,8 @@ impl Node {
             next_version: 0,
             version_arrives: 0,
             acted_on: 0,
+            known: Arc::default(),
+            marked_at: None,
         }
     }
 
@@ -174,6 +178,13 @@ impl Node {
                 )
             })
         })
+    }
+
+    /// Takes the process away with its disk, and leaves an empty one.
+    pub fn set_host_aside(&mut self) -> Option<Box<SimulatedHost>> {
+        let host = self.host.take()?;
+        self.disk = Some(SimulatedDisk::new(0));
+        Some(host)
     }
 
     pub fn disk_mut(&mut self) -> &mut SimulatedDisk {
@@ -221,7 +232,8 @@ impl Simulation {
             return;
         };
         disk.advance(now);
-        node.starts += 1;
+        node.store.begin_life();
+        node.marked_at = None;
         node.life += 1;
         node.registered = false;
         node.acted_on = 0;
@@ -234,7 +246,7 @@ impl Simulation {
         let node = &mut self.nodes[index];
         let identity = Identity {
             node: node.id,
-            incarnation: node.incarnation,
+            incarnation: node.store.incarnation,
         };
         let opened = Host::open(
             disk,
@@ -329,8 +341,7 @@ impl Simulation {
         node.disk = Some(new_disk(seed, &self.scenario));
         node.disk_mut().advance(self.schedule.now());
         if !Mutation::KeepIncarnation.is_on() {
-            node.incarnation = Incarnation(incarnation);
-            node.starts = 0;
+            node.store = Store::new(Incarnation(incarnation), 0);
         }
         self.replace_members_disk(index);
     }
@@ -462,7 +473,11 @@ impl Simulation {
             Input::SlowPeers(slow) => host.on_slow_peers(time, &slow, &mut outputs),
             Input::Catalog(catalog) => {
                 node.acted_on = catalog.revision;
+                node.known = Arc::clone(&catalog);
                 host.on_catalog(time, catalog, &mut outputs);
+                if outputs.went_back.is_none() {
+                    self.check_currency(index);
+                }
             }
             Input::Answer { volume, done } => host.on_answer(time, volume, done, &mut outputs),
             Input::Confirmed { begun, catalog } => {
@@ -536,6 +551,9 @@ impl Simulation {
     }
 
     fn take_outputs(&mut self, index: usize, outputs: Outputs<u64>) {
+        if let Some(volume) = outputs.went_back {
+            return self.went_back(index, Finding::Replica(volume));
+        }
         let id = self.nodes[index].id;
         for (volume, event) in outputs.events {
             self.timeline.mix(event.len() as u64);
@@ -543,7 +561,7 @@ impl Simulation {
             if event.starts_with("DIFFERENT") {
                 self.fail("different", format!("{id} {volume}: {event}"));
             }
-            if event.starts_with("STOPPED") {
+            if event.starts_with("STOPPED") && !self.is_rightly_short(index, volume) {
                 self.fail("stopped", format!("{id} {volume}: {event}"));
             }
             self.note(NAMES[index], || format!("{volume}: {event}"));
@@ -577,6 +595,7 @@ impl Simulation {
         self.schedule.after(LOOK, Event::Look);
         self.look_at_waiting(Duration::from_nanos(LOOK));
         for index in self.nodes.indexes() {
+            self.send_marks(index);
             self.check_standing(index);
             if let Err((rule, what)) = self.check_node(index) {
                 let id = self.nodes[index].id;
@@ -587,7 +606,7 @@ impl Simulation {
 
     fn check_node(&mut self, index: usize) -> Result<(), Broken> {
         let node = &mut self.nodes[index];
-        let (id, incarnation) = (node.id, node.incarnation);
+        let (id, incarnation) = (node.id, node.store.incarnation);
         let Some(host) = &mut node.host else {
             return Ok(());
         };
@@ -635,7 +654,9 @@ impl Simulation {
             .status(node.clock.at(now))
             .into_iter()
             .find_map(|status| match status.standing {
-                Standing::Damaged(reason) => Some((status.volume, reason)),
+                Standing::Damaged(reason) if !self.is_rightly_short(index, status.volume) => {
+                    Some((status.volume, reason))
+                }
                 _ => None,
             });
         if let Some((volume, reason)) = damaged {

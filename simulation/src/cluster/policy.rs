@@ -92,8 +92,8 @@ impl Simulation {
             return catalog.nodes.contains_key(&id);
         };
         catalog.nodes.get(&id).is_some_and(|record| {
-            record.incarnation == Some(node.incarnation)
-                && starts_counted(record.starts) == starts_counted(node.starts)
+            record.incarnation == Some(node.store.incarnation)
+                && starts_counted(record.starts) == starts_counted(node.store.starts)
         })
     }
 }

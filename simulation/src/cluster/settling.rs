@@ -315,9 +315,11 @@ impl Simulation {
         }
     }
 
-    /// Nothing dies while all heals, but who meets a newer generation starts anew, and who is too old for the cluster.
+    /// Nothing dies while all heals, but who meets a newer generation starts anew, who is too old for the cluster, and who went back.
     pub(super) fn settling_lost(&mut self, node: usize) {
-        let follows = self.kvdb.is_of_earlier_generation(node) || self.kvdb.needs_newest(node);
+        let follows = self.kvdb.is_of_earlier_generation(node)
+            || self.kvdb.needs_newest(node)
+            || self.rollbacks.is_unnoticed(node);
         let Some(settling) = &mut self.settling else {
             return;
         };
@@ -356,6 +358,8 @@ impl Simulation {
         for (domain, record) in &self.kvdb.catalog().domains {
             text.push_str(&format!("\n  kvdb {domain}: {record:?}"));
         }
+        text.push_str(&format!("\n  kvdb: {:?}", self.kvdb.catalog().evidence));
+        text.push_str(&self.kvdb.describe_members());
         self.fail("liveness", text);
     }
 }

@@ -94,7 +94,7 @@ pub fn headline(failure: &Failure) -> String {
 /// A run's numbers.
 pub fn describe(summary: &Summary) -> String {
     format!(
-        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, hash {:016x}",
+        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, hash {:016x}",
         summary.nanoseconds as f64 / 1e9,
         summary.events,
         summary.answered,
@@ -111,6 +111,9 @@ pub fn describe(summary: &Summary) -> String {
         summary.risen,
         summary.gone_back,
         summary.kernels_lost,
+        summary.restored,
+        summary.renewed,
+        summary.forked,
         summary.hash
     )
 }

@@ -55,11 +55,14 @@ pub enum Only {
     Versions,
     /// Transports that take no more when much is on its way.
     FullQueue,
+    /// Disks that go back in time.
+    Rollbacks,
 }
 
 impl Only {
     fn is_in(self, scenario: &Scenario) -> bool {
         match self {
+            Only::Rollbacks => scenario.has_rollbacks(),
             Only::Large => scenario.is_large(),
             Only::Failover => scenario.world.failover.is_some(),
             Only::Versions => scenario.world.versions.is_some(),

@@ -151,7 +151,9 @@ impl Group {
             }
             if self.now() >= deadline {
                 let members = 0..self.members.len();
-                let metrics: Vec<_> = members.map(|index| self.metrics(index)).collect();
+                let metrics: Vec<_> = members
+                    .map(|index| (self.admission(index), self.metrics(index)))
+                    .collect();
                 return Err(format!("it takes too long until {what}: {metrics:?}"));
             }
             self.advance(self.now() + 10 * MILLISECOND);

@@ -2,7 +2,7 @@
 
 use super::wires::{MEMBERS, MEMBERS_MAX, WiresPlan};
 use crate::schedule::SECOND;
-use isthmus_catalog::{Answer, Catalog, Level, NodeTerms};
+use isthmus_catalog::{Answer, Catalog, Finding, Level, NodeTerms};
 use isthmus_journal::Shape;
 use isthmus_kvdb::KvdbError;
 use std::sync::Arc;
@@ -25,6 +25,8 @@ pub struct GroupPlan {
     pub shape: Shape,
     /// For how long after a sign of life a voter holds to the leader.
     pub election_timeout: Duration,
+    /// The level at which the cluster begins.
+    pub forms_at: Level,
 }
 
 impl Default for GroupPlan {
@@ -41,6 +43,7 @@ impl Default for GroupPlan {
                 segments: 8,
             },
             election_timeout: Duration::from_millis(500),
+            forms_at: Level::NEWEST,
         }
     }
 }
@@ -102,6 +105,15 @@ pub enum Output {
         member: usize,
         /// In which life.
         life: u64,
+    },
+    /// A member has found that its store went back.
+    WentBack {
+        /// Which member.
+        member: usize,
+        /// In which life.
+        life: u64,
+        /// What shows it.
+        finding: Finding,
     },
     /// A member has applied something: the newest catalog there.
     News {

@@ -1,17 +1,17 @@
 //! A member's process: kvdb as it ships, on a simulated runtime, and what it says to the world.
 
-use super::Version;
 use super::shared_disk::SharedDisk;
 use super::wires::MEMBERS_MAX;
+use super::{Store, Version};
 use bytes::Bytes;
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, DomainRecord, Level, NodeRecord, Refusal, Request,
-    RequestId,
+    Answer, BootId, Catalog, Cause, Command, DomainRecord, Finding, Level, NodeRecord, Refusal,
+    Request, RequestId,
 };
 use isthmus_engine::{DomainId, NodeId};
 use isthmus_kvdb::peers::PeerAnswer;
 use isthmus_kvdb::{
-    Bypass, Detour, Kvdb, KvdbConfig, KvdbError, KvdbMetrics, Observer, Peers, Runtime,
+    Admission, Bypass, Detour, Kvdb, KvdbConfig, KvdbError, KvdbMetrics, Observer, Peers, Runtime,
 };
 use isthmus_simulated_runtime::{Executor, SimulatedRuntime};
 use openraft::rt::{AsyncRuntime, Oneshot};
@@ -55,6 +55,8 @@ pub(super) enum Said {
     Broken(String),
     /// This start was refused to the released version.
     TooOld(String),
+    /// Its store went back.
+    WentBack(Finding),
     /// The cluster has noted this start.
     Registered,
     /// The catalog that is applied here has changed.
@@ -163,6 +165,14 @@ impl Bypass for Outlet {
 struct Up {
     kvdb: Kvdb<Simulated>,
     detour: Detour<Simulated>,
+    /// Whether the store took its incarnation a moment ago: that its log is short is no news then.
+    is_returning: bool,
+}
+
+impl Up {
+    fn objection(&self) -> Option<Finding> {
+        (self.kvdb.finding()).filter(|finding| *finding != Finding::Log || !self.is_returning)
+    }
 }
 
 /// A process.
@@ -179,7 +189,7 @@ impl Process {
         seed: u64,
         now: u64,
         config: KvdbConfig,
-        (starts, boot, version): (u64, BootId, Version),
+        (store, boot, version): (Store, BootId, Version),
         disk: SharedDisk,
         observe: Observer,
         formation: Option<Formation>,
@@ -199,23 +209,6 @@ impl Process {
         let me = config.node;
         let peers = config.nodes.iter().copied().filter(move |node| *node != me);
         let peers = peers.collect();
-        let incarnation = config.incarnation;
-        let start_command = move |level| match version {
-            Version::Newest { .. } if level > Level::FIRST => Command::NodeStartedWith {
-                node: me,
-                incarnation,
-                starts,
-                boot,
-                terms: version.terms(),
-            },
-            // The released version knows no other one.
-            _ => Command::NodeStartedIn {
-                node: me,
-                incarnation,
-                starts,
-                boot,
-            },
-        };
         process.executor.spawn(async move {
             let own = |owner: isthmus_kvdb::DiskOwner<Simulated>| {
                 drop(SimulatedRuntime::spawn(owner.run(disk)));
@@ -225,16 +218,20 @@ impl Process {
                 Err(error) => sayings.lock().push(Said::Broken(error.to_string())),
                 Ok(kvdb) => {
                     let detour = Detour::new(kvdb.clone(), outlet, peers);
-                    *up.lock() = Some(Up {
+                    let known = kvdb.catalog().nodes.get(&me).and_then(|it| it.incarnation);
+                    let running = Up {
                         kvdb: kvdb.clone(),
                         detour: detour.clone(),
-                    });
+                        is_returning: store.renewal.is_some() && known != Some(store.incarnation),
+                    };
+                    *up.lock() = Some(running.clone());
                     let (news, by_detour) = (Arc::clone(&sayings), Arc::clone(&sayings));
                     drop(SimulatedRuntime::spawn(tell_news(kvdb.clone(), news)));
                     // Whoever hears it knows what is for which start.
                     let tell = move |catalog| by_detour.lock().push(Said::News(catalog));
                     drop(SimulatedRuntime::spawn(detour.follow(|_| true, tell)));
-                    join(kvdb, (version, start_command), formation, sayings).await;
+                    let start_command = move |level| store.start_command(me, boot, version, level);
+                    join(running, (version, start_command), formation, sayings).await;
                 }
             }
         });
@@ -316,6 +313,19 @@ impl Process {
         Some(up.kvdb.catalog())
     }
 
+    pub fn admission(&self) -> Option<Admission> {
+        Some(self.up.lock().as_ref()?.kvdb.admission())
+    }
+
+    /// What the roll call has found against its store.
+    pub fn objection(&self) -> Option<Finding> {
+        self.up.lock().as_ref()?.objection()
+    }
+
+    pub fn started_with_all(&self) -> bool {
+        (self.up.lock().as_ref()).is_some_and(|up| up.kvdb.started_with_all())
+    }
+
     /// The session with a member is up.
     pub fn reach(&self, member: usize) {
         self.reached.lock()[member] = true;
@@ -346,11 +356,18 @@ async fn tell_news(kvdb: Kvdb<Simulated>, sayings: Sayings) {
 
 /// As `node/src/membership.rs` does.
 async fn join(
-    kvdb: Kvdb<Simulated>,
+    up: Up,
     (version, start_command): (Version, impl Fn(Level) -> Command),
     formation: Option<Formation>,
     sayings: Sayings,
 ) {
+    let kvdb = &up.kvdb;
+    while kvdb.admission() == Admission::Calling {
+        SimulatedRuntime::sleep(RETRY_PERIOD / 4).await;
+    }
+    if let Some(finding) = up.objection() {
+        return sayings.lock().push(Said::WentBack(finding));
+    }
     if let Some(Formation { domains, nodes }) = formation {
         loop {
             let (domains, nodes) = (domains.clone(), nodes.clone());
@@ -375,6 +392,9 @@ async fn join(
                 // The cluster's level may have risen since this node has heard of it last.
                 started = start_command(Level::NEWEST);
                 continue;
+            }
+            Ok(Answer::Refused(Refusal::RolledBack { .. })) if started.level() > Level::FIRST => {
+                return sayings.lock().push(Said::WentBack(Finding::Life));
             }
             Ok(Answer::Refused(refusal)) => {
                 let broken = format!("{started:?} is refused: {refusal}");

@@ -6,7 +6,7 @@
 use super::{Group, Output, Version};
 use bytes::Bytes;
 use isthmus_catalog::codec::{self, Kind};
-use isthmus_catalog::{Catalog, CodecError, Command, Level, Request};
+use isthmus_catalog::{Catalog, CodecError, Command, Level, Request, RequestId};
 use isthmus_engine::{Incarnation, NodeId};
 use isthmus_kvdb::MemberId;
 use openraft::impls::leader_id_adv::LeaderId;
@@ -27,6 +27,8 @@ enum Message {
     Protocol(MemberId, Protocol),
     /// Generation, question, whether it may be passed on, within how many ms.
     Question(u64, Question, bool, u64),
+    /// Since level 2: generation, caller, its process, what it has committed.
+    RollCall(u64, MemberId, u64, Option<(LogId, Option<RequestId>)>),
 }
 
 #[derive(Deserialize)]
@@ -77,6 +79,7 @@ fn later(request: &[u8]) -> Result<Later, CodecError> {
     let is_later = |request: &Request| request.command.level() > Level::FIRST;
     Ok(match codec::unseal(MESSAGE, request)? {
         Message::Question(_, Question::Propose(asked), ..) if is_later(&asked) => Later::Question,
+        Message::RollCall(..) => Later::Question,
         Message::Protocol(_, Protocol::Append(_, _, entries, _)) => {
             let requests = entries
                 .into_iter()
@@ -118,7 +121,8 @@ impl Group {
     /// The store and the start of a member's process, or of its last one.
     #[must_use]
     pub fn started(&self, member: usize) -> (Incarnation, u64) {
-        self.members[member].started
+        let store = &self.members[member].store;
+        (store.incarnation, store.starts)
     }
 
     /// Checks a catalog in which the level has risen.
@@ -199,7 +203,7 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use isthmus_catalog::{Cause, RequestId};
+    use isthmus_catalog::Cause;
     use isthmus_kvdb::decoders::Form;
     use std::collections::BTreeMap;
 

@@ -24,8 +24,17 @@ impl SharedDisk {
     /// An empty disk.
     #[must_use]
     pub fn new(seed: u64) -> SharedDisk {
+        SharedDisk::of(SimulatedDisk::new(seed))
+    }
+
+    /// As [`SimulatedDisk::snapshot`].
+    pub fn snapshot(&self, seed: u64) -> SharedDisk {
+        SharedDisk::of(self.0.lock().disk.snapshot(seed))
+    }
+
+    fn of(disk: SimulatedDisk) -> SharedDisk {
         SharedDisk(Arc::new(Mutex::new(Inside {
-            disk: SimulatedDisk::new(seed),
+            disk,
             has_news: false,
             waiting: None,
         })))

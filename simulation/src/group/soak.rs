@@ -5,7 +5,7 @@
 use super::{Group, GroupPlan, MEMBERS, MEMBERS_MAX, Output, WiresPlan};
 use crate::clock::DRIFT_MILLIONTHS_MAX;
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
-use isthmus_catalog::{Command, UpdateAction, UpdateStatus, VolumePolicy};
+use isthmus_catalog::{Command, Level, UpdateAction, UpdateStatus, VolumePolicy};
 use isthmus_engine::{DomainId, Incarnation, NodeId};
 use isthmus_journal::Shape;
 use isthmus_simulated_disk::Random;
@@ -78,6 +78,7 @@ fn plan(random: &mut Random) -> GroupPlan {
             segments: pick(random, &[4, 8]) as u32,
         },
         election_timeout: Duration::from_millis(500),
+        forms_at: Level::NEWEST,
     }
 }
 
@@ -266,7 +267,10 @@ impl Soak {
                 Output::Confirmed { result, .. } => {
                     self.summary.confirmed += u64::from(result.is_some());
                 }
-                Output::Registered { .. } | Output::News { .. } | Output::TooOld { .. } => {}
+                Output::Registered { .. }
+                | Output::News { .. }
+                | Output::TooOld { .. }
+                | Output::WentBack { .. } => {}
             }
         }
         self.group.failure().map_or(Ok(()), Err)

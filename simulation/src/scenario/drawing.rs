@@ -4,10 +4,11 @@
 use super::troubles::Troubles;
 use super::{
     ClientPlan, Fault, KvdbKind, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
-    Visit, VolumePlan, Wish, World, edges, late, sites, versions,
+    Visit, VolumePlan, Wish, World, edges, late, rollbacks, sites, versions,
 };
 use crate::checkers::Kind;
 use crate::clock::DRIFT_MILLIONTHS_MAX;
+use isthmus_catalog::Level;
 use isthmus_simulated_disk::Random;
 
 const MS: Micros = 1_000;
@@ -87,6 +88,10 @@ impl Scenario {
                 2 => edges::queues_are_full(&mut scenario, &mut random),
                 3..=6 => edges::resyncs_meet_sick_disks(&mut scenario, &mut random),
                 _ => late::add(&mut scenario, &mut random),
+            }
+            let mut random = Random::new(seed ^ 0x6261_636b);
+            if scenario.world.forms_at() > Level::FIRST && random.chance(1, 4) {
+                rollbacks::add(&mut scenario, &mut random);
             }
         }
         scenario
@@ -177,6 +182,10 @@ impl Scenario {
             if scenario.world.kvdb == KvdbKind::Replicated && random_of_generations.chance(1, 8) {
                 edges::generations_are_forced(&mut scenario, &mut random_of_generations);
             }
+            // A cluster whose upgrade is not finished.
+            if Random::new(seed ^ 0x6c65_7665).chance(1, 10) {
+                scenario.world.level = None;
+            }
             let mut random_of_versions = Random::new(seed ^ 0x7665_7273);
             if scenario.world.kvdb == KvdbKind::Replicated && random_of_versions.chance(1, 8) {
                 versions::add(&mut scenario, &mut random_of_versions);
@@ -223,6 +232,7 @@ fn draw_world(random: &mut Random) -> World {
         failover: None,
         versions: None,
         scrub_pause_us: None,
+        level: Some(Level::NEWEST),
     }
 }
 

@@ -56,6 +56,8 @@ pub(super) enum Asked {
     Leader,
     /// The failover policy.
     Policy,
+    /// Marks need no answer.
+    Nobody,
 }
 
 /// The group, and who waits for what of it.
@@ -78,7 +80,8 @@ pub(super) struct Replicated {
     /// Whether a node's host waits for a confirmation, and wants another one after that.
     confirming: [bool; MEMBERS_MAX],
     confirm_again: [bool; MEMBERS_MAX],
-    witness_starts: u64,
+    /// Whether it has lost what it had committed, within its bound: the run ends then.
+    pub has_forked: bool,
     /// Cuts of the witness's ways by its own faults, from and to.
     cuts: [[u64; MEMBERS_MAX]; MEMBERS_MAX],
     pub leaders_catalog: Option<Arc<Catalog>>,
@@ -111,6 +114,7 @@ fn plan(scenario: &Scenario, random: &mut Random) -> GroupPlan {
             segments: pick(random, &[4, 8]) as u32,
         },
         election_timeout: Duration::from_millis(500),
+        forms_at: world.forms_at(),
     }
 }
 
@@ -118,14 +122,14 @@ impl Replicated {
     /// The group of a new cluster with its volumes. The data members are down at the end: their nodes are about to start.
     pub fn form(scenario: &Scenario, nodes: &Nodes) -> (Kvdb, Vec<(VolumeId, u64)>) {
         // Numbers of its own: what else is left to chance is the same with either kind.
-        let mut random = Random::new(nodes[0].incarnation.0);
+        let mut random = Random::new(nodes[0].store.incarnation.0);
         let seed = random.next_u64();
         let mut group = Group::new(seed, plan(scenario, &mut random));
         let members = 0..scenario.world.nodes();
         let of = |member| {
             nodes
                 .get(member)
-                .map_or(Incarnation(3), |node| node.incarnation)
+                .map_or(Incarnation(3), |node| node.store.incarnation)
         };
         let incarnations: Vec<Incarnation> = members.clone().map(of).collect();
         let starts: Vec<u64> = members.map(|member| u64::from(member == WITNESS)).collect();
@@ -135,6 +139,8 @@ impl Replicated {
                 if let Some(plan) = scenario.world.versions {
                     let version = plan.version(scenario.seed, member, 1, lease_ms);
                     group.set_version(member, version);
+                } else {
+                    group.set_version(member, scenario.world.version());
                 }
             }
             group.form(&incarnations, &starts)?;
@@ -170,7 +176,7 @@ impl Replicated {
             told: [0; MEMBERS_MAX],
             confirming: [false; MEMBERS_MAX],
             confirm_again: [false; MEMBERS_MAX],
-            witness_starts: 1,
+            has_forked: false,
             cuts: [[0; MEMBERS_MAX]; MEMBERS_MAX],
             leaders_catalog: None,
             next_revision: group.newest().revision + 1,
@@ -233,6 +239,10 @@ impl Simulation {
         replicated.group.advance(at);
         let acted = act(replicated);
         replicated.group.advance(at);
+        replicated.has_forked |= replicated.group.has_forked();
+        if replicated.has_forked {
+            return Some(acted);
+        }
         let outputs = replicated.group.take_outputs();
         let failure = replicated.group.failure();
         let news = replicated.group.versions_from(replicated.next_revision);
@@ -328,6 +338,15 @@ impl Simulation {
     fn take_output(&mut self, output: Output) {
         match output {
             Output::Registered { .. } => {}
+            Output::WentBack {
+                member,
+                life,
+                finding,
+            } => {
+                if self.kvdb.is_in_life(member, life) {
+                    self.went_back(member, finding);
+                }
+            }
             Output::TooOld { member, life } => self.too_old(member, life),
             Output::News {
                 member,
@@ -380,7 +399,10 @@ impl Simulation {
                             self.policy_begins_anew();
                         }
                     }
-                    Some(Asked::Proposal { .. } | Asked::Command | Asked::Policy) | None => {}
+                    Some(
+                        Asked::Proposal { .. } | Asked::Command | Asked::Policy | Asked::Nobody,
+                    )
+                    | None => {}
                 }
             }
         }
@@ -398,10 +420,11 @@ impl Simulation {
             return;
         }
         let node = &mut self.nodes[member];
-        let knows_this_start = catalog.nodes.get(&node.id).is_some_and(|record| {
-            record.incarnation == Some(node.incarnation) && record.starts == node.starts
-        });
-        if !knows_this_start {
+        if !node.store.is_accepted(node.id, &catalog) {
+            if node.registered && node.host.is_some() && self.rollbacks.is_unnoticed(member) {
+                // A late start of the process before the restore was accepted: this one ends, and is started again.
+                self.restart(member, false, SECOND);
+            }
             return;
         }
         replicated.told[member] = catalog.revision;
@@ -422,7 +445,11 @@ impl Simulation {
 
     pub(super) fn propose_to_group(&mut self, index: usize, volume: VolumeId, proposal: &Proposal) {
         let node = &self.nodes[index];
-        let Some(me) = node.host.as_ref().map(|host| host.me()) else {
+        let Some(command) = node
+            .host
+            .as_ref()
+            .map(|host| host.command_for(volume, proposal))
+        else {
             return;
         };
         self.note(NAMES[index], || {
@@ -432,7 +459,6 @@ impl Simulation {
             )
         });
         self.timeline.mix(u64::from(proposal.epoch.number));
-        let command = isthmus_host::command_of(volume, me, proposal);
         let asked = Asked::Proposal {
             node: index,
             volume,
@@ -485,12 +511,12 @@ impl Simulation {
 
     /// The node's process has started: kvdb is a part of it.
     pub(super) fn start_member(&mut self, index: usize) {
-        let (incarnation, starts) = (self.nodes[index].incarnation, self.nodes[index].starts);
+        let store = self.nodes[index].store.clone();
         self.with_group(|replicated| {
             replicated.told[index] = 0;
             replicated.confirming[index] = false;
             replicated.confirm_again[index] = false;
-            replicated.lives[index] = replicated.group.start(index, incarnation, starts, None);
+            replicated.lives[index] = replicated.group.start_on(index, store, None);
         });
     }
 
@@ -500,7 +526,7 @@ impl Simulation {
             replicated.group.stop(index, power_lost);
             let waits = |asked: &Asked| match asked {
                 Asked::Proposal { node, .. } | Asked::Confirm { node, .. } => *node == index,
-                Asked::Command | Asked::Leader | Asked::Policy => false,
+                Asked::Command | Asked::Leader | Asked::Policy | Asked::Nobody => false,
             };
             replicated.asked.retain(|_, asked| !waits(asked));
         });
@@ -606,14 +632,11 @@ impl Simulation {
                 if replicated.group.has_process(WITNESS) {
                 } else if self.waits_for_newest_generation(WITNESS) {
                     self.witness_after(SECOND / 5, WitnessEnding::Start);
-                } else if let Some(replicated) = self.kvdb.replicated.as_mut() {
-                    replicated.witness_starts += 1;
-                    let starts = replicated.witness_starts;
-                    self.choose_version(WITNESS, starts);
-                    self.with_group(|replicated| {
-                        let incarnation = Incarnation(3);
-                        replicated.group.start(WITNESS, incarnation, starts, None)
-                    });
+                } else {
+                    self.witness_store.begin_life();
+                    let store = self.witness_store.clone();
+                    self.choose_version(WITNESS, store.starts);
+                    self.at_members(|group| group.start_on(WITNESS, store, None));
                 }
             }
             WitnessEnding::Resume => {

@@ -6,12 +6,14 @@
 use super::super::node::Input;
 use super::super::nodes::Nodes;
 use super::super::{Event as Happening, NAMES, Simulation};
-use super::{Event, Kvdb, PATIENCE, started};
-use crate::group::MEMBERS_MAX;
+use super::{Event, Kvdb, PATIENCE};
 use crate::group::forming::formation;
+use crate::group::{MEMBERS_MAX, Store};
 use crate::scenario::Scenario;
 use crate::schedule::{MILLISECOND, SECOND};
-use isthmus_catalog::{Answer, Catalog, Cause, Command, Request, RequestId};
+use isthmus_catalog::{
+    Answer, BootId, Catalog, Cause, Command, Finding, Refusal, Request, RequestId,
+};
 use isthmus_engine::{Incarnation, NodeId, Proposal, VolumeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,16 +30,26 @@ impl Kvdb {
             replicated: None,
         };
         let formed = formation(scenario.world.nodes());
-        kvdb.apply(Command::Form {
+        let (level, version) = (scenario.world.forms_at(), scenario.world.version());
+        kvdb.apply(Command::FormAt {
+            level,
             cluster_name: "simulated".to_owned(),
             cluster_id: 7,
             domains: formed.domains.into_iter().collect(),
             nodes: formed.nodes.into_iter().collect(),
         });
         for node in nodes.iter() {
-            kvdb.apply(started(node.id, node.incarnation, 0, node.boot));
+            kvdb.apply(
+                node.store
+                    .start_command(node.id, BootId(node.boot), version, level),
+            );
         }
-        kvdb.apply(started(NodeId(3), Incarnation(3), 1, 1));
+        kvdb.apply(Store::new(Incarnation(3), 1).start_command(
+            NodeId(3),
+            BootId(1),
+            version,
+            level,
+        ));
         let mut volumes = Vec::new();
         for (plan, number) in scenario.volumes.iter().zip(1..) {
             let bytes = plan.blocks * isthmus_engine::BLOCK_BYTES;
@@ -94,7 +106,11 @@ impl Simulation {
     ) {
         let node = &self.nodes[index];
         let life = node.life;
-        let Some(me) = node.host.as_ref().map(|host| host.me()) else {
+        let Some(command) = node
+            .host
+            .as_ref()
+            .map(|host| host.command_for(volume, &proposal))
+        else {
             return;
         };
         self.note(NAMES[index], || {
@@ -104,7 +120,6 @@ impl Simulation {
             )
         });
         self.timeline.mix(u64::from(proposal.epoch.number));
-        let command = isthmus_host::command_of(volume, me, &proposal);
         let fate = self.random.below(100);
         let delay = self.kvdb_delay();
         let (from, answer) = (Some((index, life)), Some((index, life, volume)));
@@ -195,13 +210,25 @@ impl Simulation {
     /// A process tells kvdb that it has started.
     pub(super) fn register_at_stand_in(&mut self, index: usize) {
         let node = &self.nodes[index];
-        let (life, command) = (
+        let (life, level, version) = (
             node.life,
-            started(node.id, node.incarnation, node.starts, node.boot),
+            self.kvdb.catalog().level,
+            self.scenario.world.version(),
         );
+        let command = node
+            .store
+            .start_command(node.id, BootId(node.boot), version, level);
+        self.tell_stand_in(index, command);
+        self.schedule.after(
+            3 * SECOND,
+            Happening::Kvdb(Event::Register { node: index, life }),
+        );
+    }
+
+    pub(super) fn tell_stand_in(&mut self, index: usize, command: Command) {
         if self.reaches_kvdb(index) {
             let delay = self.kvdb_delay();
-            let from = Some((index, life));
+            let from = Some((index, self.nodes[index].life));
             self.schedule.after(
                 delay,
                 Happening::Kvdb(Event::Apply {
@@ -211,10 +238,6 @@ impl Simulation {
                 }),
             );
         }
-        self.schedule.after(
-            3 * SECOND,
-            Happening::Kvdb(Event::Register { node: index, life }),
-        );
     }
 
     /// The operator, or whoever leads kvdb, asks for something.
@@ -299,7 +322,7 @@ impl Simulation {
         answer: Option<(usize, u64, VolumeId)>,
     ) {
         let before = Arc::clone(self.kvdb.catalog());
-        let is_start = matches!(command, Command::NodeStartedIn { .. });
+        let is_start = matches!(command, Command::NodeStartedIn { .. } | Command::Start(_));
         let is_deactivation = matches!(
             command,
             Command::Deactivate { .. }
@@ -326,6 +349,12 @@ impl Simulation {
             let input = Input::Answer { volume, done };
             self.schedule
                 .after(delay, Happening::ToNode { node, life, input });
+        }
+        if matches!(answered, Answer::Refused(Refusal::RolledBack { .. }))
+            && let Some((node, life)) = from
+            && self.nodes[node].life == life
+        {
+            self.went_back(node, Finding::Life);
         }
         if is_start
             && done

@@ -1,0 +1,155 @@
+//! Members whose disks go back in time, and the two cases in which kvdb may then lose what it had committed (decision 9): all voters
+//! that held it went back, or one that went back called the roll in vain.
+
+use super::shared_disk::SharedDisk;
+use super::{Group, Output};
+use isthmus_catalog::Finding;
+use isthmus_kvdb::Admission;
+
+/// Looks at the sessions that pass at least, by the fastest clock, before a member may go on without a silent one.
+const LOOKS_IN_VAIN: u32 = 6;
+/// Looks after which a member that catches up is taken to wait for good.
+const LOOKS_BEHIND: u32 = 100;
+
+/// A snapshot of a member's disk.
+#[derive(Debug)]
+pub struct MemberCopy {
+    disk: SharedDisk,
+    taken: u64,
+    is_of_learner: bool,
+}
+
+/// What is true of a member's past, whatever it believes.
+#[derive(Debug, Default)]
+pub(super) struct Past {
+    /// If its disk ever went back: when the last copy was taken, and whether the member was a learner then.
+    copied: Option<(u64, bool)>,
+    /// Whether it did, and the member has not applied a start of its own since.
+    pub is_forgetful: bool,
+    /// Looks that found it forgetful, calling, and somebody out of its reach.
+    looks_in_vain: u32,
+    /// Looks in a row that found it forgetful, and catching up.
+    looks_behind: u32,
+    /// The newest revision that it has applied.
+    applied: u64,
+}
+
+impl Group {
+    /// Takes a snapshot of a member's disk, whether it runs or not.
+    pub fn copy_disk(&mut self, index: usize) -> MemberCopy {
+        MemberCopy {
+            disk: self.members[index].disk.snapshot(self.random.next_u64()),
+            taken: self.now(),
+            is_of_learner: !self.voters.contains(&self.members[index].node),
+        }
+    }
+
+    /// Puts a snapshot back, while no process runs.
+    pub fn restore_disk(&mut self, index: usize, copy: &MemberCopy) {
+        let member = &mut self.members[index];
+        assert!(
+            member.process.is_none(),
+            "a disk is restored while nothing runs"
+        );
+        member.disk = copy.disk.snapshot(self.random.next_u64());
+        member.past = Past {
+            copied: Some((copy.taken, copy.is_of_learner)),
+            is_forgetful: true,
+            ..Past::default()
+        };
+        self.votes.forget(index);
+    }
+
+    /// Some disks were restored: notes whether a voter is left that holds all that was committed.
+    pub fn note_holders(&mut self) {
+        let newest = self.newest().revision;
+        let voters = self
+            .members
+            .iter()
+            .filter(|it| self.voters.contains(&it.node));
+        let (forgetful, others): (Vec<_>, Vec<_>) = voters.partition(|it| it.past.is_forgetful);
+        self.may_fork |=
+            forgetful.len() > others.len() && others.iter().all(|it| it.past.applied < newest);
+    }
+
+    /// All disks were restored: the history goes on from a revision that was committed before any of them was copied.
+    pub fn rewind(&mut self, revision: u64) {
+        self.history_of(0).lock().rewind(revision);
+        // What only a learner's copy holds is lost.
+        let newest = self.members.iter().filter_map(|it| it.past.copied).max();
+        self.may_fork |= newest.is_some_and(|(_, is_of_learner)| is_of_learner);
+    }
+
+    /// Whether kvdb has lost what it had committed, where it may. Nothing is promised of what rests on it then.
+    #[must_use]
+    pub fn has_forked(&self) -> bool {
+        self.may_fork && (self.needs_operator() || self.history_of(0).lock().broken().is_some())
+    }
+
+    /// Whether an operator has to decide: a member is outvoted, or all voters went back, and wait for what only a learner holds.
+    #[must_use]
+    pub fn needs_operator(&self) -> bool {
+        let mut voters = self.voters.iter().map(|node| node.0 as usize - 1);
+        (0..self.members.len()).any(|index| self.admission(index) == Some(Admission::Outvoted))
+            || voters.all(|index| self.members[index].past.looks_behind >= LOOKS_BEHIND)
+    }
+
+    /// How far a member takes part, if it runs.
+    #[must_use]
+    pub fn admission(&self, index: usize) -> Option<Admission> {
+        self.members[index].process.as_ref()?.admission()
+    }
+
+    /// Whether a member believes that no other one has outlived its last process.
+    #[must_use]
+    pub fn started_with_all(&self, index: usize) -> bool {
+        (self.members[index].process.as_ref()).is_some_and(super::Process::started_with_all)
+    }
+
+    /// As `node/src/rollback.rs` looks out.
+    pub(super) fn look_at_roll_calls(&mut self) {
+        let leaders = (0..self.members.len()).filter_map(|index| self.metrics(index));
+        if let Some(leader) = leaders.filter(|it| it.is_leader).max_by_key(|it| it.term) {
+            self.voters = leader.voters;
+        }
+        for index in 0..self.members.len() {
+            let Some(catalog) = self.catalog(index) else {
+                continue;
+            };
+            let calls = self.admission(index) != Some(Admission::Current);
+            let is_behind = self.admission(index) == Some(Admission::CatchingUp);
+            let misses = self.wires.plan.lost_per_mille > 0
+                || (0..self.members.len()).any(|other| !self.can_ask(index, other));
+            let member = &mut self.members[index];
+            member.past.applied = catalog.revision;
+            member.past.is_forgetful &= !member.store.is_accepted(member.node, &catalog);
+            member.past.looks_in_vain += u32::from(member.past.is_forgetful && calls && misses);
+            member.past.looks_behind = match is_behind && member.past.is_forgetful {
+                true => member.past.looks_behind + 1,
+                false => 0,
+            };
+            self.may_fork |= member.past.looks_in_vain >= LOOKS_IN_VAIN;
+            let process = member.process.as_ref().filter(|_| !member.is_paused);
+            if let Some(finding) = process.and_then(super::Process::objection) {
+                self.is_found_out(index, finding);
+            }
+        }
+    }
+
+    pub(super) fn is_found_out(&mut self, member: usize, finding: Finding) {
+        let life = self.members[member].life;
+        if self.has_forked() {
+            return;
+        }
+        match self.members[member].past.copied.is_some() && finding != Finding::Outvoted {
+            true => self.outputs.push(Output::WentBack {
+                member,
+                life,
+                finding,
+            }),
+            false => self.fail(format!(
+                "member {member} (life {life}) is turned away without cause: {finding:?}"
+            )),
+        }
+    }
+}
