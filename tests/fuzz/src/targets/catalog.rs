@@ -1,6 +1,8 @@
 //! The catalog's codec, and what a decoded request does when it is applied: no request may stop a node, since it would stop
 //! every node (I10).
 
+mod evidence;
+
 use isthmus_catalog::{
     Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Durability,
     NodeRecord, OnPeerLoss, Refusal, Request, RequestId, UpdateEnd, VolumePolicy,
@@ -340,7 +342,8 @@ fn command(catalog: &Catalog, random: &mut Random) -> Command {
             .map(|_| NodeId(random.below(6) as u32))
             .collect()
     };
-    match random.below(31) {
+    match random.below(40) {
+        31.. => evidence::command(catalog, (volume, epoch, primary), random),
         0 => form(),
         1 => create(random),
         2 if random.once_in(2) => Command::DeleteIdleVolume { volume, epoch },
