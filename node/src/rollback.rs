@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 /// Holds the time at which the node last ran, in ms since 1970 (8 bytes, little-endian): a copy of the data directory is as old as that.
 const STAMP_FILE: &str = "in-use";
-const STAMP_PERIOD: Duration = Duration::from_secs(2);
+const STAMP_PERIOD: Duration = Duration::from_millis(500);
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
 /// What is found so soon after kvdb accepted a start is put down to the disk that the node started on. Later, its memory may have gone back, too.
 const YOUTH: Duration = Duration::from_secs(60);
@@ -110,6 +110,11 @@ impl Lookout {
             tokio::time::sleep(LOOK_PERIOD).await;
             let catalog = self.kvdb.catalog();
             let name = || catalog.node_name(self.store.node);
+            anyhow::ensure!(
+                stamping.try_join_next().is_none(),
+                "the data directory of node {} was removed while it ran: nothing that it writes would last. Put the directory back, or make an empty one, and start the node again",
+                name()
+            );
             let alarm = *self.alarms.0.borrow();
             match alarm.or(self.objection()().map(Alarm::WentBack)) {
                 Some(Alarm::WentBack(Finding::Outvoted)) if self.holds_replicas => {
@@ -180,7 +185,7 @@ pub fn age_of_copy(renewal: &Renewal) -> String {
     }
 }
 
-/// Never synced: it only dates a copy for people.
+/// Never synced: it only dates a copy for people. Returns when the data directory is gone.
 async fn keep_stamping(path: PathBuf) {
     loop {
         let path = path.clone();
@@ -193,6 +198,9 @@ async fn keep_stamping(path: PathBuf) {
             file.write_all_at(&now_ms().to_le_bytes(), 0)
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(stamp).await {
+            if error.kind() == std::io::ErrorKind::NotFound {
+                return;
+            }
             tracing::debug!(%error, "the data directory was not stamped");
         }
         tokio::time::sleep(STAMP_PERIOD).await;

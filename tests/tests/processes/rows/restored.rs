@@ -277,3 +277,11 @@ fn row_24_ten_starts_without_quorum_and_a_moved_disk_are_no_rollback() {
             .filter(|it| it.observed.confirmed && it.disks.is_empty())
     });
 }
+
+#[test]
+fn row_24_a_node_whose_data_directory_is_taken_away_ends() {
+    let mut cluster = written();
+    let folder = cluster.folder();
+    fs::rename(folder.join("b1"), folder.join("old")).expect("it is moved");
+    assert_eq!(cluster.ended_by_itself(B1, SOON), Some(1));
+}
