@@ -232,7 +232,7 @@ impl<R> Mirror<R> {
         }
         if catalog.is_unproven(self.volume) {
             return Some(format!(
-                "nobody has said yet which replica of {} counts, since a generation of the cluster was forced, or all that were in sync were declared off: `domain-ctl recover volume {}`",
+                "nobody has said yet which replica of {} counts, since a generation of the cluster was forced, or all that were in sync were declared off or went back in time: `domain-ctl recover volume {}`",
                 record.name, record.name
             ));
         }
