@@ -5,7 +5,7 @@ use isthmus_engine::NodeId;
 use openraft::raft::AppendEntriesRequest;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::group::{LogId, Types};
+use crate::group::{LogId, Types, Vote};
 use crate::handle::{Kvdb, Shared};
 use crate::log_store::EntryName;
 use crate::metrics::members;
@@ -48,6 +48,8 @@ pub(crate) struct Gate<R: Runtime> {
     pub(super) unheard: BTreeSet<NodeId>,
     /// Peers whose sessions have ended since `led_at`.
     parted: BTreeSet<NodeId>,
+    /// A leader, and its entry in the place of one that is committed here.
+    contradiction: Option<(Vote, EntryName)>,
     /// When it last followed a leader, or led a majority.
     led_at: InstantOf<R>,
 }
@@ -68,6 +70,7 @@ impl<R: Runtime> Gate<R> {
             knocked: BTreeSet::new(),
             unheard: BTreeSet::new(),
             parted: BTreeSet::new(),
+            contradiction: None,
             led_at: runtime::now::<R>(),
         }
     }
@@ -208,11 +211,15 @@ impl<R: Runtime> Shared<R> {
         let names = before
             .into_iter()
             .chain(request.entries.iter().map(EntryName::of));
-        let mut settled = names.take_while(|name| Some(name.id.index) <= committed);
-        if settled.all(|name| self.log.holds(name)) {
+        let settled = names.take_while(|name| Some(name.id.index) <= committed);
+        // Its heartbeats name only what both logs share.
+        let known = gate.contradiction.filter(|(vote, _)| *vote == request.vote);
+        let mut shown = settled.chain(known.map(|(_, name)| name));
+        let Some(other) = shown.find(|name| !self.log.holds(*name)) else {
             gate.note_contact();
             return Ok(());
-        }
+        };
+        gate.contradiction = Some((request.vote, other));
         // While another leader is heard, it is this one that went back.
         if gate.led_at.elapsed() > self.config.reachable_within {
             self.admit(gate, Admission::Outvoted);

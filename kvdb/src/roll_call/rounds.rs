@@ -81,10 +81,12 @@ impl<R: Runtime> Rounds<R> {
         }
         gate.lost_entries |= tally.lost_entries();
         gate.was_outlived |= !gate.was_admitted && tally.was_outlived();
-        gate.committed = gate.committed.max(tally.committed());
-        if tally.leader().is_some_and(|leader| !leader.holds_callers) {
+        // Against earlier rounds only: in this one the leader may have answered first.
+        let went_back = |leader: &Presence| !leader.holds_callers || leader.last < gate.committed;
+        if tally.leader().is_some_and(went_back) {
             return kvdb.admit(&mut gate, Admission::Outvoted);
         }
+        gate.committed = gate.committed.max(tally.committed());
         let is_proven = tally.leader().is_some() || all_answer && tally.unheard().is_empty();
         // Machines that come up after a power cut need longer than it takes to reach one that runs.
         let patience = match gate.was_admitted || gate.was_outlived {
