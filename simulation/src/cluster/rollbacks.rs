@@ -232,6 +232,13 @@ impl Simulation {
             let Some(old) = before.volumes.get(volume) else {
                 continue;
             };
+            // The last member that kvdb took to have kept its memory was restored: so all have lost power.
+            if before.evidence.rollbacks != after.evidence.rollbacks
+                && before.rebooted.contains_key(volume)
+                && !after.rebooted.contains_key(volume)
+            {
+                self.checkers.all_kernels_lost(*volume);
+            }
             let announced = format!("LOSS: all nodes were restored; volume {} ", record.name);
             let is_settled = before.is_unproven(*volume) && !after.is_unproven(*volume);
             if is_settled
