@@ -100,7 +100,7 @@ fn catalogs_of_earlier_schemas_are_read() {
         assert!(Catalog::decode(&older[..older.len() - 1]).is_err());
     }
     assert!(matches!(
-        Catalog::decode(&as_of(&catalog, 8, 0)),
-        Err(CodecError::Schema { ours: 7, theirs: 8 })
+        Catalog::decode(&as_of(&catalog, 9, 0)),
+        Err(CodecError::Schema { ours: 8, theirs: 9 })
     ));
 }
