@@ -4,12 +4,13 @@
 //! the same data. A node that ends is reported, not restarted: its user may be testing. If quickstart itself is killed, its nodes
 //! go on; the next start then finds their ports in use and says so.
 //!
-//! Reading order: [`folder`] (files, made so that a crash at any point can be resumed), [`ports`], [`children`], [`ready`].
+//! Reading order: [`folder`] (files, made so that a crash at any point can be resumed), [`ports`], [`children`], [`ready`], [`strays`].
 
 mod children;
 mod folder;
 mod ports;
 mod ready;
+mod strays;
 
 #[cfg(test)]
 mod tests;
@@ -140,7 +141,7 @@ async fn live(
     }
     tell("stopping all nodes\n");
     children.stop().await;
-    Ok(())
+    strays::stop(&options.data_dir, configs).await
 }
 
 fn again(data_dir: &Path, name: &str) -> String {

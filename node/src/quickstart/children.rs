@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
 
 /// How long a node may take to stop before it is killed.
-const STOP_WITHIN: Duration = Duration::from_secs(5);
+pub const STOP_WITHIN: Duration = Duration::from_secs(5);
 /// With less free space than this, which is what the journals of its nodes take, a cluster that is made may not find room.
 const ENOUGH_MIB: u64 = 1024;
 /// Where the last line of a log is looked for.

@@ -193,3 +193,25 @@ fn a_full_disk_is_said_in_one_line() {
         String::from_utf8_lossy(&left)
     );
 }
+
+#[test]
+fn ctrl_c_also_ends_a_node_that_was_started_again_by_hand() {
+    let _turn = turn::take();
+    let parent = tempfile::tempdir().unwrap();
+    let folder = parent.path().join("data");
+    let quickstart = Quickstart::start(&folder, &[]);
+    quickstart.until("Ctrl-C");
+    kill_process(node_process(&folder, "a1"), Signal::KILL).unwrap();
+    quickstart.until("a1");
+    let mut alone = tests::tool::command(None, SOON * 3, binaries::isthmusd())
+        .args(["run", "--config"])
+        .arg(folder.join("a1.toml"))
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    verify::open(&Ports::own().nbd_a(), "demo", SOON).close();
+    assert_eq!(quickstart.stop(), Some(0));
+    let free = isthmus_disk::DirectoryLock::acquire(&folder.join("a1"));
+    assert_eq!(alone.wait().unwrap().code(), Some(0));
+    free.expect("the node has ended before quickstart");
+}
