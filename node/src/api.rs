@@ -5,9 +5,10 @@
 //!
 //! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`server`] (sockets, limits), [`routes`]
 //! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`],
-//! [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
+//! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
 
 pub mod access;
+mod causes;
 mod changes;
 mod differences;
 mod domains;

@@ -12,8 +12,9 @@ use crate::rollback::Alarms;
 use crate::serve::DataPath;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
+use crate::{diagnosis, open_files};
 use bytes::Bytes;
-use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
+use isthmus_api::{KvdbView, LinkAction, NodeProblem, NodeRuntime};
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, Lineage, NodeTerms, Request, RequestId, starts_counted,
 };
@@ -83,6 +84,7 @@ impl OwnState {
             store_bytes_total: space.map(|space| space.total_bytes),
             store_bytes_free: space.map(|space| space.free_bytes),
             links: self.links.runtime(&self.outlet),
+            problems: self.problems(),
             terms: Some(isthmus_api::Terms {
                 level: self.terms.newest.0,
                 lease_ms: self.terms.lease_ms,
@@ -92,6 +94,24 @@ impl OwnState {
 }
 
 impl OwnState {
+    fn problems(&self) -> Vec<NodeProblem> {
+        let (name, mut problems) = (&self.name, Vec::new());
+        if let Some(transport) = self.outlet.transport() {
+            problems.extend(diagnosis::certificate(name, transport.validity(), now_ms()));
+            let catalog = self.kvdb.catalog();
+            if let Some((agreed, own)) =
+                catalog.nodes.get(&self.store.node).zip(transport.address())
+            {
+                problems.extend(diagnosis::moved(name, &agreed.peer_address, own));
+            }
+        }
+        let inodes = self.space.now().and_then(|space| space.free_inodes);
+        problems.extend(inodes.and_then(|free| diagnosis::inodes(name, free)));
+        problems
+            .extend(open_files::limit_reached().map(|limit| diagnosis::open_files(name, limit)));
+        problems
+    }
+
     fn sessions(&self) -> Vec<u32> {
         let Some(transport) = self.outlet.transport() else {
             return Vec::new();
@@ -215,6 +235,7 @@ impl ClusterAccess for Cluster {
                         heard_at_ms: Some(now_ms()),
                         answers: true,
                         reason: String::new(),
+                        obstacle: None,
                         round_trip_us: Some(round_trip_us),
                     };
                 }
@@ -225,6 +246,8 @@ impl ClusterAccess for Cluster {
                         false => reason,
                     };
                     observation.round_trip_us = None;
+                    let transport = self.own.outlet.transport();
+                    observation.obstacle = transport.and_then(|transport| transport.obstacle(node));
                 }
             }
         }

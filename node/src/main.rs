@@ -2,13 +2,15 @@
 //!
 //! Reading order: `run` (a node's life), [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`cluster`], [`proposing`], [`serve`] (the data
 //! path's seam), [`replicas`] (the data path), [`forwarding`] (of a node without a store), [`api`], [`domains`], [`failover`],
-//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`new_node`].
+//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`new_node`], [`renewal`].
 
 mod api;
 mod boot;
 mod clock;
 mod cluster;
+mod config_check;
 mod data_thread;
+mod diagnosis;
 mod domains;
 mod failover;
 mod forwarding;
@@ -20,11 +22,13 @@ mod membership;
 mod metrics;
 mod neighbours;
 mod new_node;
+mod open_files;
 mod peers;
 mod prerequisites;
 mod proposing;
 mod quickstart;
 mod random;
+mod renewal;
 mod replicas;
 mod rollback;
 mod run;
@@ -38,7 +42,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use logging::LogFormat;
 use standard_output::say;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// A node of an Isthmus cluster: synchronous block storage over two sites
@@ -111,6 +115,14 @@ enum ConfigCommand {
     Reference,
     /// Write the configuration file and the certificate of a node that comes to the cluster
     NewNode(new_node::NewNode),
+    /// Replace a node's certificate by one that is valid for ten years; its key stays
+    #[command(
+        after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is beside the authority's certificate. Then restart the node."
+    )]
+    Renew {
+        /// The node's configuration file
+        file: PathBuf,
+    },
 }
 
 fn main() -> ExitCode {
@@ -132,12 +144,16 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
         } => {
             let config = isthmus_config::Config::load(&config)?;
             logging::start(arguments.log_format)?;
+            config_check::warn(&config);
             run::run(config, &form_without)
         }
         Command::Quickstart(options) => quickstart::run(&options, arguments.log_format),
         Command::Config {
             command: ConfigCommand::Check { file },
-        } => check(&file),
+        } => config_check::check(&file),
+        Command::Config {
+            command: ConfigCommand::Renew { file },
+        } => renewal::renew(&file),
         Command::Config {
             command: ConfigCommand::Reference,
         } => say(&isthmus_config::document()),
@@ -158,48 +174,4 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
             say(&page.map_err(anyhow::Error::msg)?)
         }
     }
-}
-
-/// Prints what is in a configuration file, or everything that is wrong with it.
-fn check(file: &Path) -> anyhow::Result<()> {
-    let examined = isthmus_config::Config::examine(file).and_then(|config| {
-        match prerequisites::missing(&config) {
-            missing if missing.is_empty() => Ok(config),
-            missing => Err(missing),
-        }
-    });
-    let config = match examined {
-        Ok(config) => config,
-        Err(problems) => {
-            let name = file.display();
-            let lines = problems.iter();
-            let lines: String = lines
-                .map(|problem| format!("{name}: {problem}\n"))
-                .collect();
-            say(&lines)?;
-            anyhow::bail!("{name}: {} to correct", problems.len());
-        }
-    };
-    let member = config.this_member();
-    say(&format!(
-        "{}: sound\nnode {} (id {}) of cluster {} in {}, {} members in {} domains\ndata in {}\npeers at {}, API at {}, NBD at {}, metrics at {}\n",
-        file.display(),
-        config.node,
-        member.id,
-        config.cluster.name,
-        member.domain,
-        config.members.len(),
-        config.domains.len(),
-        config.data_dir.display(),
-        config.listen.peer,
-        config.listen.api,
-        config
-            .listen
-            .nbd
-            .map_or_else(|| "none".to_owned(), |address| address.to_string()),
-        config.metrics.listen.map_or_else(
-            || format!("{}/metrics", config.listen.api),
-            |address| format!("{address}/metrics")
-        ),
-    ))
 }

@@ -8,7 +8,7 @@ use clap::Args;
 use isthmus_config::{Config, Listen, Member, MemberRole, NodeRole, Tls};
 use isthmus_engine::NodeId;
 use isthmus_transport::{Authority, CertificateFiles};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -46,6 +46,9 @@ pub struct NewNode {
     /// It holds no replicas, and forwards its clients
     #[arg(long)]
     diskless: bool,
+    /// A node that is lost for good, and whose address it may have: the new file leaves it out
+    #[arg(long, value_name = "NODE")]
+    replaces: Option<String>,
 }
 
 /// Writes the file and the certificate, and says what to do with them.
@@ -54,8 +57,8 @@ pub struct NewNode {
 /// One line: what is wrong with what was asked for, or with the files. Nothing is overwritten.
 pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     let like = &wanted.like;
-    let text =
-        fs::read_to_string(like).with_context(|| format!("can't read {}", like.display()))?;
+    let text = isthmus_config::read_text(like)
+        .with_context(|| format!("can't read {}", like.display()))?;
     let config =
         Config::parse(&text).map_err(|error| anyhow::anyhow!("{}: {error}", like.display()))?;
     let folder = like.parent().unwrap_or(Path::new(""));
@@ -64,12 +67,7 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     let config = derived(config, wanted).map_err(|error| anyhow::anyhow!("{error}"))?;
     let file = folder.join(format!("{}.toml", wanted.name));
     anyhow::ensure!(!file.exists(), "{} exists already", file.display());
-    let issuer = Authority::load(tls, config.cluster.id.0).with_context(|| {
-        format!(
-            "can't issue a certificate: run this where the key of the cluster's authority is, ca-key.pem beside {}",
-            authority.display()
-        )
-    })?;
+    let issuer = issuer(&authority, config.cluster.id.0)?;
     let files = issuer.issue(tls, &wanted.name, NodeId(wanted.id))?;
     let text = toml::to_string(&config).context("can't write the configuration")?;
     File::create_new(&file)
@@ -84,6 +82,19 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
         wanted.name,
         wanted.name
     ))
+}
+
+/// The authority whose certificate this is.
+///
+/// # Errors
+/// Its key is not beside it.
+pub fn issuer(authority: &Path, cluster: u64) -> anyhow::Result<Authority> {
+    Authority::load(authority.parent().unwrap_or(Path::new("")), cluster).with_context(|| {
+        format!(
+            "can't issue a certificate: run this where the key of the cluster's authority is, ca-key.pem beside {}",
+            authority.display()
+        )
+    })
 }
 
 /// The configuration of the new node: all as it is for the other one, but for what is its own.
@@ -122,7 +133,32 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
     // Any other address would be that of the machine that it is made like.
     let listens_everywhere = |address: &SocketAddr| address.ip().is_unspecified();
     config.metrics.listen = config.metrics.listen.filter(listens_everywhere);
+    make_room(&mut config.members, wanted)?;
     config.members.push(member);
     config.check()?;
     Ok(config)
+}
+
+/// Takes out the member that is replaced. Files are not rewritten when a node is removed, so only the operator knows that its address is free.
+fn make_room(members: &mut Vec<Member>, wanted: &NewNode) -> Result<(), String> {
+    if let Some(name) = &wanted.replaces {
+        let place = members.iter().position(|member| member.name == *name);
+        let place = place.ok_or_else(|| format!("--replaces: {name:?} is no [[member]] of {}: correct the name, or leave the flag out", wanted.like.display()))?;
+        let old = members.remove(place);
+        if old.id == wanted.id || old.name == wanted.name {
+            return Err(format!(
+                "the new node can't have the name or the id of {name}: choose ones that no node had"
+            ));
+        }
+    }
+    match members
+        .iter()
+        .find(|member| member.peer_address == wanted.peer)
+    {
+        Some(Member { name, .. }) => Err(format!(
+            "--peer: {} is the address of {name}: choose another one, or if {name} is lost for good, add --replaces {name}",
+            wanted.peer
+        )),
+        None => Ok(()),
+    }
 }

@@ -42,7 +42,10 @@ pub fn show(client: &Client, watch: bool) -> Result<(), Failure> {
 fn text(status: &Status) -> String {
     let mut text = format!(
         "Cluster {}, {}",
-        status.cluster,
+        match status.cluster.as_str() {
+            "" => "unknown to this node",
+            name => name,
+        },
         timestamp::to_the_second(status.observed.at_ms)
     );
     if !status.observed.confirmed {
@@ -55,6 +58,14 @@ fn text(status: &Status) -> String {
     for site in &status.site_loss {
         text.push_str(&verdict(site, status.observed.at_ms));
     }
+    let lines = status.node_problems.iter().map(|problem| {
+        let node = coloured(&format!("Node {}", problem.node), Colour::Yellow);
+        format!("{node}: {}; {}\n", problem.reason, problem.next)
+    });
+    text.push_str(&first_of(
+        lines,
+        "problems of nodes: domain-ctl status -o json",
+    ));
     let lines = status.disks.iter();
     let lines = lines.map(|disk| format!("{}: {}\n", coloured("Disk", Colour::Yellow), disk.text));
     text.push_str(&first_of(lines, "disks: domain-ctl status -o json"));
@@ -157,7 +168,7 @@ fn text(status: &Status) -> String {
 /// Which versions run, while that is not the same everywhere or not all that is new may be used.
 fn versions(status: &Status) -> String {
     let rises = status.level < status.level_newest;
-    if status.versions.len() < 2 && !rises {
+    if status.versions.is_empty() || (status.versions.len() < 2 && !rises) {
         return String::new();
     }
     let versions = status.versions.iter();

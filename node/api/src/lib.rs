@@ -18,6 +18,7 @@ pub mod failovers;
 pub mod links;
 pub mod nodes;
 pub mod observed;
+mod problems;
 pub mod recovery;
 pub mod size;
 pub mod status;
@@ -45,6 +46,7 @@ pub use nodes::{
     VolumeRuntime,
 };
 pub use observed::Observed;
+pub use problems::{NodeProblem, NodeProblemKind};
 pub use recovery::{
     KvdbSnapshot, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence, VolumeRecovery,
 };

@@ -4,6 +4,7 @@ use crate::Comparison;
 use crate::domains::DomainState;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;
+use crate::problems::NodeProblem;
 use crate::upgrade::Terms;
 use serde::{Deserialize, Serialize};
 
@@ -162,6 +163,9 @@ pub struct NodeRuntime {
     /// What its version can do, and for how long its grants last; left out by the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Terms>,
+    /// What it knows to be wrong with itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<NodeProblem>,
     /// Bytes of the file system that holds its data directory; left out where its disk does not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_bytes_total: Option<u64>,

@@ -3,6 +3,7 @@
 use crate::domains::ClusterDomain;
 use crate::links::Link;
 use crate::observed::Observed;
+use crate::problems::NodeProblem;
 use crate::volumes::ServiceState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -163,6 +164,9 @@ pub struct Status {
     /// Disks that went back in time, or are not proven current.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskNotice>,
+    /// What is known to be wrong with nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub node_problems: Vec<NodeProblem>,
     /// Nodes that do not answer.
     pub nodes_silent: Vec<String>,
     /// The cluster's level: what all its nodes know. 0 where the answering node does not speak of levels.

@@ -2,8 +2,8 @@
 
 use crate::reference::{Section, sections};
 use crate::{
-    Cluster, Config, Domain, FILE_BYTES_MAX, Failover, Journal, Link, Listen, Member, Metrics,
-    Scrub, Timing, Tls, one_line,
+    Cluster, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Scrub, Timing, Tls,
+    one_line, read_text,
 };
 use serde::de::DeserializeOwned;
 use std::path::Path;
@@ -15,16 +15,8 @@ impl Config {
     /// # Errors
     /// The problems, one at least.
     pub fn examine(path: &Path) -> Result<Config, Vec<String>> {
-        let unreadable = |why: String| vec![format!("the file can't be read: {why}")];
-        let length = std::fs::metadata(path)
-            .map_err(|error| unreadable(error.to_string()))?
-            .len();
-        if length > FILE_BYTES_MAX {
-            return Err(unreadable(format!(
-                "it has {length} bytes; is it a configuration file?"
-            )));
-        }
-        let text = std::fs::read_to_string(path).map_err(|error| unreadable(error.to_string()))?;
+        let text =
+            read_text(path).map_err(|error| vec![format!("the file can't be read: {error}")])?;
         let problems = Config::problems_in(&text);
         if !problems.is_empty() {
             return Err(problems);

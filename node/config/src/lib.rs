@@ -6,11 +6,14 @@
 mod check;
 mod examine;
 mod reference;
+mod text;
+mod warnings;
 
 #[cfg(test)]
 mod tests;
 
 pub use reference::document;
+pub use text::read_text;
 
 use isthmus_engine::{DomainId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -18,9 +21,6 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// Bytes of a configuration file at most.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A node's configuration, as the file has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -367,16 +367,8 @@ impl Config {
     /// # Errors
     /// One line for the operator that names the file, the key, what is wrong and what to do.
     pub fn load(path: &Path) -> anyhow::Result<Config> {
-        let length = std::fs::metadata(path)
-            .map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))?
-            .len();
-        anyhow::ensure!(
-            length <= FILE_BYTES_MAX,
-            "{}: it has {length} bytes; is it a configuration file?",
-            path.display()
-        );
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))?;
+        let text =
+            read_text(path).map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))?;
         let mut config =
             Config::parse(&text).map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))?;
         let folder = path.parent().unwrap_or(Path::new(""));
@@ -472,7 +464,11 @@ fn one_line(text: &str, error: &toml::de::Error) -> String {
             .get(..span.start)
             .map_or(0, |before| before.matches('\n').count())
             + 1;
-        format!("line {line}: ")
+        let written = text.trim_start_matches('\u{feff}').lines().nth(line - 1);
+        match written.and_then(text::lookalike) {
+            Some(lookalike) => format!("line {line}: {lookalike}; "),
+            None => format!("line {line}: "),
+        }
     });
     format!("{place}{}", error.message().replace('\n', " "))
 }

@@ -224,8 +224,8 @@ fn kebab_case(name: &str) -> String {
 #[must_use]
 pub fn document() -> String {
     let mut text = "# A node's configuration file\n\n\
-        Made by `isthmusd config reference`. The file is TOML; paths are relative to it; a key that is not listed here is an error.\n\
-        `isthmusd config check FILE` says everything that is wrong with one.\n"
+        Made by `isthmusd config reference`. The file is TOML, in UTF-8 or UTF-16; paths are relative to it; a key that is not listed here is an error.\n\
+        `isthmusd config check FILE` says everything that is wrong with one. Warnings do not make it fail: a certificate that expires within 30 days, or a `listen` address that differs from the node's own `[[member]]` (as it may behind NAT).\n"
         .to_owned();
     for section in sections() {
         let title = match (section.name.as_str(), section.repeated) {

@@ -4,7 +4,9 @@ use crate::generation::Change;
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId, starts_counted};
 use isthmus_engine::NodeId;
+use isthmus_transport::Obstacle;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +26,8 @@ pub struct Observation {
     pub answers: bool,
     /// Why not; empty when it did.
     pub reason: String,
+    /// What answered in its place, and where.
+    pub obstacle: Option<(Obstacle, SocketAddr)>,
     /// How long the answer took.
     pub round_trip_us: Option<u64>,
 }

@@ -1,7 +1,7 @@
 //! Cluster domains and their updates as the API shows them.
 
 use crate::api::facts::Facts;
-use crate::api::replicas;
+use crate::api::{causes, replicas};
 use isthmus_api::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus, DomainRole,
     DomainState, SyncStatus, UpdateAction, UpdateStatus,
@@ -83,6 +83,9 @@ fn when_silent(facts: &Facts, id: DomainId, record: &DomainRecord) -> String {
     let elsewhere = &facts.kvdb.of_other_cluster;
     if (facts.nodes_of(id)).any(|(node, _)| elsewhere.contains(&node.0)) {
         return "it runs, in another cluster with the same id: decide which one counts".to_owned();
+    }
+    if let Some(cure) = causes::cure(facts, facts.nodes_of(id).map(|(node, _)| node)) {
+        return cure;
     }
     let serves = |(node, _)| !facts.answers(node) && !facts.catalog.diskless.contains(&node);
     let is_lost = facts.nodes_of(id).any(serves);

@@ -1,17 +1,17 @@
 //! What gives kvdb its majority back: without it nothing can be committed, so that no site can be deactivated and no node fenced.
 
+use crate::api::causes;
 use crate::api::facts::Facts;
-use isthmus_api::Remedy;
+use isthmus_api::{NodeProblemKind, Remedy};
 use isthmus_engine::NodeId;
 
 /// What is left where enough voters are lost for good.
 const LAST_RESORT: &str = "domain-ctl kvdb recover --force-new-cluster --dry-run";
 
 /// The voters that do not answer.
-pub fn silent(facts: &Facts) -> Vec<String> {
+fn silent(facts: &Facts) -> impl Iterator<Item = NodeId> {
     let voters = facts.kvdb.voters.iter().map(|id| NodeId(*id));
-    let silent = voters.filter(|id| !facts.answers(*id));
-    silent.map(|id| facts.node_name(id)).collect()
+    voters.filter(|id| !facts.answers(*id))
 }
 
 /// What to do, in one line; empty while there is a majority.
@@ -22,11 +22,13 @@ pub fn next(facts: &Facts) -> String {
             facts.kvdb.waits_for
         );
     }
+    let cures: Vec<String> = cures(facts).into_iter().map(|cure| cure.command).collect();
     match (facts.confirmed, start(facts)) {
         (true, _) => String::new(),
         (false, _) if facts.kvdb.outvoted => {
             crate::rollback::outvoted(&facts.node_name(facts.this_node))
         }
+        (false, _) if !cures.is_empty() => cures.join("; "),
         (false, None) if is_a_voter_behind(facts) => format!(
             "a voter lacks decisions that another node knows; if that lasts, its disk went back in time: start all other nodes, or as the last resort: {LAST_RESORT}"
         ),
@@ -35,7 +37,8 @@ pub fn next(facts: &Facts) -> String {
         }
         (false, Some(start)) => {
             format!(
-                "{start}: kvdb needs its majority; only if they are lost for good: {LAST_RESORT}"
+                "{start}: kvdb needs its majority; if they run, check the way to {}; only if they are lost for good: {LAST_RESORT}",
+                addresses(facts)
             )
         }
     }
@@ -45,6 +48,10 @@ pub fn next(facts: &Facts) -> String {
 pub fn remedies(facts: &Facts) -> Vec<Remedy> {
     if facts.confirmed {
         return Vec::new();
+    }
+    let cures = cures(facts);
+    if !cures.is_empty() {
+        return cures;
     }
     let remedy = |command: String, consequence: &str| Remedy {
         command,
@@ -69,6 +76,43 @@ pub fn remedies(facts: &Facts) -> Vec<Remedy> {
     ]
 }
 
+/// What to do where it is known why there is no majority; else nothing.
+fn cures(facts: &Facts) -> Vec<Remedy> {
+    let causes = causes::against_majority(facts);
+    if facts.confirmed || causes.is_empty() {
+        return Vec::new();
+    }
+    let may_be_lost = causes
+        .iter()
+        .any(|cause| cause.kind == NodeProblemKind::EmptyStore);
+    let known = causes.into_iter().map(|cause| Remedy {
+        command: cause.next,
+        consequence: format!("ends what keeps {} out: {}", cause.node, cause.reason),
+    });
+    let off = silent(facts).filter(|node| causes::of_silence(facts, *node).is_none());
+    let off = off.map(|node| Remedy {
+        command: format!("start {}", facts.node_name(node)),
+        consequence: "it votes again".to_owned(),
+    });
+    let last = may_be_lost.then(|| Remedy {
+        command: format!(
+            "only if the data are lost for good, ask a node that has its own: {LAST_RESORT}"
+        ),
+        consequence: "the last resort: shows what going on without them means, and changes nothing"
+            .to_owned(),
+    });
+    known.chain(off).chain(last).collect()
+}
+
+/// Where kvdb has the silent voters.
+fn addresses(facts: &Facts) -> String {
+    let addresses = silent(facts).map(|id| match facts.catalog.nodes.get(&id) {
+        Some(node) => node.peer_address.clone(),
+        None => id.to_string(),
+    });
+    addresses.collect::<Vec<_>>().join(" and ")
+}
+
 fn is_a_voter_behind(facts: &Facts) -> bool {
     let seen = (facts.kvdb.voters.iter()).filter_map(|id| facts.observations.get(&NodeId(*id)));
     let mut said = seen
@@ -79,7 +123,7 @@ fn is_a_voter_behind(facts: &Facts) -> bool {
 
 /// Which voters to start; none where enough of them answer.
 fn start(facts: &Facts) -> Option<String> {
-    let silent = silent(facts);
+    let silent: Vec<String> = silent(facts).map(|id| facts.node_name(id)).collect();
     let voters = facts.kvdb.voters.len();
     let lacking = (voters / 2 + 1).saturating_sub(voters - silent.len());
     match (lacking, silent.as_slice()) {

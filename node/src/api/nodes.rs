@@ -1,7 +1,7 @@
 //! Nodes as the API shows them.
 
-use crate::api::domains;
 use crate::api::facts::Facts;
+use crate::api::{causes, domains};
 use isthmus_api::{DomainState, Node, NodeList, NodeRole};
 use isthmus_catalog::{DomainRole, NodeRecord, starts_counted};
 use isthmus_engine::NodeId;
@@ -38,13 +38,16 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
                 .to_owned(),
             "restart it".to_owned(),
         )
+    } else if let Some(problem) = causes::of_node(facts, id).into_iter().next() {
+        (problem.reason, problem.next)
     } else if !answers {
         let why = observation.map_or("nothing was heard of it yet", |observation| {
             observation.reason.as_str()
         });
         (
             format!("it does not answer: {why}"),
-            format!("start it: isthmusd run --config {}.toml", record.name),
+            causes::cure(facts, [id])
+                .unwrap_or_else(|| format!("start it: isthmusd run --config {}.toml", record.name)),
         )
     } else {
         (String::new(), String::new())

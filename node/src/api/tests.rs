@@ -59,6 +59,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
         updates_waiting: Vec::new(),
         links: Vec::new(),
         terms: None,
+        problems: Vec::new(),
         store_bytes_total: Some(1000),
         store_bytes_free: Some(600 + u64::from(node)),
     }

@@ -1,7 +1,7 @@
 //! The cluster at one glance: would any acknowledged write be lost if a site failed now?
 
 use crate::api::facts::Facts;
-use crate::api::{differences, domains, links, majority, rollbacks, volumes};
+use crate::api::{causes, differences, domains, links, majority, rollbacks, volumes};
 use isthmus_api::{
     BadBlocks, KvdbStatus, ReplicaState, Resync, SiteLoss, Status, SyncStatus, Volume,
     VolumeProblem,
@@ -44,6 +44,7 @@ pub fn status(facts: &Facts) -> Status {
             .collect(),
         resyncs: volumes.iter().flat_map(resyncs).take(LINES_MAX).collect(),
         disks: rollbacks::notices(facts),
+        node_problems: causes::all(facts),
         nodes_silent: facts
             .catalog
             .nodes

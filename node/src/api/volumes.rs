@@ -1,7 +1,7 @@
 //! Volumes as the API shows them.
 
 use crate::api::facts::Facts;
-use crate::api::{differences, majority, replicas};
+use crate::api::{causes, differences, majority, replicas};
 use isthmus_api::{
     Durability, OnPeerLoss, Published, Relocating, Replica, ServiceState, SyncStatus, Volume,
     VolumeList, VolumeRole,
@@ -39,7 +39,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
     let (service, reason, next) = service(facts, id, record);
     let (difference, answer) = differences::problem(facts, id, record);
     let (reason, next) = (joined(reason, difference), joined(next, answer));
-    let (sync_reason, sync_next) = lack(facts, record, sync_status, &replicas);
+    let (sync_reason, sync_next) = lack(facts, id, record, sync_status, &replicas);
     Volume {
         name: record.name.clone(),
         id: id.0,
@@ -89,7 +89,10 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
                 to: facts.node_name(relocation.to),
                 since_ms: relocation.since_ms,
             }),
-        nbd: addresses(facts, id, record),
+        nbd: places(facts, id, record)
+            .into_iter()
+            .map(|(_, address)| address)
+            .collect(),
         reason: joined(joined(reason, catching_up(facts, id)), sync_reason),
         next: joined(next, sync_next),
     }
@@ -162,8 +165,10 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
             _ if !facts.confirmed => majority::next(facts),
             None => String::new(),
             Some(domain) => {
+                let cure = causes::cure(facts, [primary.node]);
                 format!(
-                    "if that site is lost: domain-ctl deactivate clusterdomain {domain} --wait; else start its node"
+                    "if that site is lost: domain-ctl deactivate clusterdomain {domain} --wait; else {}",
+                    cure.as_deref().unwrap_or("start its node")
                 )
             }
         };
@@ -189,7 +194,7 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
                 .in_sync
                 .iter()
                 .filter(|replica| !facts.answers(replica.node))
-                .map(|replica| facts.node_name(replica.node))
+                .map(|replica| causes::cure_or_start(facts, replica.node))
                 .collect();
             let reason = if said.is_empty() {
                 "I/O waits".to_owned()
@@ -216,7 +221,7 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
     }
 }
 
-fn unfreeze(facts: &Facts, record: &VolumeRecord, silent: &[String]) -> String {
+fn unfreeze(facts: &Facts, record: &VolumeRecord, cures: &[String]) -> String {
     let domains: Vec<String> = record
         .in_sync
         .iter()
@@ -225,8 +230,8 @@ fn unfreeze(facts: &Facts, record: &VolumeRecord, silent: &[String]) -> String {
         .map(|node| facts.domain_name(node.domain))
         .collect();
     format!(
-        "start {}, or if that site is lost: domain-ctl deactivate clusterdomain {} --wait",
-        silent.join(" and "),
+        "{}, or if that site is lost: domain-ctl deactivate clusterdomain {} --wait",
+        cures.join(" and "),
         domains.first().map_or("DOMAIN", String::as_str)
     )
 }
@@ -234,6 +239,7 @@ fn unfreeze(facts: &Facts, record: &VolumeRecord, silent: &[String]) -> String {
 /// What the in-sync set lacks, and what brings it back.
 fn lack(
     facts: &Facts,
+    id: VolumeId,
     record: &VolumeRecord,
     status: SyncStatus,
     replicas: &[Replica],
@@ -249,8 +255,14 @@ fn lack(
         .filter_map(|node| facts.catalog.nodes.get(node))
         .map(|node| facts.domain_name(node.domain))
         .collect();
+    let active = record
+        .replicas
+        .iter()
+        .filter(|node| facts.in_active_domain(**node));
+    let unable = active.filter_map(|node| causes::of_replica(facts, *node, id));
+    let unable = unable.reduce(|all, one| (joined(all.0, one.0), joined(all.1, one.1)));
     match status {
-        SyncStatus::InSync | SyncStatus::SyncInProgress => (String::new(), String::new()),
+        SyncStatus::InSync | SyncStatus::SyncInProgress => unable.unwrap_or_default(),
         SyncStatus::NotInSync if !inactive.is_empty() => (
             format!("it has no in-sync replica in {}", inactive.join(", ")),
             format!(
@@ -264,18 +276,19 @@ fn lack(
             (kept_out.map_or_else(String::new, why), next)
         }
         SyncStatus::NotInSync => {
-            let silent: Vec<String> = (record.replicas.iter())
+            let cures: Vec<String> = (record.replicas.iter())
                 .filter(|node| !facts.answers(**node))
-                .map(|node| facts.node_name(*node))
+                .map(|node| causes::cure_or_start(facts, *node))
                 .collect();
-            let next = match silent.as_slice() {
-                [] => "it is brought back by itself".to_owned(),
-                silent => format!(
-                    "start {}: it is brought back by itself",
-                    silent.join(" and ")
-                ),
-            };
-            ("a replica lacks acknowledged writes".to_owned(), next)
+            let (cures, lacks) = (
+                cures.join(" and "),
+                "a replica lacks acknowledged writes".to_owned(),
+            );
+            match unable {
+                Some((reason, next)) => (joined(lacks, reason), joined(next, cures)),
+                None if cures.is_empty() => (lacks, "it is brought back by itself".to_owned()),
+                None => (lacks, format!("{cures}: it is brought back by itself")),
+            }
         }
         SyncStatus::SyncStatusUnknown if !facts.confirmed => (
             "no majority of kvdb's voters confirms its in-sync set".to_owned(),
@@ -287,7 +300,7 @@ fn lack(
 
 /// Where a client may open the volume now: at the node that forwards if it is published to one, else at its primary, or while there is none at
 /// any in-sync replica that has kept all that it held.
-fn addresses(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<String> {
+pub fn places(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<(NodeId, String)> {
     if facts.catalog.is_unproven(id) {
         return Vec::new();
     }
@@ -308,7 +321,7 @@ fn addresses(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<String> 
     });
     open.chain(forwarder)
         .filter(|node| facts.in_active_domain(*node))
-        .filter_map(|node| facts.catalog.nodes.get(&node)?.nbd_address.as_ref())
-        .map(|address| format!("nbd://{address}/{}", record.name))
+        .filter_map(|node| Some((node, facts.catalog.nodes.get(&node)?.nbd_address.as_ref()?)))
+        .map(|(node, address)| (node, format!("nbd://{address}/{}", record.name)))
         .collect()
 }

@@ -46,6 +46,7 @@ fn sample() -> Sample {
         node: "a1".to_owned(),
         domain: "site-a".to_owned(),
         space: Some(Space {
+            free_inodes: None,
             total_bytes: 1000,
             free_bytes: 600,
         }),

@@ -116,7 +116,7 @@ impl Folder {
 
     fn existing(&self, name: &str) -> anyhow::Result<Option<Config>> {
         let path = self.toml(name);
-        let text = match fs::read_to_string(&path) {
+        let text = match isthmus_config::read_text(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => {

@@ -21,6 +21,8 @@ pub struct Space {
     pub total_bytes: u64,
     /// Those that this process may still fill.
     pub free_bytes: u64,
+    /// Files that may still be made; none where the file system has no fixed number.
+    pub free_inodes: Option<u64>,
 }
 
 /// The figure, kept up to date. Clones are the same one.
@@ -62,6 +64,7 @@ fn ask(path: &Path) -> std::io::Result<Space> {
     Ok(Space {
         total_bytes: said.f_blocks.saturating_mul(said.f_frsize),
         free_bytes: said.f_bavail.saturating_mul(said.f_frsize),
+        free_inodes: (said.f_files > 0).then_some(said.f_favail),
     })
 }
 
@@ -83,6 +86,7 @@ mod tests {
         let figure = Space {
             total_bytes: 2,
             free_bytes: 1,
+            free_inodes: None,
         };
         *space.0.lock() = Some((figure, Instant::now()));
         assert_eq!(space.now(), Some(figure));

@@ -2,6 +2,7 @@
 //!
 //! A node's certificate carries its identity as its only name: `n<node>.<cluster>.isthmus`, the cluster as 16 hexadecimal digits.
 
+use crate::trust::check_identity;
 use isthmus_engine::NodeId;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -12,7 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -20,6 +21,9 @@ use std::time::{Duration, SystemTime};
 /// How long certificates are valid from when they were made. The start of their validity lies far back: a node whose
 /// clock is wrong still finds its peers.
 const VALIDITY: Duration = Duration::from_secs(3650 * 24 * 3600);
+
+/// 2025-01-01. A clock that says less was never set, and what is issued by it would have expired once it is.
+const ISSUED_MIN: Duration = Duration::from_secs(1_735_689_600);
 
 /// The name by which a node's certificate is known.
 pub(crate) fn node_name(cluster: u64, node: NodeId) -> String {
@@ -103,27 +107,52 @@ impl Authority {
                 format!("{name:?} can't name a node's files"),
             ));
         }
+        let key = KeyPair::generate().map_err(io::Error::other)?;
+        let certificate = self.certify(node, &key)?;
+        let files = CertificateFiles::in_folder(folder, name);
+        write_new(&files.key, &key.serialize_pem(), 0o600)?;
+        write_new(&files.certificate, &certificate, 0o644)?;
+        Ok(files)
+    }
+
+    /// Replaces a node's certificate by a new one. Its key stays, so that no crash leaves files that do not fit each other.
+    ///
+    /// # Errors
+    /// The file, and what is wrong with it. The old certificate stays unless the node can prove itself with the new one.
+    pub fn renew(&self, files: &CertificateFiles, node: NodeId) -> io::Result<()> {
+        let key = KeyPair::from_pem(&String::from_utf8_lossy(&read(&files.key)?))
+            .map_err(|error| invalid(&files.key, &error))?;
+        let draft = CertificateFiles {
+            certificate: files
+                .certificate
+                .with_extension(format!("{}.new", std::process::id())),
+            ..files.clone()
+        };
+        write_new(&draft.certificate, &self.certify(node, &key)?, 0o644)?;
+        // The node's user must be able to read it, whoever renews it with whatever umask.
+        fs::set_permissions(&draft.certificate, fs::Permissions::from_mode(0o644))
+            .and_then(|()| check_identity(&draft, self.cluster, node))
+            .and_then(|()| fs::rename(&draft.certificate, &files.certificate))
+            .inspect_err(|_| _ = fs::remove_file(&draft.certificate))
+    }
+
+    /// A certificate as PEM.
+    fn certify(&self, node: NodeId, key: &KeyPair) -> io::Result<String> {
         let subject = node_name(self.cluster, node);
         let mut parameters =
             CertificateParams::new(vec![subject.clone()]).map_err(io::Error::other)?;
         parameters
             .distinguished_name
             .push(DnType::CommonName, subject);
-        parameters.not_after = (SystemTime::now() + VALIDITY).into();
+        date(&mut parameters);
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
         parameters.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(io::Error::other)?;
-        let certificate = parameters
-            .signed_by(&key, &self.issuer)
-            .map_err(io::Error::other)?;
-        let files = CertificateFiles::in_folder(folder, name);
-        write_new(&files.key, &key.serialize_pem(), 0o600)?;
-        write_new(&files.certificate, &certificate.pem(), 0o644)?;
-        Ok(files)
+        let certificate = parameters.signed_by(key, &self.issuer);
+        Ok(certificate.map_err(io::Error::other)?.pem())
     }
 }
 
@@ -133,10 +162,16 @@ fn authority_parameters(cluster: u64) -> io::Result<CertificateParams> {
         DnType::CommonName,
         format!("Isthmus cluster {cluster:016x}"),
     );
-    parameters.not_after = (SystemTime::now() + VALIDITY).into();
+    date(&mut parameters);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(parameters)
+}
+
+fn date(parameters: &mut CertificateParams) {
+    let now = SystemTime::now().max(SystemTime::UNIX_EPOCH + ISSUED_MIN);
+    parameters.not_before = SystemTime::UNIX_EPOCH.into();
+    parameters.not_after = (now + VALIDITY).into();
 }
 
 fn write_new(path: &Path, text: &str, mode: u32) -> io::Result<()> {
@@ -195,7 +230,10 @@ fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
         .collect::<Result<_, _>>()
         .map_err(|error| invalid(path, &error))?;
     if found.is_empty() {
-        return Err(invalid(path, &"holds no certificate"));
+        return Err(invalid(
+            path,
+            &"holds no certificate: it must be PEM, saved as ASCII",
+        ));
     }
     Ok(found)
 }
@@ -203,7 +241,6 @@ fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn keys_are_for_their_owner_only_and_no_file_is_overwritten() {

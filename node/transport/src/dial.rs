@@ -161,6 +161,7 @@ pub(crate) async fn connect_quic(
     let endpoint = &shared.ports.endpoint;
     let connecting = endpoint.connect_with(config.clone(), address, &name)?;
     let connection = connecting.await.inspect_err(|error| {
+        peer.obstacle.note(address, error);
         // A certificate of another cluster or node, or another version, is worth a warning; silence at the other end is not.
         if matches!(error, quinn::ConnectionError::TransportError(_))
             || is_of_another_version(error)

@@ -17,7 +17,7 @@
 //!
 //! Reading order: [`handler`] (what a user sees), [`transport`] (start, send, call, stop), `wire` (the bytes), `peer` (the
 //! order of callbacks), `known` and `introduction` (which nodes there are, and where), `listening`, `dial` and `accept` (how a session comes up), `twins` (a node that runs twice), `session`, `sending`, `receiving`
-//! (streams), `mixed` and `tls` (TLS over TCP), [`tunnel`] (bytes beside the session), [`forwarding`] (what is said first in one), `calls`, [`certificates`], `trust`, `quic` (tuning), `retransmits`, `refusals`.
+//! (streams), `mixed` and `tls` (TLS over TCP), [`tunnel`] (bytes beside the session), [`forwarding`] (what is said first in one), `calls`, [`certificates`], `trust`, `validity`, `obstacle`, `quic` (tuning), `retransmits`, `refusals`.
 
 mod accept;
 mod calls;
@@ -30,6 +30,7 @@ mod introduction;
 mod known;
 mod listening;
 mod mixed;
+mod obstacle;
 mod peer;
 mod quic;
 mod receiving;
@@ -42,12 +43,15 @@ pub mod transport;
 mod trust;
 pub mod tunnel;
 mod twins;
+mod validity;
 pub mod wire;
 
 pub use certificates::{Authority, CertificateFiles};
 pub use generation::LINEAGE_MAX;
 pub use handler::{Answer, CallError, Handler, Lane, PeerStats, SendError, SessionId};
+pub use obstacle::Obstacle;
 pub use transport::{Bulk, Config, Transport};
 pub use trust::check_identity;
 pub use tunnel::Tunnel;
+pub use validity::Validity;
 pub use wire::{CALL_BYTES_MAX, FRAME_BYTES_MAX};

@@ -6,6 +6,7 @@ use crate::quic;
 use crate::transport::Config;
 use crate::trust;
 use crate::tunnel::TUNNEL_PROTOCOL;
+use crate::validity::Validity;
 use quinn::Endpoint;
 use std::io;
 use std::net::{SocketAddr, TcpListener as Listener, UdpSocket};
@@ -26,6 +27,8 @@ pub(crate) struct Ports {
     pub(crate) tls_client: Arc<rustls::ClientConfig>,
     /// For tunnels.
     pub(crate) tls_tunnel: Arc<rustls::ClientConfig>,
+    /// Of the certificate that is shown.
+    pub(crate) validity: Validity,
 }
 
 impl Ports {
@@ -34,6 +37,7 @@ impl Ports {
         let trust::Configurations {
             mut server,
             mut client,
+            validity,
         } = trust::identity(&config.certificates, config.cluster, config.me)?;
         let protocol = generation::protocol(&config.lineage);
         let greetings = vec![protocol, LINEAGE_PROTOCOL.to_vec()];
@@ -69,6 +73,7 @@ impl Ports {
             tls_server: Arc::new(server),
             tls_client: Arc::new(client),
             tls_tunnel: Arc::new(tunneling),
+            validity,
         })
     }
 }

@@ -1,6 +1,7 @@
 //! One peer: its present session, and the gate that keeps the handler's callbacks in order.
 
 use crate::handler::{Handler, Lane, PeerStats, SessionId};
+use crate::obstacle::LastObstacle;
 use crate::session::Session;
 use crate::tls::TlsSocket;
 use crate::twins::Twins;
@@ -60,6 +61,7 @@ pub(crate) struct Peer {
     /// The process and attempt of the newest session that this peer dialed.
     established: Mutex<Option<(u64, u64)>>,
     pub(crate) twins: Twins,
+    pub(crate) obstacle: LastObstacle,
     pub(crate) counters: Counters,
 }
 
@@ -86,6 +88,7 @@ impl Peer {
             gathering: Mutex::new(None),
             established: Mutex::new(None),
             twins: Twins::default(),
+            obstacle: LastObstacle::default(),
             counters: Counters::default(),
         }
     }
@@ -151,6 +154,7 @@ impl Peer {
             self.handler.session_down(self.node, before.id);
         }
         *gate = Some(session.id);
+        self.obstacle.clear();
         self.counters.sessions.fetch_add(1, Ordering::Relaxed);
         self.handler.session_up(self.node, session.id);
         true

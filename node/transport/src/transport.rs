@@ -7,10 +7,12 @@ use crate::handler::{CallError, Handler, Lane, PeerStats, SendError, SessionId};
 use crate::introduction;
 use crate::known::Known;
 use crate::listening::Ports;
+use crate::obstacle::Obstacle;
 use crate::peer::Peer;
 use crate::refusals::Refusals;
 use crate::session::CODE_DONE;
 use crate::tunnel::Tunnel;
+use crate::validity::Validity;
 use crate::wire::Class;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
@@ -340,6 +342,24 @@ impl Transport {
     #[must_use]
     pub fn stats(&self, peer: NodeId) -> Option<PeerStats> {
         self.shared.known.get(peer).map(|peer| peer.stats())
+    }
+
+    /// What was in the way of a session with a peer within the last seconds, and at which address.
+    #[must_use]
+    pub fn obstacle(&self, peer: NodeId) -> Option<(Obstacle, SocketAddr)> {
+        self.shared.known.get(peer)?.obstacle.now()
+    }
+
+    /// When the certificate is valid that this node was started with.
+    #[must_use]
+    pub fn validity(&self) -> Validity {
+        self.shared.ports.validity
+    }
+
+    /// The address with which this node introduces itself.
+    #[must_use]
+    pub fn address(&self) -> Option<&str> {
+        self.shared.address.as_deref()
     }
 
     /// The node is a peer from now on, if it was none, and may be reached at this `host:port`, too.

@@ -1,6 +1,7 @@
 //! Mutual TLS 1.3 within one cluster: what is shown, what is trusted, and who it is at the other end.
 
 use crate::certificates::{CertificateFiles, Credentials, node_name};
+use crate::validity::{Clock, Validity};
 use crate::wire::PROTOCOL;
 use isthmus_engine::NodeId;
 use rustls::client::danger::ServerCertVerifier;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 pub(crate) struct Configurations {
     pub(crate) server: ServerConfig,
     pub(crate) client: ClientConfig,
+    pub(crate) validity: Validity,
 }
 
 /// Whether a node can prove with these files that it is this one: what [`crate::Transport`] begins with.
@@ -97,7 +99,9 @@ pub(crate) fn configurations_with(
     )
     .build()
     .map_err(io::Error::other)?;
-    let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+    let validity = Validity::of(credentials)?;
+    let clock = || Arc::new(Clock(validity));
+    let mut server = ServerConfig::builder_with_details(Arc::clone(&provider), clock())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?
         .with_client_cert_verifier(verifier)
@@ -106,7 +110,7 @@ pub(crate) fn configurations_with(
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
     // Each session is proven anew: no tickets.
     server.send_tls13_tickets = 0;
-    let mut client = ClientConfig::builder_with_provider(provider)
+    let mut client = ClientConfig::builder_with_details(provider, clock())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?
         .with_root_certificates(Arc::clone(&credentials.roots))
@@ -114,7 +118,11 @@ pub(crate) fn configurations_with(
         .map_err(io::Error::other)?;
     client.alpn_protocols = vec![PROTOCOL.to_vec()];
     client.resumption = Resumption::disabled();
-    Ok(Configurations { server, client })
+    Ok(Configurations {
+        server,
+        client,
+        validity,
+    })
 }
 
 /// Whether a certificate chain, which TLS has verified, is that of `node`.

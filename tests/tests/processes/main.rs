@@ -5,8 +5,11 @@
     reason = "a test may fail loudly in its helpers, too"
 )]
 
+mod causes;
+mod certificates;
 mod clients;
 mod comparison;
+mod configuration;
 mod diskless;
 mod domains;
 mod founding;

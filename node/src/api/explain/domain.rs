@@ -2,7 +2,7 @@
 
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
-use crate::api::{domains, majority, replicas, rollbacks, verdict};
+use crate::api::{causes, domains, majority, replicas, rollbacks, verdict};
 use isthmus_api::{ClusterDomain, DomainRole, DomainState, Explanation, Remedy, SyncStatus};
 use isthmus_catalog::{DeactivationPlan, DomainRecord, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
@@ -92,7 +92,8 @@ fn remedies(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String
     let mut remedies = Vec::new();
     if !silent.is_empty() {
         remedies.push(remedy(
-            format!("start {}", all_of(silent)),
+            causes::cure(facts, facts.nodes_of(id).map(|(node, _)| node))
+                .unwrap_or_else(|| format!("start {}", all_of(silent))),
             match (shown.state, shown.role) {
                 (DomainState::Active, DomainRole::Data) => {
                     "its replicas are brought back by themselves"
@@ -165,7 +166,7 @@ fn protecting(facts: &Facts, id: DomainId) -> Vec<Remedy> {
             elsewhere.filter(|node| verdict::is_outside(facts, id, *node) && !facts.answers(*node));
         remedies.extend(silent.map(|node| {
             remedy(
-                format!("start {}", facts.node_name(node)),
+                causes::cure_or_start(facts, node),
                 format!(
                     "kvdb would keep its majority without {}, so that the other site can take over",
                     facts.domain_name(id)
@@ -203,7 +204,7 @@ fn protecting_volume(
                 )
             } else if !facts.answers(node) {
                 remedy(
-                    format!("start {there}"),
+                    causes::cure_or_start(facts, node),
                     "its replicas are brought back: then both sites have every acknowledged write",
                 )
             } else if replicas::kept_out(facts, record, node).is_some() {

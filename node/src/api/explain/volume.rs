@@ -3,7 +3,7 @@
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
-use crate::api::{differences, majority, rollbacks, volumes};
+use crate::api::{causes, differences, majority, rollbacks, volumes};
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
     Volume, size, timestamp,
@@ -184,21 +184,34 @@ impl Story<'_> {
     fn service_remedies(&self) -> Vec<Remedy> {
         match self.shown.service {
             ServiceState::Idle if !self.facts.confirmed => Vec::new(),
-            ServiceState::Idle => self
-                .shown
-                .nbd
-                .iter()
-                .map(|address| {
-                    remedy(
-                        format!("open {address}"),
-                        "that node's replica becomes primary",
-                    )
-                })
-                .collect(),
+            ServiceState::Idle => self.open(),
             ServiceState::Serving | ServiceState::Opening => Vec::new(),
             ServiceState::Stopped if self.is_unproven() && self.facts.confirmed => self.name_one(),
             ServiceState::Frozen | ServiceState::Unknown | ServiceState::Stopped => self.unfreeze(),
         }
+    }
+
+    /// Where it can be opened now, and what lets it be opened at the other places.
+    fn open(&self) -> Vec<Remedy> {
+        let places = volumes::places(self.facts, self.id, self.record).into_iter();
+        let (able, unable): (Vec<_>, Vec<_>) =
+            places.partition(|(node, _)| self.facts.can_serve(*node, self.id));
+        let open = able.into_iter().map(|(_, address)| {
+            remedy(
+                format!("open {address}"),
+                "that node's replica becomes primary",
+            )
+        });
+        let silent = unable
+            .into_iter()
+            .filter(|(node, _)| !self.facts.answers(*node));
+        let start = silent.map(|(node, _)| {
+            remedy(
+                causes::cure_or_start(self.facts, node),
+                "the volume can be opened there once it answers",
+            )
+        });
+        open.chain(start).collect()
     }
 
     /// What lets I/O go on.
@@ -211,7 +224,8 @@ impl Story<'_> {
                 .map(|node| self.facts.node_name(*node))
                 .collect();
             remedies.push(remedy(
-                format!("start {}", all_of(&names)),
+                causes::cure(self.facts, silent.iter().copied())
+                    .unwrap_or_else(|| format!("start {}", all_of(&names))),
                 "I/O goes on by itself once it answers; nothing is lost",
             ));
         }
@@ -302,7 +316,7 @@ impl Story<'_> {
                 ));
             } else if !self.facts.answers(*node) {
                 remedies.push(remedy(
-                    format!("start {}", replica.node),
+                    causes::cure_or_start(self.facts, *node),
                     "it is brought back by itself: what changed meanwhile is copied",
                 ));
             } else if let Some(fault) = &replica.disk.fault {
@@ -314,6 +328,8 @@ impl Story<'_> {
                         FaultKind::Lost => "its replica is compared whole, and brought back by itself",
                     },
                 ));
+            } else if let Some((reason, next)) = causes::of_replica(self.facts, *node, self.id) {
+                remedies.push(remedy(next, reason));
             } else if replicas::kept_out(self.facts, self.record, *node).is_some() {
                 remedies.push(remedy(
                     "domain-ctl get links",

@@ -269,3 +269,47 @@ async fn the_audit_trail_has_who_asked_as_they_say_it_and_why() {
     let refused = post(&memory, "/v1/volumes", &id(10), long).await;
     assert_eq!(refused.0, StatusCode::BAD_REQUEST);
 }
+
+#[tokio::test]
+async fn nobody_is_advised_to_open_a_volume_at_a_node_that_does_not_answer() {
+    let memory = with_volume().await;
+    memory.silence(1);
+    let shown = explained(&memory, "volumes/demo").await;
+    assert!(!shown["remedies"].to_string().contains("10809"), "{shown}");
+    assert!(consequence(&shown, "open nbd://127.0.0.1:10810/demo").contains("primary"));
+    assert!(consequence(&shown, "start a1").contains("opened there"));
+}
+
+#[tokio::test]
+async fn nobody_is_advised_to_start_a_node_that_runs_another_version() {
+    let memory = with_volume().await;
+    without_b1(&memory);
+    memory.silence(2);
+    {
+        let mut observations = memory.observations.lock();
+        let said = observations.get_mut(&NodeId(1)).unwrap();
+        said.runtime.as_mut().unwrap().links = vec![link_to(2, 500)];
+    }
+    let met = (
+        isthmus_transport::Obstacle::Version,
+        ([127, 0, 0, 1], 9541).into(),
+    );
+    memory
+        .observations
+        .lock()
+        .get_mut(&NodeId(2))
+        .unwrap()
+        .obstacle = Some(met);
+    for path in [
+        "status",
+        "nodes",
+        "volumes/demo/explain",
+        "clusterdomains/site-a/explain",
+    ] {
+        let said = get(&memory, &format!("/v1/{path}")).await.1.to_string();
+        assert!(
+            said.contains("same version") && !said.contains("start "),
+            "{said}"
+        );
+    }
+}

@@ -208,8 +208,9 @@ impl Bare {
     ) -> Result<Bare, String> {
         let runtime = runtime();
         let credentials = Credentials::load(files).unwrap();
-        let trust::Configurations { server, mut client } =
-            trust::configurations(&credentials).unwrap();
+        let trust::Configurations {
+            server, mut client, ..
+        } = trust::configurations(&credentials).unwrap();
         client.alpn_protocols = vec![protocol.to_vec()];
         let (_, client) = quic::configurations(
             &server,

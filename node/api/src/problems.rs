@@ -1,0 +1,43 @@
+//! What is wrong with a node as a whole.
+
+use serde::{Deserialize, Serialize};
+
+/// A cause that is known, with its cure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeProblem {
+    /// The node's name.
+    pub node: String,
+    /// What kind.
+    pub kind: NodeProblemKind,
+    /// What is wrong.
+    pub reason: String,
+    /// What to do about it.
+    pub next: String,
+}
+
+/// What kind of thing is wrong with a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeProblemKind {
+    /// Its certificate expires soon.
+    CertificateExpiring,
+    /// Its certificate has expired, or is not valid yet.
+    CertificateInvalid,
+    /// Its clock says a time before its certificate begins.
+    Clock,
+    /// It speaks another version of the protocol between nodes.
+    Version,
+    /// Somebody else answers at its address.
+    Stranger,
+    /// It has another address than the cluster knows.
+    Moved,
+    /// It is a voter, and its data directory holds nothing of the cluster.
+    EmptyStore,
+    /// Its file system is out of inodes.
+    Inodes,
+    /// Its process is at the limit of open files.
+    OpenFiles,
+    /// One that only a newer version knows.
+    #[serde(other)]
+    Other,
+}

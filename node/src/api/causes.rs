@@ -1,0 +1,107 @@
+//! Causes that are known, so that nobody is told to start a node that runs, or to wait for what will not come.
+
+use crate::api::facts::Facts;
+use crate::diagnosis;
+use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind, NodeRuntime};
+use isthmus_engine::{NodeId, VolumeId};
+
+/// Those of all nodes. Not by the catalog: the answering node may have none.
+pub fn all(facts: &Facts) -> Vec<NodeProblem> {
+    let nodes = facts.observations.keys();
+    nodes.flat_map(|node| of_node(facts, *node)).collect()
+}
+
+/// What a node says of itself, or what was met on the way to it.
+pub fn of_node(facts: &Facts, node: NodeId) -> Vec<NodeProblem> {
+    let Some(runtime) = said(facts, node) else {
+        let met = facts.observations.get(&node).and_then(|seen| seen.obstacle);
+        let name = facts.node_name(node);
+        return Vec::from_iter(
+            met.map(|(what, address)| diagnosis::obstacle(&name, what, address)),
+        );
+    };
+    let mut problems = runtime.problems.clone();
+    // With a majority an empty store is taken in as a new one.
+    if !facts.confirmed && runtime.kvdb.voters.is_empty() && is_voter(facts, node) {
+        problems.push(diagnosis::empty_store(&runtime.name));
+    }
+    problems
+}
+
+/// What keeps voters that may well run from making a majority.
+pub fn against_majority(facts: &Facts) -> Vec<NodeProblem> {
+    let mut found = Vec::new();
+    for node in facts
+        .observations
+        .keys()
+        .filter(|node| is_voter(facts, **node))
+    {
+        let problem = match facts.answers(*node) {
+            true => first_of(facts, *node, &[Kind::EmptyStore]),
+            false => of_silence(facts, *node),
+        };
+        if let Some(problem) = problem.filter(|problem| !found.contains(problem)) {
+            found.push(problem);
+        }
+    }
+    found
+}
+
+/// Why a node is silent although it may run: for a cause of its own, or because the answering node is the one that is cut off.
+pub fn of_silence(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
+    if facts.answers(node) {
+        return None;
+    }
+    let cutting = [Kind::CertificateInvalid, Kind::Version, Kind::Moved];
+    let own = || first_of(facts, facts.this_node, &cutting).filter(|_| !facts.confirmed);
+    first_of(facts, node, &cutting).or_else(own)
+}
+
+/// What makes these nodes answer, where a cause is known of one of them; else starting them is the advice.
+pub fn cure(facts: &Facts, nodes: impl IntoIterator<Item = NodeId>) -> Option<String> {
+    let mut nodes = nodes.into_iter();
+    Some(nodes.find_map(|node| of_silence(facts, node))?.next)
+}
+
+/// What makes a silent node answer.
+pub fn cure_or_start(facts: &Facts, node: NodeId) -> String {
+    cure(facts, [node]).unwrap_or_else(|| format!("start {}", facts.node_name(node)))
+}
+
+/// Why the replica on a node that answers takes no part, and what to do.
+pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(String, String)> {
+    let runtime = facts
+        .runtime(node, volume)
+        .filter(|_| !facts.can_serve(node, volume))?;
+    let name = facts.node_name(node);
+    let fault = runtime.disk.fault.as_ref();
+    let shortage = first_of(facts, node, &[Kind::Inodes, Kind::OpenFiles]);
+    let said = facts.with_names(fault.map_or(&runtime.reason, |fault| &fault.reason));
+    let (why, next) = match (fault.map(|fault| fault.kind), shortage) {
+        (Some(FaultKind::Lost), _) => (said, String::new()),
+        (_, Some(shortage)) => (shortage.reason, shortage.next),
+        (Some(FaultKind::Full), None) => (said, format!("make room on the disk of {name}")),
+        (Some(FaultKind::Failing), None) => (
+            said,
+            format!("see to the disk of {name}, and restart the node"),
+        ),
+        (None, None) => (said, format!("look at the log of {name}")),
+    };
+    Some((format!("{name} can't use its replica: {why}"), next))
+}
+
+fn first_of(facts: &Facts, node: NodeId, kinds: &[Kind]) -> Option<NodeProblem> {
+    let mut problems = of_node(facts, node).into_iter();
+    problems.find(|problem| kinds.contains(&problem.kind))
+}
+
+fn said(facts: &Facts, node: NodeId) -> Option<&NodeRuntime> {
+    let seen = facts.observations.get(&node).filter(|seen| seen.answers)?;
+    seen.runtime.as_ref()
+}
+
+/// Whether any node that answers takes it for one.
+fn is_voter(facts: &Facts, node: NodeId) -> bool {
+    let mut all = facts.observations.keys().filter_map(|id| said(facts, *id));
+    all.any(|runtime| runtime.kvdb.voters.contains(&node.0))
+}

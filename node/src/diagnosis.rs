@@ -1,0 +1,118 @@
+//! What a node can know to be wrong with itself, or on the way to a peer, in words for an operator: pure.
+
+use isthmus_api::{NodeProblem, NodeProblemKind as Kind, timestamp};
+use isthmus_transport::{Obstacle, Validity};
+use std::net::SocketAddr;
+
+/// So long before a certificate expires it is said.
+const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;
+/// With fewer, a replica's folder and files may not fit.
+const INODES_FREE_MIN: u64 = 16;
+
+/// What is wrong with the dates of a node's own certificate.
+pub fn certificate(node: &str, validity: Validity, now_ms: u64) -> Option<NodeProblem> {
+    let date = |seconds: u64| timestamp::to_the_second(seconds.max(1) * 1000);
+    let (now, end) = (now_ms / 1000, date(validity.end_seconds));
+    let (kind, reason) = if now > validity.end_seconds {
+        let reason = format!(
+            "its certificate expired at {end} (its clock says {}), so other nodes refuse new sessions with it",
+            date(now)
+        );
+        (Kind::CertificateInvalid, reason)
+    } else if now + EXPIRING_SECONDS > validity.end_seconds {
+        (
+            Kind::CertificateExpiring,
+            format!("its certificate expires at {end}"),
+        )
+    } else if now < validity.begin_seconds {
+        let reason = format!(
+            "its clock says {}, and its certificate begins at {}",
+            date(now),
+            date(validity.begin_seconds)
+        );
+        let next = format!("set the clock of {node}; if it is right, {}", renewal(node));
+        return Some(problem(node, Kind::Clock, reason, next));
+    } else {
+        return None;
+    };
+    Some(problem(node, kind, reason, renewal(node)))
+}
+
+/// What was met at a peer's address.
+pub fn obstacle(node: &str, obstacle: Obstacle, address: SocketAddr) -> NodeProblem {
+    let (kind, reason, next) = match obstacle {
+        Obstacle::OutOfDate => (
+            Kind::CertificateInvalid,
+            format!("it runs at {address}, but its certificate has expired or is not valid yet"),
+            format!("if the clocks are right, {}", renewal(node)),
+        ),
+        Obstacle::Stranger => (
+            Kind::Stranger,
+            format!("what answers at {address} has the certificate of another node or authority"),
+            format!(
+                "check the address and the certificate of {node}; if it was replaced: domain-ctl remove node {node}"
+            ),
+        ),
+        Obstacle::Version => (
+            Kind::Version,
+            format!(
+                "it runs at {address}, but speaks another version of the protocol between nodes"
+            ),
+            format!("run the same version of isthmusd on {node} as on the others"),
+        ),
+    };
+    problem(node, kind, reason, next)
+}
+
+/// A node's file gives it another address than kvdb does. That ends as soon as it reaches a majority.
+pub fn moved(node: &str, agreed: &str, own: &str) -> Option<NodeProblem> {
+    (agreed != own).then(|| {
+        let reason = format!("it has moved from {agreed} to {own}, and could not tell the cluster yet");
+        let next = format!("if other nodes have moved too, write their new peer_address into the file of {node} and restart it; else start them");
+        problem(node, Kind::Moved, reason, next)
+    })
+}
+
+/// A voter has nothing of kvdb.
+pub fn empty_store(node: &str) -> NodeProblem {
+    let reason = "its data directory holds nothing of the cluster, so it can't vote".to_owned();
+    let next = format!(
+        "if the data disk of {node} is not mounted, stop the node, mount it, and start the node"
+    );
+    problem(node, Kind::EmptyStore, reason, next)
+}
+
+/// A file system may have free bytes, and no room for another file.
+pub fn inodes(node: &str, free: u64) -> Option<NodeProblem> {
+    (free < INODES_FREE_MIN).then(|| {
+        let reason =
+            format!("the file system of its data directory is out of inodes ({free} free)");
+        let next =
+            format!("grow the file system of {node}, or delete volumes or other files on it");
+        problem(node, Kind::Inodes, reason, next)
+    })
+}
+
+/// A process has nearly as many files open as it may.
+pub fn open_files(node: &str, limit: u64) -> NodeProblem {
+    let reason = format!("it is at or near its limit of {limit} open files");
+    let next = format!(
+        "raise the hard limit of open files of {node} (LimitNOFILE, ulimit -Hn) and restart it"
+    );
+    problem(node, Kind::OpenFiles, reason, next)
+}
+
+fn renewal(node: &str) -> String {
+    format!(
+        "renew the certificate of {node} (isthmusd config renew {node}.toml, or your own authority) and restart it"
+    )
+}
+
+fn problem(node: &str, kind: Kind, reason: String, next: String) -> NodeProblem {
+    NodeProblem {
+        node: node.to_owned(),
+        kind,
+        reason,
+        next,
+    }
+}
