@@ -1,24 +1,26 @@
-//! Sizes as people write and read them: `10GiB`, `10G`, `512MiB`, plain bytes. All units are powers of 1024.
+//! Sizes as people write and read them: `10GiB`, `10Gi`, `1.5G`, `512MiB`, plain bytes. All units are powers of 1024.
 
-/// Bytes from a text such as `10GiB`, `10G`, `10g`, `512 MiB`, `4096`.
+/// Bytes from a text such as `10GiB`, `10Gi`, `10g`, `1.5G`, `512 MiB`, `4096`.
 ///
 /// # Errors
 /// A sentence that says what is wrong with the text, and what would be right.
 pub fn parse(text: &str) -> Result<u64, String> {
     let trimmed = text.trim();
-    let digits = trimmed.chars().take_while(char::is_ascii_digit).count();
-    let (number, unit) = trimmed.split_at(digits);
-    if number.is_empty() {
+    let unit = trimmed.trim_start_matches(|letter| matches!(letter, '0'..='9' | '.' | ','));
+    let number = &trimmed[..trimmed.len() - unit.len()];
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(whole) || !is_digits(fraction) {
         return Err(format!(
-            "'{text}' is no size: write a whole number with a unit, e.g. 10GiB, 512MiB or 4096"
+            "'{text}' is no size: write a number with a unit, e.g. 10GiB, 1.5TiB or 4096"
         ));
     }
     let shift = match unit.trim().to_ascii_lowercase().as_str() {
         "" | "b" => 0,
-        "k" | "kib" => 10,
-        "m" | "mib" => 20,
-        "g" | "gib" => 30,
-        "t" | "tib" => 40,
+        "k" | "ki" | "kib" => 10,
+        "m" | "mi" | "mib" => 20,
+        "g" | "gi" | "gib" => 30,
+        "t" | "ti" | "tib" => 40,
         "kb" | "mb" | "gb" | "tb" => {
             return Err(format!(
                 "the unit of '{text}' may mean two things: write KiB, MiB, GiB or TiB (powers of 1024)"
@@ -30,14 +32,25 @@ pub fn parse(text: &str) -> Result<u64, String> {
             ));
         }
     };
-    number
+    let part = fraction_bytes(fraction, 1 << shift).ok_or_else(|| {
+        format!("'{text}' is no whole number of bytes: write a whole number of a smaller unit, e.g. 1100MiB")
+    })?;
+    whole
         .parse::<u64>()
         .ok()
-        .and_then(|count| count.checked_mul(1 << shift))
+        .and_then(|count| count.checked_mul(1 << shift)?.checked_add(part))
         .filter(|bytes| *bytes > 0)
         .ok_or_else(|| {
             format!("'{text}' is out of range: a size is more than 0 and less than 16 EiB")
         })
+}
+
+/// What the digits behind the point are of a unit; none if that is no whole number of bytes.
+fn fraction_bytes(digits: &str, unit_bytes: u64) -> Option<u64> {
+    digits.bytes().try_rfold(0, |behind: u64, digit| {
+        let tenfold = u64::from(digit - b'0') * unit_bytes + behind;
+        tenfold.is_multiple_of(10).then_some(tenfold / 10)
+    })
 }
 
 /// Bytes in the largest unit that keeps three figures: `1.0 GiB`, `312 MiB`.
@@ -65,6 +78,9 @@ mod tests {
         assert_eq!(parse("10GiB"), Ok(10 << 30));
         assert_eq!(parse("10G"), Ok(10 << 30));
         assert_eq!(parse("512 mib"), Ok(512 << 20));
+        assert_eq!(parse("10Gi"), Ok(10 << 30));
+        assert_eq!(parse("1.5G"), Ok(1536 << 20));
+        assert_eq!(parse("0.06250 Ti"), Ok(64 << 30));
         assert_eq!(parse("4096"), Ok(4096));
         assert_eq!(parse("16777215T"), Ok(16_777_215 << 40));
     }
@@ -75,7 +91,12 @@ mod tests {
             ("", "no size"),
             ("GiB", "no size"),
             ("-1", "no size"),
-            ("1.5G", "unknown unit"),
+            ("1,5G", "no size"),
+            ("1.G", "no size"),
+            ("1.2.3G", "no size"),
+            ("1.1G", "no whole number of bytes"),
+            ("1.5", "no whole number of bytes"),
+            ("0.0G", "out of range"),
             ("1X", "unknown unit"),
             ("10GB", "two things"),
             ("0", "out of range"),
