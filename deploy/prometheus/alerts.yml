@@ -106,7 +106,11 @@ groups:
   - name: isthmus-nodes
     rules:
       - alert: IsthmusNodeDown
-        expr: up{job=~".*isthmus.*"} == 0 or max by (peer) (isthmus_link_up) == 0
+        # A target is a node if it said so within a week, or if its job's name does.
+        expr: >-
+          (up == 0 and on (job, instance) max_over_time(isthmus_node_info[7d]))
+          or up{job=~".*isthmus.*"} == 0
+          or max by (peer) (isthmus_link_up) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
