@@ -2,7 +2,9 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked -p isthmus-csi
+# Linked statically: a copy runs on the machine itself (node.yaml), whose C library may be any.
+RUN cargo rustc --release --locked -p isthmus-csi --bin isthmus-csi -- -C target-feature=+crt-static \
+    && mkdir /empty && cp target/release/isthmus-csi /empty/ && chroot /empty /isthmus-csi --version
 
 FROM debian:bookworm-slim
 RUN apt-get update \
