@@ -36,6 +36,15 @@ pub struct Arguments {
     /// How to print the answer
     #[arg(short, long, global = true, value_enum, default_value_t)]
     pub output: Format,
+    /// Ignored: storkctl's manuals type it, and nothing here has a namespace
+    #[arg(
+        short = 'n',
+        long = "namespace",
+        value_name = "NAME",
+        global = true,
+        hide = true
+    )]
+    _namespace: Option<String>,
     /// What to do.
     #[command(subcommand)]
     pub command: Command,

@@ -1,12 +1,16 @@
-//! Talks to the cluster: tries its nodes in turn, so that a dead, stopped or cut-off site costs seconds, not an answer.
+//! Talks to the cluster: asks its nodes side by side, so that a dead, stopped or cut-off site costs a moment, not an answer.
 //!
 //! A read takes the first answer that a majority of kvdb confirmed; failing that, the first unconfirmed one, with a warning.
-//! A change carries an id that stays the same for all tries, so that the cluster applies it once.
+//! A change goes to one node at a time, first to those that answer a read: in the socket of a stopped one it would lie until that wakes up.
+//! It carries an id that stays the same for all tries, so that the cluster applies it once.
+
+mod race;
 
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::caller::cleaned;
 use isthmus_api::{ApiError, CALLER_HEADER, REQUEST_ID_HEADER};
+use race::Race;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::Cell;
@@ -80,14 +84,19 @@ impl Client {
     /// # Errors
     /// When the cluster refuses, or no node answers.
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        let order = self.in_turn();
+        let wins = |tried: &Try| matches!(tried, Try::Answered(value) if is_confirmed(value));
+        let all = match self.race(&order, path, wins) {
+            Race::Won(place, tried) => {
+                self.good.set(order[place]);
+                return only(tried);
+            }
+            Race::Lost(all) => all,
+        };
         let mut unconfirmed = None;
         let mut silent = Vec::new();
-        for (index, address) in self.in_turn() {
-            match attempt(address, Method::GET, path, READ_TIMEOUT, None, None) {
-                Try::Answered(value) if is_confirmed(&value) => {
-                    self.good.set(index);
-                    return decode(value);
-                }
+        for tried in all {
+            match tried {
                 Try::Answered(value) => _ = unconfirmed.get_or_insert(value),
                 Try::Refused(error) => return Err(Failure::Refused(error)),
                 Try::NotHere(why, error) => silent.push((why, error)),
@@ -156,11 +165,34 @@ impl Client {
         path: &str,
         body: Option<&impl Serialize>,
     ) -> Result<T, Failure> {
+        self.change_at(self.awake_first(), method, path, body)
+    }
+
+    /// Like [`Client::change`], where it matters which node does it: a slow one keeps its turn.
+    ///
+    /// # Errors
+    /// When the cluster refuses, or no node can do it.
+    pub fn change_in_turn<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<T, Failure> {
+        self.change_at(self.in_turn(), method, path, body)
+    }
+
+    fn change_at<T: DeserializeOwned>(
+        &self,
+        order: impl IntoIterator<Item = usize>,
+        method: Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<T, Failure> {
         let (body, id) = self.numbered(body)?;
         let mut silent = Vec::new();
-        for (index, address) in self.in_turn() {
+        for index in order {
             match attempt(
-                address,
+                &self.addresses[index],
                 method.clone(),
                 path,
                 CHANGE_TIMEOUT,
@@ -178,13 +210,31 @@ impl Client {
         Err(nobody(silent))
     }
 
-    /// All addresses with their index, the last good one first.
-    fn in_turn(&self) -> impl Iterator<Item = (usize, &String)> {
-        let (before, after) = self.addresses.split_at(self.good.get());
-        let first = after.iter().chain(before);
-        (self.good.get()..self.addresses.len())
-            .chain(0..self.good.get())
-            .zip(first)
+    /// The indices of all addresses, the last good one first.
+    fn in_turn(&self) -> Vec<usize> {
+        let good = self.good.get();
+        (good..self.addresses.len()).chain(0..good).collect()
+    }
+
+    /// The same, but each time the one of the rest that answers first; in turn once none does.
+    fn awake_first(&self) -> impl Iterator<Item = usize> {
+        let mut left = self.in_turn();
+        let mut are_silent = false;
+        let is_awake = |tried: &Try| !matches!(tried, Try::NotHere(_, None));
+        std::iter::from_fn(move || {
+            if left.len() > 1 && !are_silent {
+                match self.race(&left, "/v1/node", is_awake) {
+                    Race::Won(place, _) => return Some(left.remove(place)),
+                    Race::Lost(_) => are_silent = true,
+                }
+            }
+            (!left.is_empty()).then(|| left.remove(0))
+        })
+    }
+
+    fn race(&self, order: &[usize], path: &str, wins: impl Fn(&Try) -> bool) -> Race {
+        let addresses = order.iter().map(|index| self.addresses[*index].as_str());
+        race::run(&addresses.collect::<Vec<_>>(), path, wins)
     }
 }
 

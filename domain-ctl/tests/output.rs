@@ -5,6 +5,7 @@
 mod support;
 
 use serde_json::{Value, json};
+use std::io::Read;
 use std::net::TcpListener;
 use support::{expect, observed, run, stand_in};
 
@@ -50,7 +51,7 @@ fn clusterdomainsstatus_has_storkctls_columns() {
         &run(&api.address, &["get", "cds", "other"]),
         1,
         "",
-        "error: clusterdomainsstatus other not found\n",
+        "Error from server (NotFound): clusterdomainsstatuses.stork.libopenstorage.org \"other\" not found\n",
     );
 }
 
@@ -285,6 +286,68 @@ fn nobody() -> String {
     format!("http://{}", listener.local_addr().unwrap())
 }
 
+fn changes(api: &support::StandIn) -> Vec<(String, String, String)> {
+    let mut seen = api.seen.lock().unwrap().clone();
+    seen.retain(|(request, ..)| !request.starts_with("GET"));
+    seen
+}
+
+/// Like the socket of a stopped process: the kernel takes requests, and nobody reads them.
+fn stopped() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    (listener, address)
+}
+
+#[test]
+fn a_change_is_sent_once_and_not_to_a_stopped_node() {
+    let (listener, address) = stopped();
+    let made = [("POST /v1/volumes", 201, json!({"name": "demo", "id": 1}))];
+    let (second, third) = (stand_in(&made), stand_in(&made));
+    let api = format!("{address},{},{}", second.address, third.address);
+    let output = run(&api, &["create", "volume", "demo", "--size", "1GiB"]);
+    expect(&output, 0, "Volume demo created successfully\n", "");
+    assert_eq!(changes(&second).len() + changes(&third).len(), 1);
+    listener.set_nonblocking(true).unwrap();
+    while let Ok((mut stream, _)) = listener.accept() {
+        let mut request = String::new();
+        stream.read_to_string(&mut request).unwrap();
+        assert!(!request.starts_with("POST"), "{request}");
+    }
+}
+
+#[test]
+fn the_next_node_is_asked_while_the_first_is_waited_for_and_its_refusal_waits_its_turn() {
+    let ((slow, first), (quick, second)) = (stopped(), stopped());
+    std::thread::spawn(move || {
+        for (listener, code, body) in [
+            (quick, 404, json!({"error": "no"})),
+            (slow, 200, status(true)),
+        ] {
+            let mut answers = vec![(DOMAINS.to_owned(), code, body.to_string())];
+            support::answer(
+                listener.accept().unwrap().0,
+                &mut answers,
+                &Default::default(),
+            );
+        }
+    });
+    let output = run(&format!("{first},{second}"), &["get", "cds"]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_namespace_is_accepted_anywhere_and_changes_nothing() {
+    let api = stand_in(&[(DOMAINS, 200, status(true))]);
+    let plain = run(&api.address, &["get", "cds"]);
+    for line in [
+        ["get", "cds", "-n", "kube-system"],
+        ["--namespace", "portworx", "get", "cds"],
+    ] {
+        assert_eq!(run(&api.address, &line), plain);
+    }
+}
+
 #[test]
 fn a_change_is_tried_at_all_nodes_under_one_request_id() {
     let unable = json!({"error": "no quorum", "reason": "", "next": ""});
@@ -293,7 +356,7 @@ fn a_change_is_tried_at_all_nodes_under_one_request_id() {
     let api = format!("{},{},{}", nobody(), first.address, second.address);
     let output = run(&api, &["create", "volume", "demo", "--size", "10GiB"]);
     expect(&output, 0, "Volume demo created successfully\n", "");
-    let (first, second) = (first.seen.lock().unwrap(), second.seen.lock().unwrap());
+    let (first, second) = (changes(&first), changes(&second));
     assert_eq!(first.len(), 1);
     assert_eq!(first[0].1, second[0].1, "the same request id");
     assert!(!first[0].1.is_empty());

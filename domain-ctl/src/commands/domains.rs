@@ -31,11 +31,15 @@ const STATUS: Kind<ClusterDomainsStatus> = Kind {
             timestamp::rfc822(status.created_ms),
         ]
     },
-    missing: |name| {
-        let text = format!("clusterdomainsstatus {name} not found");
-        Failure::Refused(ApiError::new(text))
-    },
+    missing: |name| not_found("clusterdomainsstatuses", name),
 };
+
+/// What storkctl says of a missing object; `kinds` is the plural of its resource.
+fn not_found(kinds: &str, name: &str) -> Failure {
+    Failure::Plain(format!(
+        "Error from server (NotFound): {kinds}.stork.libopenstorage.org {name:?} not found"
+    ))
+}
 
 /// `get clusterdomainsstatus [CLUSTER] [--watch]`.
 pub fn get_status(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
@@ -89,10 +93,7 @@ const UPDATES: Kind<ClusterDomainUpdate> = Kind {
             timestamp::rfc822(update.created_ms),
         ]
     },
-    missing: |name| {
-        let text = format!("clusterdomainupdate {name} not found");
-        Failure::Refused(ApiError::new(text))
-    },
+    missing: |name| not_found("clusterdomainupdates", name),
 };
 
 /// `get clusterdomainupdate [NAME] [--watch]`.

@@ -208,7 +208,7 @@ fn go_on(client: &Client, word: &Word, snapshot: Option<KvdbSnapshot>) -> Result
         snapshot,
         ..RecoverKvdb::default()
     };
-    let planned: Recovery = client.change(Method::POST, PATH, Some(&wanted))?;
+    let planned: Recovery = client.change_in_turn(Method::POST, PATH, Some(&wanted))?;
     let from_file = wanted.snapshot.is_some();
     if word.dry_run {
         return output::print(&planned, |planned| plan(planned, from_file));

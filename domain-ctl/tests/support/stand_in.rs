@@ -43,7 +43,7 @@ pub fn stand_in(answers: &[(&str, u16, Value)]) -> StandIn {
     }
 }
 
-fn answer(
+pub fn answer(
     mut stream: TcpStream,
     answers: &mut Vec<(String, u16, String)>,
     record: &(Seen, Callers),
