@@ -9,7 +9,7 @@ use isthmus_api::{
     Volume, VolumeCreated, VolumeDeleted, VolumeList,
 };
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fmt;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -140,8 +140,19 @@ impl Cluster {
 
     /// One volume, as a majority of kvdb's voters has it now.
     pub fn volume_confirmed(&self, name: &str) -> Result<Volume, Trouble> {
-        match self.get(&format!("/v1/volumes/{}", segment(name)))? {
-            (volume, true) => Ok(volume),
+        self.get_confirmed(&format!("/v1/volumes/{}", segment(name)))
+    }
+
+    /// Succeeds if some node reaches a majority of kvdb's voters now.
+    pub fn check_majority(&self) -> Result<(), Trouble> {
+        // This answer does not grow with the number of volumes.
+        let _: IgnoredAny = self.get_confirmed("/v1/clusterdomainupdates")?;
+        Ok(())
+    }
+
+    fn get_confirmed<T: DeserializeOwned>(&self, path: &str) -> Result<T, Trouble> {
+        match self.get(path)? {
+            (answer, true) => Ok(answer),
             (_, false) => Err(Trouble::Unavailable(
                 "no node reaches a majority of kvdb's voters; see domain-ctl status".to_owned(),
             )),

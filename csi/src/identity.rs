@@ -2,6 +2,7 @@
 
 use crate::attach::kernel;
 use crate::cluster::Cluster;
+use crate::contact::Contact;
 use crate::log;
 use isthmus_csi_interface::v1::identity_server::Identity;
 use isthmus_csi_interface::v1::plugin_capability::{
@@ -27,6 +28,8 @@ pub struct Driver {
     pub controller: bool,
     /// Whether it serves the node's calls.
     pub node: bool,
+    /// Where it makes way for another controller when it loses the cluster.
+    pub contact: Option<Contact>,
 }
 
 impl Driver {
@@ -70,11 +73,7 @@ impl Identity for IdentityService {
         &self,
         _: Request<GetPluginCapabilitiesRequest>,
     ) -> Result<Response<GetPluginCapabilitiesResponse>, Status> {
-        let controller = self.driver.controller;
-        log::answer("GetPluginCapabilities", "", move || {
-            Ok(plugin_capabilities(controller))
-        })
-        .await
+        log::answer("GetPluginCapabilities", "", || Ok(plugin_capabilities())).await
     }
 
     async fn probe(&self, _: Request<ProbeRequest>) -> Result<Response<ProbeResponse>, Status> {
@@ -83,21 +82,20 @@ impl Identity for IdentityService {
     }
 }
 
-fn plugin_capabilities(controller: bool) -> GetPluginCapabilitiesResponse {
+/// Of the driver as a whole: the specification wants one answer of all its processes, whatever each serves.
+fn plugin_capabilities() -> GetPluginCapabilitiesResponse {
     let service = |kind: service::Type| {
         Type::Service(Service {
             r#type: kind.into(),
         })
     };
-    let mut all = vec![
+    let all = [
+        service(service::Type::ControllerService),
         service(service::Type::VolumeAccessibilityConstraints),
         Type::VolumeExpansion(VolumeExpansion {
             r#type: volume_expansion::Type::Online.into(),
         }),
     ];
-    if controller {
-        all.push(service(service::Type::ControllerService));
-    }
     let capabilities = all
         .into_iter()
         .map(|kind| PluginCapability { r#type: Some(kind) });
@@ -114,7 +112,9 @@ fn probe(driver: &Driver) -> Result<ProbeResponse, Status> {
             "this node has neither the kernel's NBD client nor /dev/fuse, and so can't attach volumes; load one of the kernel's modules nbd and fuse (modprobe nbd)",
         ));
     }
-    let answers = if driver.controller {
+    let answers = if let Some(contact) = &driver.contact {
+        contact.check(&driver.cluster)
+    } else if driver.controller {
         driver.cluster.volumes().map(drop)
     } else {
         driver.cluster.own_node().map(drop)

@@ -1,11 +1,12 @@
 //! `isthmus-csi`: the CSI driver, as controller, as node service, or both, on one Unix socket.
 //!
 //! Reading order: [`server`], [`identity`], [`controller`], [`node`], [`attach`]; what they share: [`cluster`] (the admin API),
-//! [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`log`].
+//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`log`].
 
 mod attach;
 mod capabilities;
 mod cluster;
+mod contact;
 mod controller;
 mod identity;
 mod log;

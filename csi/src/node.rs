@@ -29,14 +29,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-/// What this service can do.
-const ABILITIES: [Ability; 6] = [
+/// What this service can do. Not VOLUME_MOUNT_GROUP: ext4 and xfs have no such mount option, and kubelet would no longer give the
+/// files that are there to the pod's group.
+const ABILITIES: [Ability; 5] = [
     Ability::StageUnstageVolume,
     Ability::GetVolumeStats,
     Ability::ExpandVolume,
     Ability::VolumeCondition,
     Ability::SingleNodeMultiWriter,
-    Ability::VolumeMountGroup,
 ];
 
 /// This machine.

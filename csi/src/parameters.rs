@@ -3,7 +3,7 @@
 //! | parameter | values | may be changed later |
 //! | --- | --- | --- |
 //! | `onPeerLoss` | `degrade` (default), `suspend` | yes |
-//! | `durability` | `acknowledged` (default), `flush` | yes |
+//! | `durability` | `acknowledged` (default), `flush` | to `flush` only |
 //! | `preferredDomain` | a data domain's name; empty for none (default) | yes |
 //! | `blockSize` | `512`, `4096` (default) | no |
 //! | `replicasPerDomain` | `1` (default), `2`, `3` | no |
@@ -12,7 +12,7 @@
 use isthmus_api::{ChangePolicy, Durability, OnPeerLoss};
 use std::collections::HashMap;
 
-/// What the provisioner of Kubernetes adds of its own: names of the claim, for people.
+/// What the sidecars of Kubernetes add of their own: names of the claim, for people.
 const FOR_PEOPLE: &str = "csi.storage.k8s.io/";
 
 /// File systems that a volume can be given.
@@ -52,7 +52,6 @@ impl Parameters {
                 "blockSize" => read.block_bytes = Some(block_bytes(value)?),
                 "replicasPerDomain" => read.replicas_per_domain = Some(replicas(value)?),
                 FS_TYPE => read.fs_type = Some(file_system(value)?),
-                _ if key.starts_with(FOR_PEOPLE) => {}
                 _ => read.take_mutable(key, value)?,
             }
         }
@@ -100,6 +99,7 @@ impl Parameters {
                 self.preferred_domain =
                     Some(Some(value.to_owned()).filter(|name| !name.is_empty()));
             }
+            _ if key.starts_with(FOR_PEOPLE) => {}
             "blockSize" | "replicasPerDomain" | FS_TYPE => {
                 return Err(format!(
                     "parameter {key} is fixed when a volume is made: it belongs to the StorageClass, and can't be changed"

@@ -4,6 +4,7 @@ mod authority;
 
 use crate::attach::{self, Attachments};
 use crate::cluster::Cluster;
+use crate::contact::{self, Contact};
 use crate::controller::ControllerService;
 use crate::identity::{Driver, IdentityService};
 use crate::node::{Machine, NodeService, filesystem};
@@ -15,6 +16,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -58,6 +60,14 @@ pub struct Options {
     /// Serve the node's calls (without --controller and --node: both)
     #[arg(long)]
     node: bool,
+    /// Exit when the cluster's majority has been lost for so long, so that another controller takes over; not ready without one
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        requires = "controller",
+        conflicts_with = "node"
+    )]
+    give_up_after: Option<NonZeroU64>,
     /// The name of this machine's isthmusd in the cluster; asked of the first --api address otherwise
     #[arg(long, value_name = "NAME")]
     node_name: Option<String>,
@@ -95,7 +105,7 @@ fn driver_name(text: &str) -> Result<String, String> {
 /// Serves until SIGTERM or SIGINT.
 ///
 /// # Errors
-/// When it can't begin.
+/// When it can't begin, or gives up.
 pub fn run(options: Options) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -120,6 +130,9 @@ async fn serve(options: Options) -> anyhow::Result<()> {
         cluster: Cluster::new(&options.api).map_err(anyhow::Error::msg)?,
         controller: options.controller || both,
         node: options.node || both,
+        contact: options
+            .give_up_after
+            .map(|seconds| Contact::new(Duration::from_secs(seconds.get()))),
     });
     let mut router = Server::builder()
         .concurrency_limit_per_connection(CALLS_MAX)
@@ -161,6 +174,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
     let mut served = pin!(router.serve_with_incoming_shutdown(connections, told));
     tokio::select! {
         result = &mut served => result?,
+        why = contact::lost(&driver) => return Err(why),
         () = end => {
             // The server is there to hear it.
             let _ = tell.send(());

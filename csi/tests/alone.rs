@@ -236,7 +236,7 @@ fn it_serves_what_it_was_asked_to_serve() {
     );
 
     let node = Driver::start(&["--node"]);
-    assert!(!services(&node).contains(&service::Type::ControllerService));
+    assert_eq!(services(&node), services(&controller));
     assert!(services(&node).contains(&service::Type::VolumeAccessibilityConstraints));
     assert_eq!(
         node.code(node.controller().create_volume(wanted())),
@@ -246,7 +246,7 @@ fn it_serves_what_it_was_asked_to_serve() {
     let answer = node
         .run(node.node().node_get_capabilities(request))
         .unwrap();
-    assert_eq!(answer.capabilities.len(), 6);
+    assert_eq!(answer.capabilities.len(), 5);
 }
 
 #[test]

@@ -32,6 +32,8 @@ spec:
             - --controller
             - --endpoint=unix:///csi/csi.sock
             - --api=http://127.0.0.1:9440
+            # If this machine's isthmusd is dead or cut off, the driver ends, and the sidecars and their leases with it.
+            - --give-up-after=15
             - --metrics-listen=127.0.0.1:9444
             - --log-format=json
           volumeMounts:

@@ -5,7 +5,7 @@ metadata:
 spec:
   attachRequired: true
   podInfoOnMount: false
-  # The driver gives the volume to the pod's group itself (VOLUME_MOUNT_GROUP).
+  # kubelet gives the volume's files to the pod's fsGroup.
   fsGroupPolicy: File
   storageCapacity: true
   volumeLifecycleModes:

@@ -133,6 +133,17 @@ impl Driver {
         fs::read_to_string(&self.log).expect("the driver's log")
     }
 
+    /// Its exit code, if it has ended by itself.
+    ///
+    /// # Panics
+    /// When the kernel does not say it.
+    pub fn exit_code(&mut self) -> Option<i32> {
+        self.child
+            .try_wait()
+            .expect("a child can be waited for")?
+            .code()
+    }
+
     fn until_ready(&self) {
         patience::wait_until("the driver is ready", READY_WITHIN, || {
             let probe = self.run(self.identity().probe(ProbeRequest {}));
@@ -145,10 +156,18 @@ impl Driver {
     /// # Panics
     /// When it can't be started.
     pub fn restart(&mut self) {
+        self.respawn();
+        self.until_ready();
+    }
+
+    /// The same, without waiting until it is ready.
+    ///
+    /// # Panics
+    /// When it can't be started.
+    pub fn respawn(&mut self) {
         self.child.kill().expect("a child can be killed");
         self.child.wait().expect("a child can be waited for");
         self.child = spawn(self.namespace.as_deref(), &self.command, &self.log);
-        self.until_ready();
     }
 
     /// A client of the identity service.

@@ -2,6 +2,7 @@
 
 use super::device::Device;
 use super::mark;
+use crate::node::mounts;
 use rustix::ioctl::{self, Getter, IntegerSetter, NoArg, Setter};
 use std::fs::File;
 use std::io;
@@ -126,9 +127,13 @@ impl LoopDevice {
             .write(true)
             .custom_flags(O_DIRECT)
             .open(file)?;
+        let mounts = mounts::all()?;
         for number in 0..DEVICES_MAX {
             let device = LoopDevice { number };
-            if device.file().is_some() {
+            // A mount that is left of an earlier volume would show this one to that one's user.
+            let node = device.path();
+            let is_left = |mount: &mounts::Mount| mount.shows_node(&node) && mount.point != node;
+            if device.file().is_some() || mounts.iter().any(is_left) {
                 continue;
             }
             device.make_node()?;

@@ -27,6 +27,13 @@ pub struct Mount {
     pub fs_type: String,
 }
 
+impl Mount {
+    /// Whether it shows this node of `/dev` as a file.
+    pub fn shows_node(&self, node: &Path) -> bool {
+        self.fs_type == "devtmpfs" && self.root.file_name() == node.file_name()
+    }
+}
+
 /// All mounts, those on top last.
 ///
 /// # Errors

@@ -33,8 +33,12 @@ pub fn publish(
     };
     let asked = request.publish_context.get(READ_ONLY).map(String::as_str);
     let read_only = request.readonly || access.read_only || asked == Some("true");
-    let others = other_targets(device, &staging, &target)?;
-    if access.single_target && !others.is_empty() {
+    let mut others = users(device)?;
+    let is_shown = others.contains(&mounts::resolved(&target));
+    let own = [&staging, &staged_device(&staging), &target].map(|path| mounts::resolved(path));
+    others.retain(|path| !own.contains(path));
+    // A repeated call adds no user: the other mounts are then what the orchestrator has made of this target.
+    if access.single_target && !is_shown && !others.is_empty() {
         return Err(Status::failed_precondition(format!(
             "volume {id} may have one user only, and is published at {}",
             others[0].display()
@@ -67,14 +71,6 @@ fn not_staged(id: &str, staging: &Path) -> Status {
         "volume {id} is not staged at {} for this use; call NodeStageVolume first",
         staging.display()
     ))
-}
-
-/// Where else the volume is published.
-fn other_targets(device: Device, staging: &Path, target: &Path) -> Result<Vec<PathBuf>, Status> {
-    let own = [staging, &staged_device(staging), target].map(mounts::resolved);
-    let mut others = users(device)?;
-    others.retain(|path| !own.contains(path));
-    Ok(others)
 }
 
 fn show_folder(

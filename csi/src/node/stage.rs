@@ -211,9 +211,7 @@ pub fn unstage(
         if mount.is_some_and(|mount| mount.device == number) {
             hide(&staging)?;
         } else if is_at(device, &staged)? {
-            hide(&staged)?;
-            fs::remove_file(&staged)
-                .map_err(|error| Status::internal(format!("{}: {error}", staged.display())))?;
+            remove_staged_device(&staged)?;
         }
         let used = users(device)?;
         if !used.is_empty() {
@@ -223,26 +221,32 @@ pub fn unstage(
             )));
         }
         medium::clean_before_leaving(machine, id, device);
-    } else if mounts::at(&staging)
-        .map_err(|error| unlisted(&error))?
-        .is_some()
-    {
-        // Of an attachment that can't be told any more.
+    } else {
+        // Of an attachment that is gone, or can't be told any more. A file system goes first: it may have a file of the device's name.
         hide(&staging)?;
+        remove_staged_device(&staged)?;
     }
     machine.attachments.detach(id)?;
     Ok(done)
+}
+
+/// Takes away a block volume's mount, and the empty file below it, as far as they are there.
+fn remove_staged_device(staged: &Path) -> Result<(), Status> {
+    hide(staged)?;
+    let removed = match fs::symlink_metadata(staged) {
+        Ok(found) if found.is_file() && found.len() == 0 => fs::remove_file(staged),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    };
+    removed.map_err(|error| Status::internal(format!("{}: {error}", staged.display())))
 }
 
 /// Where a device is mounted, or shown as a file.
 pub fn users(device: Device) -> Result<Vec<PathBuf>, Status> {
     let mounts = mounts::all().map_err(|error| unlisted(&error))?;
     let node = device.path();
-    let name = node.file_name();
     let number = device.major_minor().map_err(|error| untold(&error))?;
-    let shows = |mount: &mounts::Mount| {
-        mount.device == number || (mount.fs_type == "devtmpfs" && mount.root.file_name() == name)
-    };
+    let shows = |mount: &mounts::Mount| mount.device == number || mount.shows_node(&node);
     let users = mounts.into_iter().filter(shows);
     Ok(users.map(|mount| mount.point).collect())
 }

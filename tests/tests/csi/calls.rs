@@ -120,7 +120,6 @@ fn what_is_advertised_is_what_there_is(driver: &Driver) {
             "EXPAND_VOLUME",
             "VOLUME_CONDITION",
             "SINGLE_NODE_MULTI_WRITER",
-            "VOLUME_MOUNT_GROUP",
         ]
     );
 }
@@ -428,6 +427,11 @@ fn a_volume_grows_and_changes_its_policy(driver: &Driver) {
         &[][..],
         &[("onPeerLoss", "suspend"), ("preferredDomain", "site-b")],
         &[("preferredDomain", "")],
+        &[
+            ("durability", "acknowledged"),
+            ("csi.storage.k8s.io/pvc/name", "claim"),
+        ],
+        &[("durability", "flush")],
     ] {
         driver.done(
             driver
@@ -437,6 +441,10 @@ fn a_volume_grows_and_changes_its_policy(driver: &Driver) {
     }
     for (code, request) in [
         (Code::InvalidArgument, modify("", &[])),
+        (
+            Code::InvalidArgument,
+            modify("pvc-grow", &[("durability", "acknowledged")]),
+        ),
         (Code::NotFound, modify("pvc-none", &[])),
         (
             Code::InvalidArgument,

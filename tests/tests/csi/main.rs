@@ -12,6 +12,8 @@ mod conformance;
 mod content;
 mod diskless;
 mod kernel_nbd;
+mod kubelet;
+mod takeover;
 mod used;
 mod volumes;
 mod wrong;
