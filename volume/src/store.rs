@@ -151,6 +151,8 @@ pub struct VolumeStore {
     slots: Slots,
     /// Free slots before this one may have space that an earlier process left there.
     kept_before: u32,
+    /// An extent has lost its slot since trimmed space was last given back.
+    was_trimmed: bool,
     /// Room in the map file, in pairs of pages.
     map_pairs: u32,
     headers: HeaderCache,
@@ -284,6 +286,17 @@ impl VolumeStore {
     #[must_use]
     pub fn has_slot_for(&self, block: u64) -> bool {
         self.map.get(extent_map::extent_of(block)).is_some()
+    }
+
+    /// Whether the block was written, be it with zeroes. Known only while its header is in memory, as after a read.
+    pub fn is_known_as_written(&mut self, block: u64) -> bool {
+        let extent = extent_map::extent_of(block);
+        self.headers.contains(extent)
+            && self
+                .headers
+                .get(extent)
+                .present
+                .contains(block % EXTENT_BLOCKS)
     }
 
     /// The blocks of the first extent with a slot at or after `block`.

@@ -2,7 +2,7 @@
 
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 /// Held by the process that uses a data directory, until dropped or until the process ends in any way.
@@ -38,9 +38,10 @@ impl DirectoryLock {
                 ),
             ));
         }
-        file.set_len(0)?;
-        file.rewind()?;
-        writeln!(file, "{}", std::process::id())?;
+        // The id is only for people: a disk without room for it keeps no node from starting.
+        let id = format!("{}\n", std::process::id());
+        let written = file.write_all(id.as_bytes()).map_or(0, |()| id.len());
+        let _ = file.set_len(written as u64);
         Ok(DirectoryLock { _file: file })
     }
 }

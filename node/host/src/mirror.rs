@@ -1,7 +1,7 @@
 //! One volume's replica on this node: its engine, its extents, the bytes of records that are still in doubt, its clients.
 //!
 //! Modules in reading order: `effects` (what the engine asks for is done), `messages` (frames in), `clients` and `pieces` (requests in,
-//! blocks and bytes), `attachment` (who may come), `copying` (resync, the joiner's side), `answering` (the primary's), `checkpoint`,
+//! blocks and bytes), `attachment` (who may come), `copying` (resync, the joiner's side), `answering` (the primary's), `survey` (of empty space), `checkpoint`,
 //! `recovery`; `comparing` (with the primary: what was committed), `diverging` (what it never had); `flushing` (what is answered and not committed yet); `measuring` (what is counted and timed); and for disks that are not what
 //! they should be: `fault` (full, failing, lost), `space` (reserved before it is needed), `mending` (bad blocks), `scrub`, `comparison` (of what the members hold).
 
@@ -24,6 +24,7 @@ mod pieces;
 mod recovery;
 mod scrub;
 mod space;
+mod survey;
 mod telling;
 
 pub(crate) use fault::mark_of;
@@ -59,6 +60,7 @@ use mending::{Mending, MendingRead, Reader};
 use messages::Arrival;
 use scrub::Scrub;
 use space::Space;
+use survey::Survey;
 
 /// What a mirror works with for the length of one call.
 pub struct Context<'a, R> {
@@ -195,6 +197,8 @@ pub struct Mirror<R> {
     /// What this replica has to compare or copy before it is whole.
     todo: Option<RegionMap>,
     target: Option<Target>,
+    /// While there is one, the target asks for no blocks.
+    survey: Option<Survey>,
     moved_bytes: u64,
     joiners: BTreeMap<NodeId, Joining>,
     answering: Answering,
@@ -292,6 +296,8 @@ impl<R> Mirror<R> {
             attachment,
             copying,
             space,
+            self.space.give_back_at,
+            self.survey.as_ref().map(|survey| survey.next_look),
             self.next_look_at_fault(),
             self.answering.next_look(),
             self.mending.next_look(),
@@ -312,6 +318,8 @@ impl<R> Mirror<R> {
         self.end_yielding(context);
         self.look_at_attachment(context);
         self.remind_copying(context);
+        self.look_at_survey(context);
+        self.look_at_trimmed_space(context.now);
         self.answer_questions(context);
         self.remind_mending(context);
         self.look_at_comparison(context);
@@ -379,6 +387,7 @@ impl<R> Mirror<R> {
             self.with_engine(context, |engine, now, effects| {
                 engine.on_persisted(now, persisted, effects)
             });
+            self.look_at_survey(context);
         }
         self.checkpoint_if_carried(context, durable);
     }
@@ -397,6 +406,8 @@ impl<R> Mirror<R> {
         for event in events {
             self.on_store(context, event);
         }
+        self.look_at_survey(context);
+        self.look_at_trimmed_space(context.now);
         any || self.store_busy
     }
 

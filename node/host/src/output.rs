@@ -52,6 +52,13 @@ pub enum ClientRequest {
         /// How many.
         length: u64,
     },
+    /// Write zeroes to them, so that their space is reserved at every member. No faster than a write.
+    Fill {
+        /// Where.
+        offset: u64,
+        /// How many.
+        length: u64,
+    },
     /// The client needs them no more. Only whole blocks are given back.
     Trim {
         /// Where.

@@ -402,6 +402,31 @@ pub enum Copying {
         /// Its first block.
         start: u64,
     },
+    /// Joiner to primary: "which extents have you in use here?" Since level 2.
+    Survey {
+        /// Names the question.
+        id: u64,
+        /// Of any length.
+        range: BlockRange,
+        /// Whether the answer takes blocks off the to-do map: then it waits until the joiner holds the records that it reflects.
+        settles: bool,
+    },
+    /// The answer. Since level 2.
+    Surveyed {
+        /// Which question.
+        id: u64,
+        /// It tells of the range up to this block.
+        end: u64,
+        /// By their numbers, at most [`SURVEY_EXTENTS_MAX`]. All others are empty.
+        extents: Vec<u32>,
+    },
+    /// A full replica to a member of the set: "how much does the volume hold now?" Since level 2.
+    AskUsed,
+    /// The answer. Since level 2.
+    Used {
+        /// Slots that hold extents.
+        slots: u32,
+    },
 }
 
 /// The question of a comparison.
@@ -441,6 +466,8 @@ pub const PIECE_BLOCKS: u64 = 64;
 /// Stands for the hash of a block that is absent or all zeroes: a resync may turn one into the other.
 pub const HOLE: BlockHash = [0; 16];
 
+/// Extents in use that either side looks at for one answer of a survey: 4 GiB of data in a frame of 16 KiB.
+pub const SURVEY_EXTENTS_MAX: usize = 4096;
 /// Says that a joiner takes blocks that are lost.
 pub const TAKES_LOST: u8 = 1;
 /// Blocks asked for in one question about bad ones, at most: 256 KiB.

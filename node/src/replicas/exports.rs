@@ -186,6 +186,16 @@ impl Export for VolumeExport {
             ),
             Command::Flush => (ClientRequest::Flush, Ticket::Plain(reply)),
             Command::Trim => (ClientRequest::Trim { offset, length }, Ticket::Plain(reply)),
+            Command::WriteZeroes {
+                no_hole: true,
+                fast: true,
+            } => {
+                let why = "zeroes that keep their space are no faster than a write: leave out NO_HOLE or FAST_ZERO";
+                return reply.error(Errno::NotSupported, why);
+            }
+            Command::WriteZeroes { no_hole: true, .. } => {
+                (ClientRequest::Fill { offset, length }, Ticket::Plain(reply))
+            }
             Command::WriteZeroes { .. } => {
                 (ClientRequest::Zero { offset, length }, Ticket::Plain(reply))
             }
@@ -204,6 +214,7 @@ impl Export for VolumeExport {
         let request = match request {
             write @ (ClientRequest::Write { .. }
             | ClientRequest::Trim { .. }
+            | ClientRequest::Fill { .. }
             | ClientRequest::Zero { .. })
                 if fua =>
             {

@@ -129,6 +129,25 @@ impl VolumeStore {
         self.checkpoints.queue_punches(kept);
     }
 
+    /// Whether trims have left more unused space than any volume keeps at hand.
+    #[must_use]
+    pub fn holds_trimmed_space(&self) -> bool {
+        self.was_trimmed
+            && self.checkpoints.released_count() + self.slots.ready_count() as usize
+                > GROWTH_SLOTS_MIN as usize
+    }
+
+    /// Gives the space of free slots back, but for `slots_needed` and a few. Slots that a checkpoint refers to follow after the next one.
+    pub fn give_trimmed_space_back(&mut self, slots_needed: u32) {
+        self.was_trimmed = false;
+        let kept = slots_needed.saturating_add(GROWTH_SLOTS_MIN);
+        let spare: Vec<u32> = self.slots.ready().skip(kept as usize).collect();
+        for slot in &spare {
+            assert!(self.slots.take_exactly(*slot), "slot {slot} is free");
+        }
+        self.checkpoints.queue_punches(spare);
+    }
+
     fn allocate_slots<D: Disk>(&mut self, first: u32, count: u32, disk: &mut D) -> io::Result<()> {
         let (offset, bytes) = (u64::from(first), u64::from(count));
         disk.reserve(self.files.data, offset * SLOT_BYTES, bytes * SLOT_BYTES)?;
@@ -163,6 +182,7 @@ impl VolumeStore {
 
     /// Takes an extent's slot back. One that a checkpoint refers to, or may refer to, is free after the next one.
     pub(super) fn give_back(&mut self, entry: Entry) {
+        self.was_trimmed = true;
         if entry.stamp == Stamp::NEVER {
             self.slots.give(entry.slot, false);
         } else {

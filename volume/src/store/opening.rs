@@ -125,6 +125,7 @@ impl VolumeStore {
             ids: OpIds::new(tag),
             map,
             slots,
+            was_trimmed: false,
             kept_before: capacity,
             map_pairs,
             headers: HeaderCache::new(CLEAN_HEADERS_MAX),

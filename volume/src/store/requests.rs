@@ -212,16 +212,8 @@ impl VolumeStore {
     /// # Panics
     /// When the range is empty or not within the volume.
     pub fn status(&mut self, op: StoreOp, range: BlockRange) {
-        let mut extents: Vec<u32> = self
-            .extents_in_use(range)
-            .take(STATUS_EXTENTS_MAX + 1)
-            .collect();
-        let mut range = range;
-        if extents.len() > STATUS_EXTENTS_MAX
-            && let Some(next) = extents.pop()
-        {
-            range.count = u64::from(next) * EXTENT_BLOCKS - range.start;
-        }
+        let (extents, end) = self.in_use(range, STATUS_EXTENTS_MAX);
+        let range = BlockRange::new(range.start, end - range.start);
         self.begin(
             op,
             range,
@@ -229,6 +221,18 @@ impl VolumeStore {
             PartKind::Status,
             extents,
         );
+    }
+
+    /// The first extents of the range that may hold something once all that was submitted is done, and the block up to which there are no others.
+    ///
+    /// # Panics
+    /// When the range is empty or not within the volume.
+    #[must_use]
+    pub fn in_use(&self, range: BlockRange, extents_max: usize) -> (Vec<u32>, u64) {
+        let mut all = self.extents_in_use(range);
+        let extents = all.by_ref().take(extents_max).collect();
+        let next = all.next().map(|next| u64::from(next) * EXTENT_BLOCKS);
+        (extents, next.unwrap_or(range.end()))
     }
 
     /// The extents of the range that have a slot or operations under way, ascending. All others are absent, and stay so

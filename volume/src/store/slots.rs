@@ -63,6 +63,19 @@ impl Slots {
         }
     }
 
+    /// The slots that are free and allocated, ascending.
+    pub(super) fn ready(&self) -> impl Iterator<Item = u32> + '_ {
+        let words = self.free.iter().zip(&self.allocated);
+        let words = (0u32..).zip(words.map(|(free, allocated)| free & allocated));
+        words
+            .filter(|(_, bits)| *bits != 0)
+            .flat_map(|(word, bits)| {
+                (0..64)
+                    .filter(move |bit| bits & (1 << bit) != 0)
+                    .map(move |bit| word * 64 + bit)
+            })
+    }
+
     /// The first slot that is free and allocated.
     pub(super) fn take_ready(&mut self) -> Option<u32> {
         let word =

@@ -10,7 +10,7 @@ use ahead::Ahead;
 use bytes::{BufMut, Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Seq, Time};
 use isthmus_mutation::Mutation;
-use isthmus_volume::unknown_checksum;
+use isthmus_volume::{EXTENT_BLOCKS, unknown_checksum};
 use std::collections::VecDeque;
 
 /// Questions that a primary keeps, or works on, at once for one volume; more are not answered, and asked again.
@@ -204,6 +204,20 @@ impl<R> Mirror<R> {
         self.answering.next_look = None;
     }
 
+    /// Zeroes travel as holes, but written ones have reserved their extent's space. Where a range has nothing else of an extent, one of them travels
+    /// as data, which reserves it at the joiner, too. Returns these blocks (bit i: the i-th).
+    fn anchors(&mut self, range: BlockRange, data: &[u8]) -> u64 {
+        let split = range.count.min(EXTENT_BLOCKS - range.start % EXTENT_BLOCKS);
+        let (front, back) = data.split_at((split * BLOCK_BYTES) as usize);
+        [(0..split, front), (split..range.count, back)]
+            .into_iter()
+            .filter(|(_, bytes)| bytes.iter().all(|byte| *byte == 0))
+            .filter_map(|(mut part, _)| {
+                part.find(|at| self.store.is_known_as_written(range.start + at))
+            })
+            .fold(0, |mask, at| mask | (1 << at))
+    }
+
     pub(super) fn source_read_done(
         &mut self,
         context: &mut Context<'_, R>,
@@ -219,11 +233,18 @@ impl<R> Mirror<R> {
         let mut sent = Vec::new();
         let mut lost = Vec::new();
         let mut body = BytesMut::new();
+        let anchors = match self.has_surveys(context) {
+            true => self.anchors(source.range, data),
+            false => 0,
+        };
         for (index, block) in data.chunks_exact(BLOCK_BYTES as usize).enumerate() {
             let bit = 1u64 << index;
             if bad_blocks.contains(&(source.range.start + index as u64)) {
                 bad |= bit;
                 lost.push((source.range.start + index as u64, checksums[index]));
+            } else if anchors & bit != 0 {
+                sent.push(checksums[index]);
+                body.extend_from_slice(block);
             } else if source.hashes[index] != UNKNOWN && block_hash(block) == source.hashes[index] {
                 same |= bit;
             } else if block.iter().all(|byte| *byte == 0) {

@@ -52,6 +52,11 @@ impl Checkpoint {
         self.running.is_some()
     }
 
+    /// None runs, and none was asked for.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.wanted && self.running.is_none()
+    }
+
     pub(super) fn want(&mut self) {
         self.wanted = true;
     }

@@ -5,7 +5,7 @@
 
 use super::flushing::Over;
 use super::measuring::{Kind, kind_of};
-use super::pieces::{Piece, changes, pieces, span, written};
+use super::pieces::{Piece, changes, fill_step, pieces, span, written};
 use super::{Context, Doubtful, Mirror, Reader, StoreWork};
 use crate::output::{ClientError, ClientRequest, Outcome, Run};
 use crate::wire::{Payload, RECORD_BLOCKS_MAX, record_head, record_head_to_be_held};
@@ -225,6 +225,9 @@ impl<R> Mirror<R> {
                     self.begin_piece(context, number, piece, None);
                 }
             }
+            ClientRequest::Fill { offset, length } => {
+                self.begin_fill(context, number, offset, length)
+            }
             ClientRequest::Trim { offset, length } => {
                 let mut whole = pieces(offset, length);
                 whole.retain(|piece| matches!(piece, Piece::Blocks(_)));
@@ -248,6 +251,27 @@ impl<R> Mirror<R> {
             });
         }
         self.part_done(context, number, None);
+    }
+
+    /// Writes one step of zeroes. The rest waits for room and space as a write does, and first in line: no later change may land under it.
+    fn begin_fill(&mut self, context: &mut Context<'_, R>, number: u64, offset: u64, length: u64) {
+        let request = self.requests.get_mut(&number);
+        let Some(request) = request.filter(|request| request.error.is_none()) else {
+            return;
+        };
+        let step = fill_step(offset, length);
+        if step < length {
+            request.waits = Some(ClientRequest::Fill {
+                offset: offset + step,
+                length: length - step,
+            });
+            request.parts_left += 1;
+            self.waiting.push_front(number);
+        }
+        let zeroes = Bytes::from(vec![0; step as usize]);
+        for piece in pieces(offset, step) {
+            self.begin_piece(context, number, piece, Some((offset, &zeroes)));
+        }
     }
 
     fn hold(&mut self, number: u64) {

@@ -87,10 +87,6 @@ impl Target {
 impl<R> Mirror<R> {
     pub(super) fn start_copying(&mut self, context: &mut Context<'_, R>, from: NodeId) {
         let total_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
-        context.outputs.events.push((
-            self.volume,
-            format!("resync from {from}: {total_bytes} bytes to compare"),
-        ));
         // A good copy that was asked for as a member may be older than what is found to be equal now.
         self.stop_mending();
         if let Some(source) = self.engine.configuration().primary {
@@ -106,12 +102,33 @@ impl<R> Mirror<R> {
             next_look: context.now + PATIENCE,
             is_closing: false,
         });
+        self.survey = None;
+        match self.has_surveys(context) {
+            true => self.start_survey(context, from),
+            false => self.begin_asking(context),
+        }
+    }
+
+    /// What is on the to-do map now has to be compared: progress is measured by that.
+    pub(super) fn begin_asking(&mut self, context: &mut Context<'_, R>) {
+        let Some(target) = &mut self.target else {
+            return;
+        };
+        target.total_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
+        context.outputs.events.push((
+            self.volume,
+            format!(
+                "resync from {}: {} bytes to compare",
+                target.from, target.total_bytes
+            ),
+        ));
         self.ask(context);
         self.checkpoint_if_due(context);
     }
 
     pub(super) fn stop_copying(&mut self) {
         self.target = None;
+        self.survey = None;
     }
 
     /// Asks for the next ranges.
@@ -120,7 +137,7 @@ impl<R> Mirror<R> {
             let (Some(target), Some(todo)) = (&mut self.target, &self.todo) else {
                 return;
             };
-            if target.questions.len() >= QUESTIONS_MAX {
+            if target.questions.len() >= QUESTIONS_MAX || self.survey.is_some() {
                 return;
             }
             let run = match todo.next_run(target.cursor) {
@@ -309,6 +326,20 @@ impl<R> Mirror<R> {
             Copying::Compared { id, content } => self.on_compared(context, from, id, content, body),
             Copying::Hint { start } => {
                 self.on_hint(start);
+                Ok(())
+            }
+            Copying::Survey { id, range, settles } => {
+                self.on_survey(context, from, id, range, settles)
+            }
+            Copying::Surveyed { id, end, extents } => {
+                self.on_surveyed(context, from, id, end, extents)
+            }
+            Copying::AskUsed => {
+                self.tell_used(context, from);
+                Ok(())
+            }
+            Copying::Used { slots } => {
+                self.on_used(context.now, slots);
                 Ok(())
             }
             Copying::Wanted => {

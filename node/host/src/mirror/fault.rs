@@ -1,7 +1,7 @@
 //! When the disk does not let the replica take part: committed records that wait to be applied, and the ways back.
 //!
 //! ```text
-//!            no space ──▶ Full ──── all applied, some slots reserved ──▶ able
+//!            no space ──▶ Full ──── all applied, some slots reserved or trimmed at the others ──▶ able
 //!  able ──── EIO, read-only, journal ──▶ Failing ──── the process starts anew
 //!            records lost (marked) ──▶ Lost ──── outside of the set ──▶ forgotten ──▶ checkpoint ──▶ mark removed ──▶ able
 //! ```
@@ -11,8 +11,9 @@
 
 use super::{Context, Mirror};
 use crate::status::FaultKind;
-use crate::wire::Payload;
-use isthmus_engine::{Effects, Entry, RecordKind, Time, VolumeId};
+use crate::wire::{Copying, Payload};
+use bytes::Bytes;
+use isthmus_engine::{Effects, Entry, NodeId, RecordKind, Time, VolumeId};
 use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
 use isthmus_volume::{RegionMap, StoreOp};
@@ -54,6 +55,8 @@ pub(super) struct Fault {
     pub since: Time,
     next_try: Time,
     way_back: WayBack,
+    /// A member has just said that the volume holds less than this replica does.
+    would_fit: bool,
 }
 
 /// How long to wait before trying again.
@@ -130,6 +133,7 @@ impl<R> Mirror<R> {
             reason: reason.clone(),
             since: context.now,
             next_try: context.now + self.backoff.begin(context.now),
+            would_fit: false,
             way_back: WayBack::Waiting,
         });
         // Nothing is taken from its peers any more: what waited goes nowhere. Neither does what waits to go out: it tells of records that
@@ -154,6 +158,7 @@ impl<R> Mirror<R> {
             reason: reason.into(),
             since: now,
             next_try: now,
+            would_fit: false,
             way_back: WayBack::Waiting,
         });
         let mut effects = Effects::new();
@@ -179,15 +184,56 @@ impl<R> Mirror<R> {
             return;
         };
         fault.next_try = context.now + self.backoff.wait.max(AGAIN);
+        let would_fit = std::mem::take(&mut fault.would_fit);
         if fault.kind == FaultKind::Lost {
-            self.look_at_lost(context, disk);
+            return self.look_at_lost(context, disk);
+        }
+        if !would_fit {
+            self.ask_used(context);
+        }
+        if self.misses_records() && would_fit && self.engine.is_outside() {
+            // They wait for space that only a resync gives, and the resync for them.
+            self.let_records_go(context, disk);
         } else if self.misses_records() {
             self.apply_again();
         } else if self.applying.is_empty() {
             let slots = self.slots_needed(&[]) + SLOTS_AGAIN;
-            if self.store.reserve(slots, disk).is_ok() {
+            if self.store.reserve(slots, disk).is_ok() || would_fit {
                 self.become_able(context);
             }
+        }
+    }
+
+    /// A full replica outside of the set hears of no trims: it asks a member what is left.
+    fn ask_used(&self, context: &mut Context<'_, R>) {
+        let Some(view) = self.engine.view().filter(|_| self.has_surveys(context)) else {
+            return;
+        };
+        let members = &view.configuration.in_sync;
+        let mut nodes = members.iter().map(|member| member.node);
+        if !members.contains(&self.engine.me())
+            && let Some(to) = nodes.find(|node| self.comparison.sessions.contains(node))
+        {
+            let frame = self.copying_frame(to, &Copying::AskUsed, Bytes::new());
+            context.outputs.frames.push(frame);
+        }
+    }
+
+    pub(super) fn tell_used(&self, context: &mut Context<'_, R>, to: NodeId) {
+        let slots = self.store.slots_used();
+        let frame = self.copying_frame(to, &Copying::Used { slots }, Bytes::new());
+        context.outputs.frames.push(frame);
+    }
+
+    /// If the volume fits into what this replica holds, a resync makes its own room (`survey`). If not, none is begun: it would spoil an older,
+    /// whole copy for nothing.
+    pub(super) fn on_used(&mut self, now: Time, slots: u32) {
+        if let Some(fault) = &mut self.fault
+            && fault.kind == FaultKind::Full
+            && slots.saturating_add(SLOTS_AGAIN) <= self.store.slots_used()
+        {
+            fault.would_fit = true;
+            fault.next_try = now;
         }
     }
 
@@ -279,7 +325,7 @@ impl<R> Mirror<R> {
         }
     }
 
-    /// An unable replica outside of the set keeps the journal from recycling: its records are given up, durably marked.
+    /// An unable replica outside of the set keeps the journal from recycling, or itself from a resync: its records are given up, durably marked.
     pub fn let_records_go<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) {
         let stream = self.stream();
         let Some(fault) = self.fault.as_mut().filter(|_| self.engine.is_outside()) else {

@@ -31,9 +31,9 @@ pub(super) fn kind_of(request: &ClientRequest) -> (Kind, u64) {
     match request {
         ClientRequest::Read { length, .. } => (Kind::Read, *length),
         ClientRequest::Write { data, .. } => (Kind::Write, data.len() as u64),
-        ClientRequest::Zero { length, .. } | ClientRequest::Trim { length, .. } => {
-            (Kind::Trim, *length)
-        }
+        ClientRequest::Zero { length, .. }
+        | ClientRequest::Fill { length, .. }
+        | ClientRequest::Trim { length, .. } => (Kind::Trim, *length),
         ClientRequest::Flush => (Kind::Flush, 0),
         ClientRequest::Durably(request) => kind_of(request),
         ClientRequest::Status { .. } => (Kind::Other, 0),

@@ -1,6 +1,7 @@
 //! Requests in bytes, cut at blocks.
 
 use crate::output::ClientRequest;
+use crate::wire::RECORD_BLOCKS_MAX;
 use isthmus_engine::{BLOCK_BYTES, BlockRange};
 use std::ops::Deref;
 
@@ -41,11 +42,18 @@ pub(super) fn pieces(offset: u64, length: u64) -> Vec<Piece> {
     pieces
 }
 
+/// How many bytes of a fill are written next: one record's.
+pub(super) fn fill_step(offset: u64, length: u64) -> u64 {
+    const STEP_BYTES: u64 = RECORD_BLOCKS_MAX * BLOCK_BYTES;
+    length.min(STEP_BYTES - offset % STEP_BYTES)
+}
+
 /// The bytes that a request is about.
 pub(super) fn span(request: &ClientRequest) -> Option<(u64, u64)> {
     match request {
         ClientRequest::Read { offset, length }
         | ClientRequest::Zero { offset, length }
+        | ClientRequest::Fill { offset, length }
         | ClientRequest::Trim { offset, length }
         | ClientRequest::Status { offset, length } => Some((*offset, *length)),
         ClientRequest::Write { offset, data } => Some((*offset, data.len() as u64)),
@@ -58,7 +66,10 @@ pub(super) fn span(request: &ClientRequest) -> Option<(u64, u64)> {
 pub(super) fn changes(request: &ClientRequest) -> bool {
     matches!(
         request,
-        ClientRequest::Write { .. } | ClientRequest::Zero { .. } | ClientRequest::Trim { .. }
+        ClientRequest::Write { .. }
+            | ClientRequest::Zero { .. }
+            | ClientRequest::Fill { .. }
+            | ClientRequest::Trim { .. }
     )
 }
 
@@ -91,12 +102,17 @@ impl Deref for Written {
     }
 }
 
-/// The blocks that a request gives new content, so that they need space: all of a write's, and those that zeroing covers in part.
+/// The blocks that a request gives new content, so that they need space: all of a write's, a fill's next step, and those that zeroing covers in part.
 pub(super) fn written(request: &ClientRequest) -> Written {
     match request {
         ClientRequest::Write { offset, data } if !data.is_empty() => {
             let start = offset / BLOCK_BYTES;
             let end = (offset + data.len() as u64).div_ceil(BLOCK_BYTES);
+            Written::of(std::iter::once(BlockRange::new(start, end - start)))
+        }
+        ClientRequest::Fill { offset, length } if *length > 0 => {
+            let start = offset / BLOCK_BYTES;
+            let end = (offset + fill_step(*offset, *length)).div_ceil(BLOCK_BYTES);
             Written::of(std::iter::once(BlockRange::new(start, end - start)))
         }
         ClientRequest::Zero { offset, length } => {
@@ -108,6 +124,7 @@ pub(super) fn written(request: &ClientRequest) -> Written {
         }
         ClientRequest::Durably(request) => written(request),
         ClientRequest::Write { .. }
+        | ClientRequest::Fill { .. }
         | ClientRequest::Read { .. }
         | ClientRequest::Trim { .. }
         | ClientRequest::Flush

@@ -125,6 +125,7 @@ impl<R> Recovering<R> {
             absent,
             todo,
             target: None,
+            survey: None,
             moved_bytes: 0,
             joiners: BTreeMap::new(),
             answering: Answering::default(),

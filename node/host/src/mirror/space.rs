@@ -18,6 +18,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 const SLOTS_ASKED_MAX: u32 = 1024;
 /// For how long their answers are believed.
 const BELIEVED: Duration = Duration::from_secs(3);
+/// How long trimmed space is kept: the trims of one `fstrim` share a checkpoint, and a busy volume makes few more.
+const TRIMMED_KEPT: Duration = Duration::from_secs(5);
 
 /// What is known of this replica's space.
 #[derive(Debug, Default)]
@@ -33,6 +35,8 @@ pub(super) struct Space {
     askers: BTreeSet<NodeId>,
     /// The last record for which space was looked for although there was none a moment ago.
     looked_for: Option<Position>,
+    /// When trimmed space goes back to the file system.
+    pub give_back_at: Option<Time>,
 }
 
 impl Space {
@@ -136,7 +140,20 @@ impl<R> Mirror<R> {
         context.now.since(since) < ANSWER_WITHIN
             && (self.store.wants_checkpoint()
                 || self.store.is_giving_space_back()
+                || self.survey.is_some()
                 || self.checkpoint.is_running())
+    }
+
+    /// Gives trimmed space back to the file system in time, though nothing else may call for a checkpoint.
+    pub(super) fn look_at_trimmed_space(&mut self, now: Time) {
+        if !self.store.holds_trimmed_space() || self.fault.is_some() {
+            self.space.give_back_at = None;
+        } else if now >= *self.space.give_back_at.get_or_insert(now + TRIMMED_KEPT) {
+            self.space.give_back_at = None;
+            self.store.give_trimmed_space_back(self.slots_needed(&[]));
+            self.want_checkpoint();
+            self.store_busy = true;
+        }
     }
 
     /// Whether something waits for space to be reserved.

@@ -18,5 +18,6 @@ mod leases;
 mod resync;
 mod sick;
 mod space;
+mod thin;
 mod waiting;
 mod world;

@@ -339,3 +339,35 @@ fn row_14_with_both_disks_full_writes_get_enospc_reads_and_trims_work_and_space_
     cluster.until_in_sync(SOON);
     assert_replicas_identical(&cluster, 256 * MIB_SECTORS);
 }
+
+#[test]
+fn a_node_whose_disk_is_full_starts_and_comes_back_after_a_trim() {
+    const NO_HOLE: u16 = 1 << 1;
+    const FAST_ZERO: u16 = 1 << 4;
+    const NOT_SUPPORTED: u32 = 95;
+    let mut cluster = cluster(256);
+    let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
+    let mut zero = |flags, mib: u32| session.call(request::WRITE_ZEROES, flags, 0, mib << 20, &[]);
+    let slow = zero(NO_HOLE | FAST_ZERO, 1);
+    assert!(
+        matches!(slow, Err(RequestError::Answered(NOT_SUPPORTED))),
+        "{slow:?}"
+    );
+    zero(NO_HOLE, 8).expect("both have room");
+    cluster.disk(Node::B1).set_free(0);
+    zero(NO_HOLE, 40).expect("one has room");
+    let is_full = |cluster: &Cluster| {
+        let fault = replica(cluster, Node::B1)?.disk.fault?;
+        (fault.kind == FaultKind::Full).then_some(())
+    };
+    wait_until("reserved space fills b1", SOON, || is_full(&cluster));
+
+    cluster.kill(Node::B1);
+    // Not even the lock has a block.
+    fs::write(cluster.folder().join("b1/lock"), "").expect("a file can be emptied");
+    cluster.disk(Node::B1).set_free(0);
+    cluster.start_node(Node::B1);
+    wait_until("b1 says that it is full", SOON, || is_full(&cluster));
+    zero(FAST_ZERO, 38).expect("holes are made fast");
+    cluster.until_in_sync(SOON);
+}

@@ -1,7 +1,7 @@
 //! Answers that run ahead of their joiner: nobody waits for it, so it may lack records that the blocks show. Were they copied all the same, and this site
 //! lost then, what is whole there would be no state that the volume ever had. So an answer leaves only when the joiner holds those records.
 
-use super::{Context, Mirror};
+use super::{ANSWERS_MAX, Context, Mirror};
 use crate::output::OutgoingFrame;
 use isthmus_engine::Seq;
 
@@ -15,6 +15,22 @@ pub(super) struct Ahead {
 }
 
 impl<R> Mirror<R> {
+    /// Sends an answer for which nothing had to be read, unless an earlier one to its question still waits.
+    pub(in crate::mirror) fn answer_when_held(
+        &mut self,
+        context: &mut Context<'_, R>,
+        id: u64,
+        as_of: Seq,
+        frame: OutgoingFrame,
+    ) {
+        let ahead = &mut self.answering.ahead;
+        let is_the_same = |answer: &Ahead| (answer.frame.to, answer.id) == (frame.to, id);
+        if ahead.len() < ANSWERS_MAX && !ahead.iter().any(is_the_same) {
+            ahead.push(Ahead { id, as_of, frame });
+        }
+        self.release_answers(context);
+    }
+
     /// A joiner has said something: perhaps that it holds what its answers show. Those to whoever is a joiner no more are dropped.
     pub(in crate::mirror) fn release_answers(&mut self, context: &mut Context<'_, R>) {
         if self.answering.ahead.is_empty() {
