@@ -26,11 +26,12 @@ fn cluster(action: &str) -> Cluster {
     let link = format!(
         "[link]\nmax_rtt_ms = 60\nwindow_seconds = 5\naction = \"{action}\"\nhold_down_seconds = 8\n"
     );
-    Cluster::start(
-        &Options::with_volume(64 << 20)
-            .in_namespaces()
-            .with_configuration(&link),
-    )
+    let mut options = Options::with_volume(64 << 20)
+        .in_namespaces()
+        .with_configuration(&link);
+    // A member that delays each write by a tenth of this leaves as sick, whatever the link's action is.
+    options.timing.replica_timeout_ms = 4000;
+    Cluster::start(&options)
 }
 
 /// The link between the sites.
