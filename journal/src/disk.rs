@@ -125,6 +125,11 @@ pub trait Disk {
     fn read_now(&mut self, file: FileId, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
     /// Writes now, and makes the file durable before returning.
     fn write_now(&mut self, file: FileId, offset: u64, data: &[u8]) -> io::Result<()>;
+    /// Has the next sync of the file write this range as it reads now. After a failed sync, a kernel's cache holds pages that it takes for
+    /// written; a disk without such a cache has nothing to do.
+    fn write_again(&mut self, _file: FileId, _offset: u64, _length: usize) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Starts an operation. Its completion comes by [`Disk::completed`], in any order with others.
     fn submit(&mut self, id: OpId, op: DiskOp) -> Result<(), DiskBusy>;

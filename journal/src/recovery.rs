@@ -54,6 +54,8 @@ struct Recovery<'a, D> {
     head: (u64, Lsn),
     /// For each file, the greatest end and the greatest sequence of the groups whose headers it holds.
     found: Vec<Option<(Lsn, u64)>>,
+    /// Every group that was found: its end, segment, offset and bytes.
+    groups: Vec<(Lsn, u32, u64, u32)>,
 }
 
 /// The part of a file that was read last.
@@ -110,6 +112,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             durable: Lsn(0),
             // Before anything was written, the first use of file 0 is the head.
             head: (u64::from(shape.segments), Lsn(1)),
+            groups: Vec::new(),
             found: vec![None; shape.segments as usize],
         })
     }
@@ -168,6 +171,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
             let mut offset = 0;
             while offset < self.shape.segment_bytes {
                 if let Some(header) = self.header(segment, offset)? {
+                    self.groups
+                        .push((header.end(), segment, offset, header.bytes));
                     self.durable = self.durable.max(header.durable);
                     if header.head_sequence > self.head.0 {
                         self.head = (header.head_sequence, header.head_first);
@@ -205,8 +210,16 @@ impl<'a, D: Disk> Recovery<'a, D> {
     }
 
     /// Writes the first page of each segment that may hold something not yet durable again, as it is: that makes the
-    /// whole file durable, and can't harm it, because torn or not the bytes are the same.
+    /// whole file durable, and can't harm it, because torn or not the bytes are the same. The groups themselves come first: a sync of
+    /// them may have failed.
     fn make_durable(&mut self) -> Result<(), JournalError> {
+        for (end, segment, offset, bytes) in std::mem::take(&mut self.groups) {
+            if end > self.durable {
+                let file = self.files[segment as usize];
+                let written = self.disk.write_again(file, offset, bytes as usize);
+                written.map_err(self.failed("write", segment))?;
+            }
+        }
         for segment in 0..self.shape.segments {
             if self.found[segment as usize].is_some_and(|(end, _)| end > self.durable) {
                 let page = self.page(segment, 0)?.to_vec();

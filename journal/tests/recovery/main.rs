@@ -3,4 +3,5 @@
 mod crash;
 mod damage;
 mod decoder;
+mod failed_sync;
 mod world;

@@ -77,6 +77,9 @@ impl<D: Disk> Disk for Blocking<D> {
     fn read_now(&mut self, file: FileId, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.disk.read_now(file, offset, buffer)
     }
+    fn write_again(&mut self, file: FileId, offset: u64, length: usize) -> io::Result<()> {
+        self.disk.write_again(file, offset, length)
+    }
     fn write_now(&mut self, file: FileId, offset: u64, data: &[u8]) -> io::Result<()> {
         self.disk.write_now(file, offset, data)
     }

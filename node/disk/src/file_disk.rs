@@ -301,7 +301,9 @@ impl Disk for FileDisk {
     }
 
     fn resize(&mut self, file: FileId, bytes: u64, reserve: bool) -> io::Result<()> {
-        self.file(file)?.resize(bytes, reserve)
+        self.file(file)?
+            .resize(bytes, reserve)
+            .map_err(too_large_is_full)
     }
 
     fn reserve(&mut self, file: FileId, offset: u64, bytes: u64) -> io::Result<()> {
@@ -342,6 +344,12 @@ impl Disk for FileDisk {
     fn write_now(&mut self, file: FileId, offset: u64, data: &[u8]) -> io::Result<()> {
         let file = Arc::clone(self.file(file)?);
         file.write_durably(offset, &[Bytes::copy_from_slice(data)], &mut self.buffer)
+    }
+
+    fn write_again(&mut self, file: FileId, offset: u64, length: usize) -> io::Result<()> {
+        let (file, mut bytes) = (self.file(file)?, vec![0; length]);
+        file.read(offset, &mut bytes)?;
+        file.write(offset, &[Bytes::from(bytes)])
     }
 
     fn submit(&mut self, id: OpId, op: DiskOp) -> Result<(), DiskBusy> {
@@ -438,6 +446,17 @@ impl Disk for FileDisk {
         for completion in self.completions.take() {
             self.account(completion, out);
         }
+    }
+}
+
+/// A file that can't grow is no failing disk: what it holds is served, and trimmed space is used again.
+fn too_large_is_full(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::FileTooLarge => io::Error::new(
+            io::ErrorKind::StorageFull,
+            "the file has the largest size that is allowed here (16 TiB on ext4, or `ulimit -f`): trim the volume, or move it to XFS",
+        ),
+        _ => error,
     }
 }
 

@@ -6,7 +6,7 @@
 //! their own, so that a long sync holds up neither a read nor the journal.
 //!
 //! Reading order: [`file_disk`] (the seam), `open_file` (what is done to one file), `workers` (who does it),
-//! `ring` (durable writes without a thread), `lone` (those that are waited for), `folders` (names, and how they are made durable), `aligned`, [`lock`].
+//! `ring` (durable writes without a thread), `lone` (those that are waited for), `folders` (names, and how they are made durable), `aligned`, [`lock`], [`platform`].
 
 mod aligned;
 pub mod file_disk;
@@ -14,6 +14,7 @@ mod folders;
 pub mod lock;
 mod lone;
 mod open_file;
+pub mod platform;
 mod ring;
 mod workers;
 

@@ -2,10 +2,11 @@
 
 use crate::aligned::{ALIGNMENT, AlignedBuffer};
 use bytes::Bytes;
-use rustix::fs::{FallocateFlags, OFlags, fallocate, fdatasync};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fdatasync};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
+use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
@@ -127,7 +128,7 @@ impl OpenFile {
 
     /// Fills `buffer` from `offset`; what lies past the end of the file is zeroes.
     pub(crate) fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        match self.read_with(offset, buffer, ReadWriteFlags::empty())? {
+        match self.read_with(offset, buffer, ReadWriteFlags::empty(), read_at)? {
             Attempt::Finished(()) => Ok(()),
             Attempt::WouldWait => Err(io::ErrorKind::WouldBlock.into()),
         }
@@ -135,7 +136,7 @@ impl OpenFile {
 
     /// As [`OpenFile::read`], but only from the page cache.
     pub(crate) fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<Attempt<()>> {
-        self.read_with(offset, buffer, ReadWriteFlags::NOWAIT)
+        self.read_with(offset, buffer, ReadWriteFlags::NOWAIT, read_at)
     }
 
     fn read_with(
@@ -143,12 +144,17 @@ impl OpenFile {
         offset: u64,
         buffer: &mut [u8],
         flags: ReadWriteFlags,
+        call: impl Fn(&File, &mut [IoSliceMut<'_>], u64, ReadWriteFlags) -> rustix::io::Result<usize>,
     ) -> io::Result<Attempt<()>> {
         let mut filled = 0;
         while filled < buffer.len() {
             let mut rest = [IoSliceMut::new(&mut buffer[filled..])];
             let position = end_of(offset, filled)?;
-            match preadv2(&self.buffered, &mut rest, position, flags) {
+            match call(&self.buffered, &mut rest, position, flags) {
+                // Linux 5.9 and 5.10 also say so in the middle of a file (preadv2(2), BUGS).
+                Ok(0) if !flags.is_empty() && position < self.length()? => {
+                    return Ok(Attempt::WouldWait);
+                }
                 Ok(0) => {
                     buffer[filled..].fill(0);
                     break;
@@ -228,7 +234,16 @@ impl OpenFile {
             return self.check_syncs();
         }
         self.write(offset, parts)?;
-        self.sync()
+        self.sync().inspect_err(|_| {
+            // The next process must not find in the cache what never reached the device.
+            let length = parts.iter().map(|part| part.len() as u64).sum();
+            let _ = fadvise(
+                &self.buffered,
+                offset,
+                NonZeroU64::new(length),
+                Advice::DontNeed,
+            );
+        })
     }
 
     /// The file for direct, synced writes, where file system, offset and length allow one.
@@ -377,6 +392,15 @@ pub(crate) fn write_zeroes(file: &File, offset: u64, end: u64) -> io::Result<()>
     Ok(())
 }
 
+fn read_at(
+    file: &File,
+    into: &mut [IoSliceMut<'_>],
+    position: u64,
+    flags: ReadWriteFlags,
+) -> rustix::io::Result<usize> {
+    preadv2(file, into, position, flags)
+}
+
 fn end_of(offset: u64, count: usize) -> io::Result<u64> {
     Ok(offset
         .checked_add(count as u64)
@@ -393,5 +417,24 @@ fn retry_interrupted(mut call: impl FnMut() -> rustix::io::Result<()>) -> rustix
             Err(Errno::INTR) => {}
             result => return result,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cached_read_of_nothing_is_the_end_only_at_the_end_of_the_file() {
+        let named = tempfile::NamedTempFile::new().unwrap();
+        named.as_file().set_len(8192).unwrap();
+        let file = OpenFile::open(named.path()).unwrap();
+        let read = |at| {
+            file.read_with(at, &mut [1; 512], ReadWriteFlags::NOWAIT, |_, _, _, _| {
+                Ok(0)
+            })
+        };
+        assert!(matches!(read(4096), Ok(Attempt::WouldWait)));
+        assert!(matches!(read(8192), Ok(Attempt::Finished(()))));
     }
 }
