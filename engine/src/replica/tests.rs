@@ -10,6 +10,7 @@ mod flushing;
 mod joiners;
 mod leases;
 mod pacing;
+mod pauses;
 mod shortfall;
 mod takeover;
 mod unable;
