@@ -270,6 +270,13 @@ impl Cluster {
             let voters = self.status()?.kvdb.voters;
             (voters.len() == Node::ALL.len()).then_some(())
         });
+        // Either site may be the survivor a moment later.
+        for node in [Node::A1, Node::B1] {
+            patience::wait_until("each site holds the catalog", READY_WITHIN, || {
+                let status: isthmus_api::Status = self.get_at(node, &["status"])?;
+                status.observed.confirmed.then_some(())
+            });
+        }
     }
 
     /// Waits for all nodes with a store if there are some among these: volumes are placed on the first ones that have registered, so that a
