@@ -5,6 +5,7 @@ use crate::standard_output::say;
 use crate::{diagnosis, prerequisites};
 use isthmus_api::NodeProblemKind;
 use isthmus_config::Config;
+use isthmus_disk::platform;
 use isthmus_transport::Validity;
 use std::path::Path;
 
@@ -21,7 +22,9 @@ pub fn check(file: &Path) -> anyhow::Result<()> {
         Some((_, line)) => warnings.push(line),
         None => {}
     }
-    for warning in &warnings {
+    // These are about the machine: the file is sound all the same.
+    let weaknesses = platform::weaknesses(&config.data_dir);
+    for warning in warnings.iter().chain(&weaknesses) {
         say(&format!("{name}: warning: {warning}\n"))?;
     }
     if !problems.is_empty() {
@@ -37,7 +40,8 @@ pub fn check(file: &Path) -> anyhow::Result<()> {
 /// Logs what the check says and does not keep a node from running. An expired certificate does not: the clock may be what is wrong.
 pub fn warn(config: &Config) {
     let dates = dates(config).map(|(_, line)| line);
-    for warning in config.warnings().into_iter().chain(dates) {
+    let weaknesses = platform::weaknesses(&config.data_dir);
+    for warning in config.warnings().into_iter().chain(dates).chain(weaknesses) {
         tracing::warn!("{warning}");
     }
 }

@@ -31,7 +31,7 @@ use isthmus_disk::{DirectoryLock, FileDisk};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Resource, Signal, getrlimit, setrlimit};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -98,6 +98,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
     );
+    // A file at the size limit then fails to grow, instead of ending the process.
+    let _too_large = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()))?;
     let api = server::listen(config.listen.api).await?;
     let data = DataThread::start()?;
     let outlet = Outlet::default();

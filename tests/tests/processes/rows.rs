@@ -5,7 +5,7 @@
 //! | 1, 2, 3, 5 | nodes and sites die | [`sites`] |
 //! | 4, 6, 7, 8, 9 | links between sites are cut, lossy or slow; the witness is away | [`links`]; what is done about slow ones: [`latency`] |
 //! | 10, 11 | the power goes at both sites | [`power`]; for volumes with `--durability flush`: [`flush`] |
-//! | 12, 13, 14 | disks rot, fail, are full | [`disks`] |
+//! | 12, 13, 14 | disks rot, fail, are full | [`disks`], [`largest_file`] |
 //! | 15 | a crash at any step | [`crashes`] |
 //! | 16, 23 | a site comes back | [`returning`] |
 //! | 17, 18 | clocks jump, a process stops for a while | [`clocks`] |
@@ -20,6 +20,7 @@ mod clocks;
 mod crashes;
 mod disks;
 mod flush;
+mod largest_file;
 mod latency;
 mod links;
 mod peers;
