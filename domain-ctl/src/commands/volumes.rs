@@ -244,6 +244,18 @@ fn text(volume: &Volume, now_ms: u64) -> String {
         .iter()
         .map(|(label, value)| format!("{:<18} {value}\n", format!("{label}:")))
         .collect();
+    for replica in &volume.replicas {
+        if let Some(comparison) = &replica.disk.comparison {
+            let pass = comparison.passed_at_ms.map_or_else(
+                || "no pass has ended yet".to_owned(),
+                |at_ms| format!("last pass {} ago", timestamp::age(now_ms, at_ms)),
+            );
+            text.push_str(&format!(
+                "Compared at {}: {pass}; {} blocks differed, {} mended here\n",
+                replica.node, comparison.found_blocks, comparison.mended_blocks
+            ));
+        }
+    }
     text.push_str("Replicas:\n");
     let rows: Vec<Vec<String>> = volume
         .replicas
@@ -260,16 +272,6 @@ fn text(volume: &Volume, now_ms: u64) -> String {
     }
     for replica in &volume.replicas {
         let disk = &replica.disk;
-        if let Some(comparison) = &disk.comparison {
-            let pass = comparison.passed_at_ms.map_or_else(
-                || "no pass has ended yet".to_owned(),
-                |at_ms| format!("last pass {} ago", timestamp::age(now_ms, at_ms)),
-            );
-            text.push_str(&format!(
-                "Compared at {}: {pass}; {} blocks differed, {} mended here\n",
-                replica.node, comparison.found_blocks, comparison.mended_blocks
-            ));
-        }
         if disk.checksum_errors + disk.bad_blocks > 0 {
             let (found, repaired) = (disk.checksum_errors, disk.repaired_blocks);
             let blocks = bad_blocks(found, repaired, disk.bad_blocks);
