@@ -26,6 +26,7 @@ mod scrub;
 mod space;
 mod survey;
 mod telling;
+mod unapplied;
 
 pub(crate) use fault::mark_of;
 pub use recovery::{MirrorError, Recovering};

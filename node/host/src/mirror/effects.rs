@@ -48,6 +48,7 @@ impl<R> Mirror<R> {
                     && last.entry.position.seq > to
                 {
                     self.window_bytes -= last.bytes();
+                    self.space.unapplied.remove(last.entry);
                     self.window.pop_back();
                 }
             }
@@ -385,6 +386,7 @@ impl<R> Mirror<R> {
     pub(super) fn doubt(&mut self, doubtful: Doubtful) {
         self.window_bytes += doubtful.bytes();
         self.note_clear(&doubtful.entry);
+        self.space.unapplied.add(doubtful.entry);
         self.window.push_back(doubtful);
     }
 

@@ -283,6 +283,7 @@ impl<R> Mirror<R> {
         self.window.clear();
         self.window_bytes = 0;
         self.applying.clear();
+        self.space.unapplied = self.count_unapplied();
         self.absent.clear();
         self.digest = None;
         let mut todo = RegionMap::new(self.blocks);
@@ -407,7 +408,9 @@ impl<R> Mirror<R> {
             .front()
             .is_some_and(|applying| applying.progress == Progress::Applied)
         {
-            self.applying.pop_front();
+            if let Some(applied) = self.applying.pop_front() {
+                self.space.unapplied.remove(applied.entry);
+            }
         }
         true
     }

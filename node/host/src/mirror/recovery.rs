@@ -330,6 +330,7 @@ impl<R> Recovering<R> {
             self.durable.tail.len(),
             "window and log go together"
         );
+        mirror.space.unapplied = mirror.count_unapplied();
         mirror.window_bytes = mirror.window.iter().map(Doubtful::bytes).sum();
         mirror.engine = Replica::new(me, settings, self.durable, now);
         if self.lost {

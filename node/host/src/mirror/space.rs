@@ -1,12 +1,13 @@
 //! Space before it is needed: a write that needs slots is let in only when these are reserved beyond what writes under way may need
 //! (fault row 14). So a committed record finds its space, here and at every member that acknowledged it.
 
+use super::unapplied::Unapplied;
 use super::{Context, Mirror, fault};
 use crate::output::{ClientError, Lane, OutgoingFrame};
 use crate::status::FaultKind;
 use crate::wire::{Copying, TAG_COPY, encode_value};
 use bytes::Bytes;
-use isthmus_engine::{BlockRange, NodeId, Position, RecordKind, Seq, Time};
+use isthmus_engine::{BlockRange, NodeId, Position, Seq, Time};
 use isthmus_journal::Disk;
 use isthmus_volume::EXTENT_BLOCKS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,10 +21,13 @@ const SLOTS_ASKED_MAX: u32 = 1024;
 const BELIEVED: Duration = Duration::from_secs(3);
 /// How long trimmed space is kept: the trims of one `fstrim` share a checkpoint, and a busy volume makes few more.
 const TRIMMED_KEPT: Duration = Duration::from_secs(5);
+/// With so few records under way, builds for tests count them again at each look.
+const RECOUNTED_MAX: usize = 8;
 
 /// What is known of this replica's space.
 #[derive(Debug, Default)]
 pub(super) struct Space {
+    pub unapplied: Unapplied,
     /// Slots to be reserved, with those for what is under way.
     wanted: u32,
     /// Since when they can't be.
@@ -70,32 +74,41 @@ enum Verdict {
     StepDown,
 }
 
-fn extents(range: BlockRange) -> impl Iterator<Item = u64> {
+pub(super) fn extents(range: BlockRange) -> impl Iterator<Item = u64> {
     range.start / EXTENT_BLOCKS..=(range.end() - 1) / EXTENT_BLOCKS
 }
 
 impl<R> Mirror<R> {
     /// Slots that records under way and writes of `more` may still need, at most.
     pub(super) fn slots_needed(&self, more: &[BlockRange]) -> u32 {
-        let under_way = self
-            .window
-            .iter()
-            .map(|doubtful| doubtful.entry)
-            .chain(self.applying.iter().map(|applying| applying.entry));
-        let writes = under_way
-            .filter(|entry| entry.kind == RecordKind::Write)
-            .map(|entry| entry.range);
+        let unapplied = &self.space.unapplied;
+        debug_assert!(
+            self.window.len() + self.applying.len() > RECOUNTED_MAX
+                || *unapplied == self.count_unapplied()
+        );
         let merges = self.merges.values().map(|merge| merge.range());
-        let all: BTreeSet<u64> = writes
-            .chain(merges)
+        let others: BTreeSet<u64> = merges
             .chain(more.iter().copied())
             .flat_map(extents)
+            .filter(|extent| !unapplied.contains(*extent))
             .collect();
-        let clearing = self.clears_are_under_way();
-        let needed = all
-            .into_iter()
-            .filter(|extent| clearing || !self.store.has_slot_for(extent * EXTENT_BLOCKS));
-        u32::try_from(needed.count()).unwrap_or(u32::MAX)
+        let needed = match self.clears_are_under_way() {
+            true => unapplied.extents().len() + others.len(),
+            false => (unapplied.extents().chain(others))
+                .filter(|extent| !self.store.has_slot_for(extent * EXTENT_BLOCKS))
+                .count(),
+        };
+        u32::try_from(needed).unwrap_or(u32::MAX)
+    }
+
+    /// What the records under way write, counted anew.
+    pub(super) fn count_unapplied(&self) -> Unapplied {
+        let mut unapplied = Unapplied::default();
+        let doubtful = self.window.iter().map(|doubtful| doubtful.entry);
+        for entry in doubtful.chain(self.applying.iter().map(|applying| applying.entry)) {
+            unapplied.add(entry);
+        }
+        unapplied
     }
 
     /// Whether a slot that is in use now may be given back by a record that is not applied yet.

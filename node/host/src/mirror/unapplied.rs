@@ -1,0 +1,41 @@
+//! The extents that records write which are not applied yet. They are counted as records come and go: a replica that is behind would never
+//! catch up if each new record had to walk all that wait.
+
+use super::space::extents;
+use isthmus_engine::{Entry, RecordKind};
+use std::collections::BTreeMap;
+
+/// By extent: how many records of the window, or on their way into the extents, write it.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Unapplied(BTreeMap<u64, u32>);
+
+impl Unapplied {
+    pub fn add(&mut self, entry: Entry) {
+        for extent in written(entry) {
+            *self.0.entry(extent).or_default() += 1;
+        }
+    }
+
+    pub fn remove(&mut self, entry: Entry) {
+        for extent in written(entry) {
+            let count = self.0.get_mut(&extent).expect("it was added");
+            *count -= 1;
+            if *count == 0 {
+                self.0.remove(&extent);
+            }
+        }
+    }
+
+    pub fn contains(&self, extent: u64) -> bool {
+        self.0.contains_key(&extent)
+    }
+
+    pub fn extents(&self) -> impl ExactSizeIterator<Item = u64> {
+        self.0.keys().copied()
+    }
+}
+
+fn written(entry: Entry) -> impl Iterator<Item = u64> {
+    let range = (entry.kind == RecordKind::Write).then_some(entry.range);
+    range.into_iter().flat_map(extents)
+}
