@@ -24,6 +24,9 @@ use isthmus_engine::{DomainId, Epoch, NodeId, Seq, VolumeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// How often silent nodes are asked again, for half a second each, before a deactivation counts them as lost.
+const LOOKS_AGAIN_MAX: usize = 4;
+
 /// Who asks, in the audit trail.
 const OPERATOR: &str = "operator";
 
@@ -117,6 +120,20 @@ pub async fn deactivate<A: ClusterAccess>(
         facts = reads::facts(api.cluster.as_ref()).await;
     }
     let domain = find(&facts.catalog, &name)?;
+    // A survivor that is busy for a moment is no reason to speak of a loss.
+    for _ in 0..LOOKS_AGAIN_MAX {
+        if !facts
+            .plan_deactivation(domain)
+            .is_ok_and(|plan| !plan.lost.is_empty())
+            || !has_silent_survivor(&facts, domain)
+        {
+            break;
+        }
+        let again = reads::facts(api.cluster.as_ref()).await;
+        if again.confirmed {
+            facts = again;
+        }
+    }
     let answering = facts.answering();
     let planned = facts.plan_deactivation(domain);
     if change.dry_run {
@@ -501,4 +518,10 @@ pub async fn delete_volume<A: ClusterAccess>(
     };
     propose(&api, id, cause, command).await?;
     Ok(Json(VolumeDeleted { name }))
+}
+
+/// Whether a node outside of the domain is in an in-sync set, and does not answer.
+fn has_silent_survivor(facts: &Facts, domain: DomainId) -> bool {
+    let mut members = facts.catalog.volumes.values().flat_map(|it| &it.in_sync);
+    members.any(|it| facts.catalog.domain_of(it.node) != Some(domain) && !facts.answers(it.node))
 }
