@@ -237,7 +237,17 @@ impl<R: Runtime> Kvdb<R> {
 
     /// How kvdb is, as this node sees it.
     pub fn metrics(&self) -> KvdbMetrics {
-        KvdbMetrics::of(&self.shared.raft.metrics().borrow_and_update())
+        let mut metrics = KvdbMetrics::of(&self.shared.raft.metrics().borrow_and_update());
+        let unwritten = self.shared.storage.unwritten();
+        // Raft hears of a failed log only with the next write for which it waits.
+        if let Some(why) = unwritten.log {
+            metrics.stopped = Some(format!("its log can't be written: {why}"));
+        }
+        if metrics.stopped.is_some() {
+            (metrics.leader, metrics.is_leader) = (None, false);
+        }
+        metrics.snapshot_unwritten = unwritten.snapshot;
+        metrics
     }
 
     /// Returns once kvdb's state is so that `is_so`, or after `within`.

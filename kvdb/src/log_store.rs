@@ -18,6 +18,9 @@ use crate::runtime::Runtime;
 use crate::storage::{Flushed, Record, Recovered, Storage};
 use crate::wire::ENTRIES_BYTES_MAX;
 
+/// How far the log grows while no snapshot can be written. The journal recycles only while the log fills less than a quarter of it.
+const BYTES_WITHOUT_SNAPSHOT_MAX: usize = 10 << 20;
+
 /// The log as openraft reads it. Entries are here from the moment they are handed to the disk's thread.
 #[derive(Debug, Default)]
 struct Memory {
@@ -230,6 +233,13 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        if let Some(why) = self.storage.unwritten().snapshot
+            && self.bytes() > BYTES_WITHOUT_SNAPSHOT_MAX
+        {
+            return Err(io::Error::other(format!(
+                "the log is full, and no snapshot can be written: {why}"
+            )));
+        }
         let mut records = Vec::new();
         {
             let mut memory = self.memory.lock();

@@ -48,10 +48,15 @@ impl<R: Runtime> Clone for Snapshots<R> {
 }
 
 impl<R: Runtime> Snapshots<R> {
-    async fn keep(&self, snapshot: StoredSnapshot) -> io::Result<()> {
-        self.storage.write_snapshot(snapshot.clone()).await?;
-        *self.newest.lock() = Some(snapshot);
-        Ok(())
+    /// Notes a durable snapshot, unless a newer one has overtaken it.
+    fn note(&self, snapshot: StoredSnapshot) {
+        let mut newest = self.newest.lock();
+        if newest
+            .as_ref()
+            .is_none_or(|it| it.meta.last_log_id <= snapshot.meta.last_log_id)
+        {
+            *newest = Some(snapshot);
+        }
     }
 }
 
@@ -157,12 +162,13 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for CatalogMachine<R> {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
         let catalog = Catalog::decode(&snapshot).map_err(io::Error::other)?;
-        self.snapshots
-            .keep(StoredSnapshot {
-                meta: meta.clone(),
-                catalog: snapshot,
-            })
-            .await?;
+        let stored = StoredSnapshot {
+            meta: meta.clone(),
+            catalog: snapshot,
+        };
+        let storage = &self.snapshots.storage;
+        storage.write_snapshot(stored.clone()).await?;
+        self.snapshots.note(stored);
         self.catalog = Arc::new(catalog);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -192,12 +198,13 @@ impl<R: Runtime> RaftSnapshotBuilder<Types<R>> for SnapshotBuilder<R> {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let catalog = Bytes::from(self.catalog.encode().map_err(io::Error::other)?);
-        self.snapshots
-            .keep(StoredSnapshot {
-                meta: self.meta.clone(),
-                catalog: catalog.clone(),
-            })
-            .await?;
+        let stored = StoredSnapshot {
+            meta: self.meta.clone(),
+            catalog: catalog.clone(),
+        };
+        let storage = &self.snapshots.storage;
+        storage.insist_on_snapshot(stored.clone()).await?;
+        self.snapshots.note(stored);
         Ok(Snapshot {
             meta: self.meta.clone(),
             snapshot: catalog,

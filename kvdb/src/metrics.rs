@@ -32,6 +32,8 @@ pub struct KvdbMetrics {
     pub quorum_contact: Option<Duration>,
     /// Why kvdb has stopped on this node, if it has.
     pub stopped: Option<String>,
+    /// Why its snapshot can't be written, while that is tried again.
+    pub snapshot_unwritten: Option<String>,
 }
 
 pub(crate) type RaftMetrics<R> = openraft::RaftMetrics<Types<R>>;
@@ -87,6 +89,7 @@ impl KvdbMetrics {
                 .last_quorum_acked
                 .filter(|_| is_leader)
                 .map(|acknowledged| acknowledged.elapsed()),
+            snapshot_unwritten: None,
             stopped: metrics
                 .running_state
                 .as_ref()

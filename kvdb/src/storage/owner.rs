@@ -1,6 +1,7 @@
 //! Who owns the disk, and calls the writer: a thread in what ships, a task in the simulator.
 
 use isthmus_journal::Disk;
+use parking_lot::Mutex;
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -25,6 +26,18 @@ const WORK_MAX: usize = 1024;
 /// next change would have to wait for that write.
 const KEPT_BACK: Duration = Duration::from_millis(20);
 
+/// After how long a snapshot that could not be written is tried again.
+const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
+
+/// What can't be written, and why.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unwritten {
+    /// For good: what the log holds is unknown until it is opened anew.
+    pub log: Option<String>,
+    /// Until a later try succeeds.
+    pub snapshot: Option<String>,
+}
+
 /// What the owner is asked to do.
 enum Errand<R: Runtime> {
     Write(Work<R>),
@@ -34,12 +47,14 @@ enum Errand<R: Runtime> {
 /// The way to the owner, who ends when this and its clones are dropped, or when told to.
 pub(crate) struct Storage<R: Runtime> {
     errands: SenderOf<R, Errand<R>>,
+    unwritten: Arc<Mutex<Unwritten>>,
 }
 
 impl<R: Runtime> Clone for Storage<R> {
     fn clone(&self) -> Storage<R> {
         Storage {
             errands: self.errands.clone(),
+            unwritten: Arc::clone(&self.unwritten),
         }
     }
 }
@@ -59,7 +74,9 @@ impl<R: Runtime> Storage<R> {
     ) -> Result<(Storage<R>, Recovered), KvdbError> {
         let (errands, queue) = runtime::mpsc::<R, _>(WORK_MAX);
         let (opened, is_opened) = runtime::oneshot::<R, _>();
+        let unwritten = Arc::default();
         let owner = DiskOwner {
+            unwritten: Arc::clone(&unwritten),
             folder,
             queue,
             opened: Some(opened),
@@ -68,7 +85,7 @@ impl<R: Runtime> Storage<R> {
         own(owner).map_err(|error| KvdbError::Store(error.to_string()))?;
         let gone = |_| KvdbError::Store("nobody owns its disk".to_owned());
         let recovered = is_opened.await.map_err(gone)??;
-        Ok((Storage { errands }, recovered))
+        Ok((Storage { errands, unwritten }, recovered))
     }
 
     /// Hands over records; who is to hear of it hears when they are durable.
@@ -84,12 +101,39 @@ impl<R: Runtime> Storage<R> {
         flushed.await.map_err(has_ended)?
     }
 
-    /// Writes a snapshot; it is durable on return.
+    /// Writes a snapshot for which Raft waits; it, or a newer one, is durable on return. An error stops Raft. The tries go on then, so that
+    /// [`Storage::unwritten`] tells when another start is worth it.
     pub(crate) async fn write_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<()> {
+        let written = self.try_snapshot(snapshot.clone()).await?;
+        if written.is_err() {
+            let storage = self.clone();
+            runtime::spawn::<R>(async move { drop(storage.insist_on_snapshot(snapshot).await) });
+        }
+        written
+    }
+
+    /// Writes a snapshot beside which Raft goes on. Tries until it, or a newer one, is durable, or the owner has ended.
+    pub(crate) async fn insist_on_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<()> {
+        while let Err(error) = self.try_snapshot(snapshot.clone()).await? {
+            tracing::warn!(%error, "kvdb can't write its snapshot; it keeps its log and tries again");
+            runtime::sleep::<R>(SNAPSHOT_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// The outer error is the owner's end, the inner one the disk's.
+    async fn try_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<io::Result<()>> {
         let (done, written) = runtime::oneshot::<R, _>();
         let errand = Errand::Write(Work::Snapshot { snapshot, done });
         self.errands.send(errand).await.map_err(has_ended)?;
-        written.await.map_err(has_ended)?
+        let written = written.await.map_err(has_ended)?;
+        self.unwritten.lock().snapshot = written.as_ref().err().map(ToString::to_string);
+        Ok(written)
+    }
+
+    /// What can't be written now.
+    pub(crate) fn unwritten(&self) -> Unwritten {
+        self.unwritten.lock().clone()
     }
 
     /// Ends the owner, and returns when the disk is given up. What is asked for afterwards fails.
@@ -113,6 +157,7 @@ pub struct DiskOwner<R: Runtime> {
     folder: String,
     queue: ReceiverOf<R, Errand<R>>,
     opened: Option<OneshotSenderOf<R, Result<Recovered, KvdbError>>>,
+    unwritten: Arc<Mutex<Unwritten>>,
     /// Who waits for the end.
     stopped: Option<OneshotSenderOf<R, ()>>,
 }
@@ -146,6 +191,7 @@ impl<R: Runtime> DiskOwner<R> {
                 flow = self.take(next, &mut writer);
             }
             writer.step(&mut disk);
+            self.unwritten.lock().log = writer.failure();
             assert!(writer.is_idle(), "a disk that blocks leaves nothing open");
             if flow.is_break() {
                 break;

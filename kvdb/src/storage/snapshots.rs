@@ -9,7 +9,7 @@ use isthmus_catalog::codec::{self, CodecError, ENVELOPE_BYTES, PAYLOAD_BYTES_MAX
 use isthmus_journal::{Disk, DiskOp};
 use std::io;
 
-use crate::group::{SnapshotMeta, kind};
+use crate::group::{LogId, SnapshotMeta, kind};
 
 const LENGTH_BYTES: usize = 4;
 /// Bytes of Raft's description at most: 1024 members would fit.
@@ -30,6 +30,9 @@ pub(crate) struct StoredSnapshot {
 pub(super) struct SnapshotFiles {
     folder: String,
     number: u64,
+    /// Where the last snapshot ends that this process has begun, and the last that it has written.
+    begun: Option<LogId>,
+    written: Option<LogId>,
 }
 
 fn path(folder: &str, number: u64) -> String {
@@ -63,9 +66,16 @@ impl SnapshotFiles {
             SnapshotFiles {
                 folder: folder.to_owned(),
                 number,
+                begun: None,
+                written: None,
             },
             newest.map(|(_, snapshot)| snapshot),
         ))
+    }
+
+    /// Whether this one was overtaken while it waited for another try. It must not be written: the log may go on from the newer one.
+    pub(super) fn has_newer_than(&self, snapshot: &StoredSnapshot) -> bool {
+        self.written > snapshot.meta.last_log_id
     }
 
     /// Makes the file of the next snapshot, and returns what is to be written there. Until that is durable, the snapshot before
@@ -74,10 +84,11 @@ impl SnapshotFiles {
     /// # Errors
     /// What the disk says.
     pub(super) fn begin<D: Disk>(
-        &self,
+        &mut self,
         disk: &mut D,
         snapshot: &StoredSnapshot,
     ) -> io::Result<DiskOp> {
+        self.begun = snapshot.meta.last_log_id;
         let number = self.number + 1;
         let bytes = bytes(number, snapshot).map_err(io::Error::other)?;
         let path = path(&self.folder, number);
@@ -93,14 +104,24 @@ impl SnapshotFiles {
 
     /// The write has ended: if well, the next snapshot goes to the other file.
     pub(super) fn was_written(&mut self, well: bool) {
-        self.number += u64::from(well);
+        if well {
+            self.number += 1;
+            self.written = self.begun;
+        }
     }
 }
 
 fn read<D: Disk>(disk: &mut D, path: &str) -> io::Result<Option<(u64, StoredSnapshot)>> {
     let file = match disk.open(path) {
         Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::IsADirectory
+            ) =>
+        {
+            return Ok(None);
+        }
         Err(error) => return Err(error),
     };
     let length = disk.length(file)?;

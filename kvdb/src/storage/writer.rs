@@ -178,6 +178,11 @@ impl<R: Runtime> Writer<R> {
         })
     }
 
+    /// Why the journal takes nothing any more, if it does not.
+    pub(super) fn failure(&self) -> Option<String> {
+        self.failed.clone()
+    }
+
     /// Whether everything is written, and who asked was told.
     pub(super) fn is_idle(&self) -> bool {
         self.queue.is_empty() && matches!(self.doing, Doing::Nothing)
@@ -294,6 +299,10 @@ impl<R: Runtime> Writer<R> {
         snapshot: &StoredSnapshot,
         done: OneshotSenderOf<R, io::Result<()>>,
     ) {
+        if self.snapshots.has_newer_than(snapshot) {
+            // Whoever asked may have gone away.
+            return drop(done.send(Ok(())));
+        }
         let (op, result) = match self.snapshots.begin(disk, snapshot) {
             Ok(op) => (Some((self.snapshot_ops.next_id(), op)), None),
             Err(error) => (None, Some(Err(error))),
@@ -361,7 +370,7 @@ impl<R: Runtime> Writer<R> {
         if self.failed.is_none()
             && let Err(error) = step(self)
         {
-            tracing::error!(%error, "kvdb's journal failed; this node leaves kvdb until it is started again");
+            tracing::error!(%error, "kvdb's journal failed; this node leaves kvdb until its disk takes writes again");
             self.failed = Some(error.to_string());
         }
     }

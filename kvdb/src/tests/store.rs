@@ -251,3 +251,22 @@ async fn a_store_that_was_not_formatted_is_refused() {
         "formatting twice would forget votes"
     );
 }
+
+#[tokio::test]
+async fn a_snapshot_that_was_overtaken_does_not_replace_the_newer_one() {
+    let disk = formatted(10);
+    let (_, mut machine, storage) = open(&disk).await;
+    let mut late = machine.get_snapshot_builder().await;
+    let meta = crate::group::SnapshotMeta {
+        last_log_id: Some(log_id(1, 4)),
+        ..Default::default()
+    };
+    let catalog = Catalog::default().encode().unwrap().into();
+    machine.install_snapshot(&meta, catalog).await.unwrap();
+    late.build_snapshot().await.unwrap();
+    let current = machine.get_current_snapshot().await.unwrap().unwrap();
+    assert_eq!(current.meta, meta);
+    storage.stop().await;
+    let (_, mut machine, _) = open(&disk).await;
+    assert_eq!(machine.applied_state().await.unwrap().0, meta.last_log_id);
+}
