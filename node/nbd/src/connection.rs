@@ -1,5 +1,6 @@
 //! A client's connection as its owner sees it, and the life of a connection from greeting to end.
 
+use crate::budget::Budget;
 use crate::export::{Agreement, Export, Exports, Stream};
 use crate::handshake::{self, Agreed, HandshakeEnd};
 use crate::inbound::Inbound;
@@ -159,6 +160,7 @@ pub(crate) async fn serve<R, W>(
     mut write: W,
     exports: Arc<dyn Exports>,
     limits: Limits,
+    budget: Arc<Budget>,
     connection: Connection,
 ) where
     R: AsyncRead + Unpin + Send + 'static,
@@ -192,7 +194,18 @@ pub(crate) async fn serve<R, W>(
     };
     let end = match export.elsewhere(agreement) {
         Some(elsewhere) => passing::run(&mut inbound, write, elsewhere, &limits, &connection).await,
-        None => transmission::run(&mut inbound, write, &export, rules, &limits, &connection).await,
+        None => {
+            transmission::run(
+                &mut inbound,
+                write,
+                &export,
+                rules,
+                &limits,
+                budget,
+                &connection,
+            )
+            .await
+        }
     };
     detach(export);
     tracing::debug!(?connection, %name, %end, "NBD client detached");
@@ -203,6 +216,7 @@ pub(crate) async fn serve<R, W>(
 pub(crate) async fn adopt<S: Stream + 'static>(
     opening: impl Future<Output = Option<Adopted<S>>>,
     limits: Limits,
+    budget: Arc<Budget>,
     connection: Connection,
 ) {
     let _over = Over(&connection);
@@ -227,7 +241,16 @@ pub(crate) async fn adopt<S: Stream + 'static>(
     };
     let (read, write) = tokio::io::split(stream);
     let mut inbound = Inbound::new(read);
-    let end = transmission::run(&mut inbound, write, &export, rules, &limits, &connection).await;
+    let end = transmission::run(
+        &mut inbound,
+        write,
+        &export,
+        rules,
+        &limits,
+        budget,
+        &connection,
+    )
+    .await;
     detach(export);
     tracing::debug!(?connection, %end, "forwarded NBD client detached");
     end_socket(&mut inbound, &end, &connection).await;

@@ -6,10 +6,10 @@
 //!
 //! A connection is two tasks. The *reader* haggles options, opens the export, and then turns headers and payloads into
 //! [`Request`]s; each carries a [`Reply`], a one-shot that any thread may answer without blocking. The *writer* gathers
-//! all replies that are ready into one vectored write. No lock and no task is shared between connections.
+//! all replies that are ready into one vectored write. Connections share nothing but the `budget` for large payloads.
 //!
 //! Rules of the place:
-//! * No byte from a client panics, hangs another client, or takes more memory than [`Limits`] allows it.
+//! * No byte from a client panics, hangs another client, or takes more memory than [`Limits`] allows it and [`Room`] allows all together.
 //! * A refused request leaves the stream in sync: its payload is read and thrown away. Where that can't be (a bad magic,
 //!   a payload past [`PAYLOAD_DISCARDED_BYTES_MAX`]) the connection ends.
 //! * Every admitted request is answered once: by the export, or with EIO when its [`Reply`] is dropped.
@@ -20,6 +20,7 @@
 //! Reading order: [`export`] (the seam), [`reply`], then `wire` (numbers), `options` and `request` (pure parsers),
 //! `handshake`, `transmission`, `writer`, `connection`, `client_end` and `life` (whether a client still lives), [`server`]; `passing` for what is served elsewhere.
 
+mod budget;
 mod client_end;
 mod connection;
 pub mod export;
@@ -30,6 +31,7 @@ mod options;
 mod passing;
 pub mod reply;
 mod request;
+mod room;
 pub mod server;
 mod transmission;
 mod window;
@@ -45,4 +47,5 @@ pub use export::{
 pub use life::succeed;
 pub use reply::{Errno, Extent, Reply};
 pub use request::PAYLOAD_DISCARDED_BYTES_MAX;
+pub use room::Room;
 pub use server::{Address, Adopted, Adopter, Limits, Server};

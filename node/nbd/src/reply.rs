@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// Extents in one reply at most (32 KiB on the wire); a client asks again for the rest.
-const EXTENTS_MAX: usize = 4096;
+pub(crate) const EXTENTS_MAX: usize = 4096;
 
 /// What went wrong, in the protocol's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,12 @@
 //! The server: listens, bounds how many clients there are, and stops.
 
+use crate::budget::Budget;
 use crate::client_end::TcpEnd;
 use crate::connection::{self, Connection};
 use crate::export::{Agreement, BoxFuture, Export, Exports, Stream};
 use crate::life::End;
+use crate::room::{NoRoom, Room, Unlimited};
+use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -16,12 +19,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
 /// After an accept failed (for want of file descriptors, say) the next is not tried at once.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// What a connection may take to end besides [`Limits::drain`] before it is cut off.
 const STOP_MARGIN: Duration = Duration::from_secs(2);
+/// Clients that are being told that there is no room. Each costs a file; the oldest gives way, so that silent ones keep nobody from hearing it.
+const REFUSED_MAX: usize = 16;
 
 /// Where a server listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,6 +103,12 @@ pub struct Adopter {
 }
 
 impl Adopter {
+    /// Why the machine has no room for another client, if it has none. Whoever adopts one tells it so.
+    #[must_use]
+    pub fn refusal(&self) -> Option<String> {
+        self.shared.refusal()
+    }
+
     /// Takes a client that comes from `peer`, as one that came by itself: it counts as a connection from now on, and is ended with the others.
     /// `open` gives the client once its export is open, or nothing; it is dropped when the connection is closed meanwhile. Where there are too
     /// many connections already, or the server has stopped, it is dropped at once.
@@ -112,9 +123,9 @@ impl Adopter {
         };
         let connection = shared.connection(peer, String::new(), End::Hidden);
         let opening = open(connection.clone());
-        let limits = shared.limits;
+        let (limits, budget) = (shared.limits, shared.budget.clone());
         let served = Box::pin(async move {
-            connection::adopt(opening, limits, connection).await;
+            connection::adopt(opening, limits, budget, connection).await;
             drop(counted);
         });
         // Fails when the server has stopped: then the client is dropped.
@@ -127,6 +138,8 @@ impl Adopter {
 struct Shared {
     exports: Arc<dyn Exports>,
     limits: Limits,
+    room: Arc<dyn Room>,
+    budget: Arc<Budget>,
     connections: Arc<AtomicUsize>,
     numbers: Arc<AtomicU64>,
     stops: watch::Receiver<bool>,
@@ -152,7 +165,8 @@ impl Server {
         let (_server, stops) = watch::channel(false);
         let peer = "a stream".to_owned();
         let connection = Connection::new(0, peer.clone(), peer, End::Here, stops);
-        connection::serve(read, write, exports, limits, connection).await;
+        let budget = Budget::new(Arc::new(Unlimited));
+        connection::serve(read, write, exports, limits, budget, connection).await;
     }
 
     /// Listens at all the addresses and serves until stopped. Must be called inside a tokio runtime.
@@ -163,6 +177,19 @@ impl Server {
         addresses: &[Address],
         exports: Arc<dyn Exports>,
         limits: Limits,
+    ) -> io::Result<Server> {
+        Server::start_within(addresses, exports, limits, Arc::new(Unlimited)).await
+    }
+
+    /// The same, within what the machine can spare.
+    ///
+    /// # Errors
+    /// As [`Server::start`].
+    pub async fn start_within(
+        addresses: &[Address],
+        exports: Arc<dyn Exports>,
+        limits: Limits,
+        room: Arc<dyn Room>,
     ) -> io::Result<Server> {
         assert!(
             limits.requests_in_flight > 0,
@@ -182,6 +209,8 @@ impl Server {
         let shared = Shared {
             exports,
             limits,
+            budget: Budget::new(room.clone()),
+            room,
             connections: connections.clone(),
             numbers: Arc::default(),
             stops: stopped,
@@ -288,6 +317,7 @@ async fn abandoned(path: &Path) -> bool {
 
 async fn accept_all(listener: Listener, shared: Shared) {
     let mut clients = JoinSet::new();
+    let mut refused: VecDeque<AbortHandle> = VecDeque::new();
     let mut stops = shared.stops.clone();
     loop {
         let accepted = tokio::select! {
@@ -300,7 +330,21 @@ async fn accept_all(listener: Listener, shared: Shared) {
             }
         };
         match accepted {
-            Ok(socket) => admit(socket, &shared, &mut clients),
+            Ok(socket) => match shared.refusal() {
+                None => admit(socket, &shared, &mut clients),
+                Some(reason) => {
+                    tracing::warn!(reason, "NBD client turned away");
+                    refused.retain(|task| !task.is_finished());
+                    if refused.len() == REFUSED_MAX
+                        && let Some(oldest) = refused.pop_front()
+                    {
+                        oldest.abort();
+                    }
+                    refused.push_back(clients.spawn(refuse(socket, shared.clone(), reason)));
+                    // The oldest closes its socket before the next one is accepted.
+                    tokio::task::yield_now().await;
+                }
+            },
             Err(error) => {
                 tracing::warn!(%error, "NBD connection not accepted");
                 tokio::time::sleep(ACCEPT_RETRY).await;
@@ -371,6 +415,10 @@ impl Drop for Counted {
 }
 
 impl Shared {
+    fn refusal(&self) -> Option<String> {
+        self.room.refusal(self.connections.load(Ordering::Relaxed))
+    }
+
     /// Counts one more connection, if there is room.
     fn count(&self) -> Option<Counted> {
         let counted = Counted::new(&self.connections, self.limits.connections);
@@ -394,6 +442,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
         return;
     };
     let (exports, limits) = (shared.exports.clone(), shared.limits);
+    let budget = shared.budget.clone();
     match socket {
         Socket::Tcp(stream, peer) => {
             let end = match prepare(&stream) {
@@ -406,7 +455,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
             let connection = shared.connection(peer.to_string(), peer.ip().to_string(), end);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
-                connection::serve(read, write, exports, limits, connection).await;
+                connection::serve(read, write, exports, limits, budget, connection).await;
                 drop(counted);
             });
         }
@@ -415,11 +464,31 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
             let connection = shared.connection(here.clone(), here, End::Here);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
-                connection::serve(read, write, exports, limits, connection).await;
+                connection::serve(read, write, exports, limits, budget, connection).await;
                 drop(counted);
             });
         }
     }
+}
+
+/// Goes through the handshake only to say why there is no room.
+async fn refuse(socket: Socket, shared: Shared, reason: String) {
+    let (stream, peer): (Box<dyn Stream>, String) = match socket {
+        Socket::Tcp(stream, peer) => (Box::new(stream), peer.to_string()),
+        Socket::Unix(stream) => (Box::new(stream), "unix".to_owned()),
+    };
+    let connection = shared.connection(peer, String::new(), End::Hidden);
+    let (read, write) = tokio::io::split(stream);
+    let exports = Arc::new(NoRoom(reason));
+    connection::serve(
+        read,
+        write,
+        exports,
+        shared.limits,
+        shared.budget,
+        connection,
+    )
+    .await;
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<TcpEnd> {

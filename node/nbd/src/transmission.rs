@@ -1,10 +1,11 @@
 //! The transmission phase: requests in, replies out, until one side ends it.
 
+use crate::budget::Budget;
 use crate::connection::Connection;
 use crate::export::{Command, Export, Request};
 use crate::inbound::Inbound;
 use crate::life;
-use crate::reply::{Answer, Expects, Reply};
+use crate::reply::{Answer, EXTENTS_MAX, Expects, Extent, Reply};
 use crate::request::{
     Accepted, HEADER_BYTES, Kind, PAYLOAD_DISCARDED_BYTES_MAX, RequestHeader, Rules, Verdict,
 };
@@ -17,6 +18,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
+
+/// Memory of the longest answer to BLOCK_STATUS.
+const STATUS_BYTES_MAX: usize = EXTENTS_MAX * size_of::<Extent>();
 
 /// Why a transmission phase ended.
 #[derive(Debug, thiserror::Error)]
@@ -38,12 +42,13 @@ pub(crate) enum TransmissionEnd {
     Socket(#[from] io::Error),
 }
 
-/// Stops the writer when its connection's task is dropped.
-struct Writer(JoinHandle<()>);
+/// Stops the writer, and closes its window, when its connection's task is dropped.
+struct Writer(JoinHandle<()>, Arc<Window>);
 
 impl Drop for Writer {
     fn drop(&mut self) {
         self.0.abort();
+        self.1.close();
     }
 }
 
@@ -54,25 +59,28 @@ pub(crate) async fn run<R, W>(
     export: &Arc<dyn Export>,
     rules: Rules,
     limits: &Limits,
+    budget: Arc<Budget>,
     connection: &Connection,
 ) -> TransmissionEnd
 where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin + Send + 'static,
 {
-    let window = Arc::new(Window::new(
+    let window = Arc::new(Window::within(
+        budget,
         limits.requests_in_flight,
         limits.payload_bytes_in_flight,
     ));
     connection.life().takes(&window);
     let (answers, answered) = mpsc::unbounded_channel();
-    let mut writer = Writer(tokio::spawn(writer::run(
+    let writing = tokio::spawn(writer::run(
         write,
         answered,
         window.clone(),
         rules.structured,
         connection.clone(),
-    )));
+    ));
+    let mut writer = Writer(writing, window.clone());
     let reader = Reader {
         inbound,
         export: &**export,
@@ -164,7 +172,10 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         let command = match accepted.kind {
             Kind::Read => Command::Read,
             Kind::Write => Command::Write {
-                payload: self.inbound.payload(payload_bytes).await?,
+                payload: self
+                    .window
+                    .transfer(self.inbound.payload(payload_bytes))
+                    .await?,
             },
             Kind::Flush => Command::Flush,
             Kind::Trim => Command::Trim,
@@ -222,10 +233,11 @@ impl Accepted {
     fn window_bytes(&self) -> usize {
         match self.kind {
             Kind::Read | Kind::Write => self.length as usize,
+            Kind::BlockStatus { one: false } => STATUS_BYTES_MAX.min(self.length as usize),
             Kind::Flush
             | Kind::Trim
             | Kind::WriteZeroes { .. }
-            | Kind::BlockStatus { .. }
+            | Kind::BlockStatus { one: true }
             | Kind::Cache => 0,
         }
     }

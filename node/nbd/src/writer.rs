@@ -44,7 +44,7 @@ pub(crate) async fn run<W: AsyncWrite + Unpin>(
             gathered.write_to(&mut write).await?;
             write.flush().await
         };
-        if let Err(error) = written.await {
+        if let Err(error) = window.transfer(written).await {
             tracing::debug!(?connection, %error, "NBD replies not written");
             return;
         }
