@@ -27,6 +27,7 @@ mod reads;
 mod recovery;
 pub mod replicas;
 mod rollbacks;
+mod room;
 pub mod routes;
 pub mod server;
 mod upgrade;

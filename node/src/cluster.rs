@@ -1,9 +1,12 @@
 //! The cluster as this node reaches it: kvdb and its peers behind [`ClusterAccess`].
 
 use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable, now_ms};
+use crate::diagnosis;
 use crate::domains::driver::UpdatesWaiting;
 use crate::founding::meeting::Founding;
 use crate::generation::{Change, Generation};
+use crate::limits::needs::Needs;
+use crate::limits::placing::{self, Objections, Question};
 use crate::links::Links;
 use crate::metrics::{Metrics, events};
 use crate::neighbours::Neighbours;
@@ -12,7 +15,6 @@ use crate::rollback::Alarms;
 use crate::serve::DataPath;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
-use crate::{diagnosis, open_files};
 use bytes::Bytes;
 use isthmus_api::{KvdbView, LinkAction, NodeProblem, NodeRuntime};
 use isthmus_catalog::{
@@ -21,6 +23,8 @@ use isthmus_catalog::{
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Admission, Kvdb};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -53,6 +57,10 @@ pub struct OwnState {
     pub data_path: Arc<dyn DataPath>,
     /// What its domain updates wait for, while it leads kvdb.
     pub waiting: UpdatesWaiting,
+    /// What it needs of its machine.
+    pub needs: Needs,
+    /// Its data directory.
+    pub data_dir: PathBuf,
     /// How much room its data directory has.
     pub space: StoreSpace,
     /// Its links to the other nodes.
@@ -105,11 +113,17 @@ impl OwnState {
                 problems.extend(diagnosis::moved(name, &agreed.peer_address, own));
             }
         }
-        let inodes = self.space.now().and_then(|space| space.free_inodes);
-        problems.extend(inodes.and_then(|free| diagnosis::inodes(name, free)));
+        problems.extend(self.troubles());
         problems
-            .extend(open_files::limit_reached().map(|limit| diagnosis::open_files(name, limit)));
-        problems
+    }
+
+    /// What kvdb can't write here, and the limits at which the node is.
+    pub fn troubles(&self) -> Vec<NodeProblem> {
+        let (name, kvdb) = (&self.name, self.kvdb.metrics());
+        let stopped = kvdb.stopped.map(|why| diagnosis::kvdb_stopped(name, &why));
+        let snapshot = (kvdb.snapshot_unwritten).map(|why| diagnosis::kvdb_snapshot(name, &why));
+        let shortages = self.needs.shortages(self.space.now());
+        stopped.or(snapshot).into_iter().chain(shortages).collect()
     }
 
     fn sessions(&self) -> Vec<u32> {
@@ -260,6 +274,10 @@ impl ClusterAccess for Cluster {
 
     async fn metrics(&self) -> Arc<str> {
         self.metrics.page().await
+    }
+
+    async fn objections(&self, nodes: BTreeSet<NodeId>, question: Question) -> Objections {
+        placing::ask(&self.own, nodes, question).await
     }
 
     fn link_action(&self) -> LinkAction {

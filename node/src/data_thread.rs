@@ -4,7 +4,7 @@
 //! an interrupt to another core and a wait for it (decision 15 has the figures). Everything else (kvdb, the API) runs elsewhere, so that
 //! it can't hold this up.
 
-use anyhow::Context;
+use crate::limits::threads;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
@@ -21,10 +21,7 @@ impl DataThread {
     /// # Errors
     /// When the system gives no thread or no event queue.
     pub fn start() -> anyhow::Result<DataThread> {
-        let runtime = Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .context("can't start the data path's thread")?;
+        let runtime = threads::runtime(&mut Builder::new_current_thread())?;
         let handle = runtime.handle().clone();
         let (stop, stopping) = oneshot::channel();
         let thread = std::thread::Builder::new()

@@ -1,13 +1,16 @@
 //! What a node can know to be wrong with itself, or on the way to a peer, in words for an operator: pure.
 
+use crate::limits::memory::Memory;
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind, timestamp};
 use isthmus_transport::{Obstacle, Validity};
 use std::net::SocketAddr;
 
 /// So long before a certificate expires it is said.
 const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;
-/// With fewer, a replica's folder and files may not fit.
-const INODES_FREE_MIN: u64 = 16;
+/// With fewer, a replica's folder and files may not fit beside kvdb's next snapshot.
+const INODES_FREE_MIN: u64 = 32;
+/// The same in bytes, with the replica's first extents.
+const BYTES_FREE_MIN: u64 = 32 << 20;
 
 /// What is wrong with the dates of a node's own certificate.
 pub fn certificate(node: &str, validity: Validity, now_ms: u64) -> Option<NodeProblem> {
@@ -97,9 +100,73 @@ pub fn inodes(node: &str, free: u64) -> Option<NodeProblem> {
 pub fn open_files(node: &str, limit: u64) -> NodeProblem {
     let reason = format!("it is at or near its limit of {limit} open files");
     let next = format!(
-        "raise the hard limit of open files of {node} (LimitNOFILE, ulimit -Hn) and restart it"
+        "raise the limit of open files of {node} (LimitNOFILE, or prlimit --nofile while it runs)"
     );
     problem(node, Kind::OpenFiles, reason, next)
+}
+
+/// A file system is nearly full.
+pub fn space(node: &str, free_bytes: u64) -> Option<NodeProblem> {
+    (free_bytes < BYTES_FREE_MIN).then(|| {
+        let reason = format!(
+            "the disk of its data directory is out of space ({} MiB free)",
+            free_bytes >> 20
+        );
+        problem(
+            node,
+            Kind::Space,
+            reason,
+            format!("make room on the disk of {node}"),
+        )
+    })
+}
+
+/// A process may not write its journals to their ends.
+pub fn file_size(node: &str, limit: u64, needed: u64) -> NodeProblem {
+    let reason =
+        format!("its file size limit is {limit} bytes, and a journal's files have {needed}");
+    let next = format!("lift the file size limit of {node} (LimitFSIZE, ulimit -f)");
+    problem(node, Kind::FileSize, reason, next)
+}
+
+/// A process has nearly as much memory as it may.
+pub fn memory(node: &str, memory: Memory) -> NodeProblem {
+    let (limit, used) = (memory.limit_bytes >> 20, memory.used_bytes >> 20);
+    let reason = format!("it is near its memory limit of {limit} MiB ({used} MiB used)");
+    let next = format!("raise the memory limit of {node} ({})", memory.name);
+    problem(node, Kind::Memory, reason, next)
+}
+
+/// A process can't start a thread.
+pub fn threads(node: &str) -> NodeProblem {
+    let reason = "it is at its limit of processes and threads".to_owned();
+    let next = format!("raise that limit of {node} (TasksMax, LimitNPROC, ulimit -u)");
+    problem(node, Kind::Threads, reason, next)
+}
+
+/// A new replica could not be made, although no limit was near.
+pub fn unmade(node: &str, reason: String) -> NodeProblem {
+    let next =
+        format!("see to the disk of {node}, which tries again by itself, or delete the volume");
+    problem(node, Kind::Other, reason, next)
+}
+
+/// A node goes on without its kvdb.
+pub fn kvdb_stopped(node: &str, why: &str) -> NodeProblem {
+    let reason = format!("its kvdb has stopped and does not vote: {why}");
+    let next = format!(
+        "see to the disk and the limits of {node}: its kvdb has stopped, and starts again by itself once it can write"
+    );
+    problem(node, Kind::KvdbStopped, reason, next)
+}
+
+/// A node's kvdb goes on with a log that grows.
+pub fn kvdb_snapshot(node: &str, why: &str) -> NodeProblem {
+    let reason = format!("its kvdb can't write a snapshot: {why}");
+    let next = format!(
+        "see to the disk and the limits of {node} before kvdb's log is full; it tries again by itself"
+    );
+    problem(node, Kind::KvdbSnapshot, reason, next)
 }
 
 fn renewal(node: &str) -> String {

@@ -1,6 +1,6 @@
 //! `isthmusd`: one node of an Isthmus cluster, and `quickstart`, a whole one on this machine.
 //!
-//! Reading order: `run` (a node's life), [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`cluster`], [`proposing`], [`serve`] (the data
+//! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`cluster`], [`proposing`], [`serve`] (the data
 //! path's seam), [`replicas`] (the data path), [`forwarding`] (of a node without a store), [`api`], [`domains`], [`failover`],
 //! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`new_node`], [`renewal`].
 
@@ -16,13 +16,14 @@ mod failover;
 mod forwarding;
 mod founding;
 mod generation;
+mod limits;
 mod links;
 mod logging;
 mod membership;
 mod metrics;
 mod neighbours;
 mod new_node;
-mod open_files;
+mod parts;
 mod peers;
 mod prerequisites;
 mod proposing;

@@ -1,6 +1,7 @@
 //! The node's place on the network: who gets what peers send, and how kvdb asks them.
 
 use crate::cluster::OwnState;
+use crate::limits::placing;
 use crate::replicas::detour;
 use crate::rollback::Alarm;
 use crate::serve::DataPath;
@@ -26,6 +27,8 @@ pub const SERVICE_CONFIRM: u8 = 4;
 pub const SERVICE_PROBE: u8 = 5;
 /// The end of a client that the node forwards (its number, 8 bytes, little-endian). Asked only through whose tunnel a client was told of.
 pub const SERVICE_CLIENT: u8 = 6;
+/// About a new replica: JSON of [`placing::Question`]. Earlier versions answer nothing.
+pub const SERVICE_PLACING: u8 = 9;
 /// What a node that belongs to no cluster asks: JSON of [`crate::founding::question::Question`]. Earlier versions answer nothing.
 pub const SERVICE_FOUNDING: u8 = 7;
 
@@ -143,6 +146,7 @@ impl Handler for Switchboard {
                 SERVICE_CATALOG => detour::newer_catalog(&kvdb, &request),
                 SERVICE_CONFIRM => kvdb.confirmed_catalog().await,
                 SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,
+                SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }
         });

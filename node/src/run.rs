@@ -13,14 +13,17 @@ use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
 use crate::founding::record::Record;
 use crate::generation::{self, Generation};
+use crate::limits::needs::Needs;
+use crate::limits::{memory, open_files, threads};
 use crate::links::{Actions, Limits, Links};
 use crate::metrics::{Metrics, events, listener};
 use crate::neighbours::Neighbours;
+use crate::parts::{self, Parts, revival};
 use crate::peers::{KvdbPeers, Outlet, Switchboard};
 use crate::replicas::{OpenDirectory, Replicas};
 use crate::rollback::{Alarm, Alarms, Lookout, Sequel};
 use crate::serve::{DataPath, NoReplicas};
-use crate::store::space::StoreSpace;
+use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::{failover, membership, prerequisites, random, upgrade};
 use anyhow::Context;
@@ -31,13 +34,13 @@ use isthmus_disk::{DirectoryLock, FileDisk};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
-use rustix::process::{Resource, Signal, getrlimit, setrlimit};
+use rustix::process::Signal;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::net::TcpListener;
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
+use tokio::sync::oneshot;
 
 /// Runs a node until it is told to stop by SIGTERM or SIGINT. `form_without` names nodes without which a new cluster is formed.
 ///
@@ -47,17 +50,29 @@ pub fn run(config: Config, form_without: &[String]) -> anyhow::Result<()> {
     let plan = Plan::new(&config, form_without)?;
     let missing = prerequisites::missing(&config);
     anyhow::ensure!(missing.is_empty(), "{}", missing.join("; "));
+    parts::end_at_a_panic();
+    open_files::raise();
+    memory::spare_address_space();
+    Needs::of(&config).check_start()?;
+    run_alone(&config, plan).map_err(|error| with_shortages(&config, error))
+}
+
+fn run_alone(config: &Config, plan: Plan) -> anyhow::Result<()> {
     // From here on: whoever uses the directory is alone with it.
     let _lock =
         DirectoryLock::acquire(&config.data_dir).map_err(|error| anyhow::anyhow!("{error}"))?;
     let store = store::start(&config.data_dir, config.cluster.id.0, config.node_id())?;
-    raise_open_files();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("can't start")?;
-    match runtime.block_on(live(&config, store, plan))? {
+    let runtime = threads::runtime(Builder::new_multi_thread().worker_threads(threads::workers()))?;
+    match runtime.block_on(live(config, store, plan))? {
         End::Stopped => Ok(()),
+        End::Revives => {
+            drop(runtime);
+            tracing::info!(
+                node = config.node,
+                "node starts anew: its disk takes writes again"
+            );
+            Err(generation::start_anew())
+        }
         End::WentBack(mut store, sequel) => {
             drop(runtime);
             if let Sequel::Renewed(renewal) = sequel {
@@ -78,19 +93,20 @@ pub fn run(config: Config, form_without: &[String]) -> anyhow::Result<()> {
 enum End {
     /// It was told to stop.
     Stopped,
+    /// A journal has failed, and can be opened again.
+    Revives,
     /// It goes on in another generation.
     Changes(Store, generation::Change),
     /// Its store, or most others, went back in time.
     WentBack(Store, Sequel),
 }
 
-/// As many open files as the process may have: each client is one, each volume a few; and what a shell gives is 1,024.
-fn raise_open_files() {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::info!(%error, "the limit of open files stays as it is");
-    }
+/// Adds the limits at which the node is to why it can't go on: "no space" may mean inodes.
+fn with_shortages(config: &Config, error: anyhow::Error) -> anyhow::Error {
+    let shortages = Needs::of(config).shortages(space::ask(&config.data_dir).ok());
+    shortages.iter().fold(error, |error, it| {
+        anyhow::anyhow!("{error:#}; {}: {}", it.reason, it.next)
+    })
 }
 
 async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<End> {
@@ -99,7 +115,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         signal(SignalKind::interrupt())?,
     );
     // A file at the size limit then fails to grow, instead of ending the process.
-    let _too_large = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()))?;
+    let mut too_large = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()))?;
     let api = server::listen(config.listen.api).await?;
     let data = DataThread::start()?;
     let outlet = Outlet::default();
@@ -134,6 +150,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
             actions(config),
             Arc::clone(&data_path),
         ),
+        needs: Needs::of(config),
+        data_dir: config.data_dir.clone(),
         terms: terms(config),
         alarms: alarms.clone(),
     });
@@ -142,12 +160,26 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     outlet.open(Arc::clone(&transport));
     founding.follow();
     neighbours.follow(Arc::clone(&transport), own.links.clone());
-    let metrics = start_metrics(config, &own).await?;
+    let mut parts = Parts::default();
+    let noting = Arc::clone(&own);
+    parts.run("the watch on file sizes", async move {
+        while too_large.recv().await.is_some() {
+            noting.needs.note_file_size_met();
+        }
+    });
+    let watched = Arc::clone(&transport);
+    parts.run(
+        "the socket for peers",
+        async move { watched.failed().await },
+    );
+    let metrics = start_metrics(config, &own, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
     let cluster = Arc::new(Cluster::new(Arc::clone(&own), metrics));
-    let (stop, stopping) = watch::channel(false);
-    let mut serving = start_api(api, &cluster, stopping)?;
+    let router = routes::router(Arc::clone(&cluster), random::number()?);
+    let (serving, over) = oneshot::channel::<()>();
+    let stop = async move { over.await.unwrap_or_default() };
+    parts.run("the API", server::serve(api, router, stop));
     let mut joining = tokio::spawn(membership::join(
         kvdb.clone(),
         founding,
@@ -156,19 +188,28 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         own.links.clone(),
         lookout.objection(),
     ));
-    let driving = tokio::spawn(driver::drive(
-        Arc::clone(&cluster),
-        config.timing.lease(),
-        random::number()?,
-        waiting,
-    ));
-    let upgrading = tokio::spawn(upgrade::drive(Arc::clone(&cluster), random::number()?));
+    parts.run(
+        "the driver of domain updates",
+        driver::drive(
+            Arc::clone(&cluster),
+            config.timing.lease(),
+            random::number()?,
+            waiting,
+        ),
+    );
+    parts.run(
+        "the driver of upgrades",
+        upgrade::drive(Arc::clone(&cluster), random::number()?),
+    );
     let policy = isthmus_catalog::failover::Policy {
         automatic: config.failover.policy == FailoverPolicy::Automatic,
         after: Duration::from_millis(config.failover.after_ms),
         auto_activate: config.failover.auto_activate,
     };
-    let watching = tokio::spawn(failover::driver::drive(cluster, policy, random::number()?));
+    parts.run(
+        "the driver of failovers",
+        failover::driver::drive(cluster, policy, random::number()?),
+    );
 
     let ended = tokio::select! {
         _ = terminate.recv() => Ok(End::Stopped),
@@ -187,15 +228,12 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
                 Err(error) => anyhow::anyhow!("joining the cluster ended: {error}"),
             }
         } => Err(refused),
-        served = &mut serving => Err(anyhow::anyhow!("the API ended: {served:?}")),
+        ended = parts.ended() => Err(ended),
+        () = revival::due(Arc::clone(&own)) => Ok(End::Revives),
     };
     tracing::info!(node = config.node, "node stops");
     joining.abort();
-    driving.abort();
-    upgrading.abort();
-    watching.abort();
-    // The API's task may have ended by itself.
-    let _ = stop.send(true);
+    drop((parts, serving));
     data_path.stop().await;
     let stopped = Arc::clone(&transport);
     tokio::task::spawn_blocking(move || stopped.stop()).await?;
@@ -233,16 +271,25 @@ fn actions(config: &Config) -> Actions {
 }
 
 /// Notes events from now on, and answers Prometheus where the configuration says so.
-async fn start_metrics(config: &Config, own: &Arc<OwnState>) -> anyhow::Result<Arc<Metrics>> {
+async fn start_metrics(
+    config: &Config,
+    own: &Arc<OwnState>,
+    parts: &mut Parts,
+) -> anyhow::Result<Arc<Metrics>> {
     let noted = events::start(&config.node)?;
-    tokio::spawn(events::count_elections(own.kvdb.clone()));
+    parts.run(
+        "the count of elections",
+        events::count_elections(own.kvdb.clone()),
+    );
     let volumes = config.metrics.volumes as usize;
     let metrics = Arc::new(Metrics::new(Arc::clone(own), noted, volumes));
     if let Some(address) = config.metrics.listen {
         let listener = listener::listen(address).await?;
         let router = listener::router(Arc::clone(&metrics));
-        // Ends with the process: it holds nothing that has to be put in order.
-        tokio::spawn(server::serve(listener, router, std::future::pending()));
+        parts.run(
+            "the listener for metrics",
+            server::serve(listener, router, std::future::pending()),
+        );
     }
     Ok(metrics)
 }
@@ -352,19 +399,6 @@ fn start_transport(
         Arc::new(switchboard),
         data.handle(),
     )?))
-}
-
-fn start_api(
-    listener: TcpListener,
-    cluster: &Arc<Cluster>,
-    mut stopping: watch::Receiver<bool>,
-) -> anyhow::Result<tokio::task::JoinHandle<std::io::Result<()>>> {
-    let router = routes::router(Arc::clone(cluster), random::number()?);
-    let stop = async move {
-        // An error means that the sender is gone, which is a stop, too.
-        let _ = stopping.wait_for(|stop| *stop).await;
-    };
-    Ok(tokio::spawn(server::serve(listener, router, stop)))
 }
 
 /// Wall-clock cause of what a node does by itself.

@@ -37,6 +37,18 @@ pub enum NodeProblemKind {
     Inodes,
     /// Its process is at the limit of open files.
     OpenFiles,
+    /// Its process can't start another thread.
+    Threads,
+    /// Its process is near a limit of memory.
+    Memory,
+    /// Its file system is nearly full.
+    Space,
+    /// Its process may not write files as large as those of its journals.
+    FileSize,
+    /// Its kvdb can't write a snapshot, and goes on with its log.
+    KvdbSnapshot,
+    /// Its kvdb has stopped: it does not vote.
+    KvdbStopped,
     /// One that only a newer version knows.
     #[serde(other)]
     Other,

@@ -1,11 +1,12 @@
 //! The seam between the admin API (and the domain updates' driver) and the cluster.
 
 use crate::generation::Change;
+use crate::limits::placing::{Objections, Question};
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId, starts_counted};
 use isthmus_engine::NodeId;
 use isthmus_transport::Obstacle;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +80,13 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// Asks all nodes of the catalog, and waits about half a second for the slowest.
     fn observe(&self) -> impl Future<Output = Observations> + Send;
+
+    /// Asks these nodes about a new replica.
+    fn objections(
+        &self,
+        nodes: BTreeSet<NodeId>,
+        question: Question,
+    ) -> impl Future<Output = Objections> + Send;
 
     /// What this node tells Prometheus.
     fn metrics(&self) -> impl Future<Output = Arc<str>> + Send;

@@ -28,6 +28,16 @@ pub fn of_node(facts: &Facts, node: NodeId) -> Vec<NodeProblem> {
     problems
 }
 
+/// What a node says whose kvdb has stopped.
+pub fn of_kvdb(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
+    first_of(facts, node, &[Kind::KvdbStopped])
+}
+
+/// Whether a node answers, and its kvdb runs.
+pub fn can_vote(facts: &Facts, node: NodeId) -> bool {
+    facts.answers(node) && of_kvdb(facts, node).is_none()
+}
+
 /// What keeps voters that may well run from making a majority.
 pub fn against_majority(facts: &Facts) -> Vec<NodeProblem> {
     let mut found = Vec::new();
@@ -37,7 +47,7 @@ pub fn against_majority(facts: &Facts) -> Vec<NodeProblem> {
         .filter(|node| is_voter(facts, **node))
     {
         let problem = match facts.answers(*node) {
-            true => first_of(facts, *node, &[Kind::EmptyStore]),
+            true => first_of(facts, *node, &[Kind::EmptyStore, Kind::KvdbStopped]),
             false => of_silence(facts, *node),
         };
         if let Some(problem) = problem.filter(|problem| !found.contains(problem)) {
@@ -75,7 +85,11 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
         .filter(|_| !facts.can_serve(node, volume))?;
     let name = facts.node_name(node);
     let fault = runtime.disk.fault.as_ref();
-    let shortage = first_of(facts, node, &[Kind::Inodes, Kind::OpenFiles]);
+    let shortage = first_of(
+        facts,
+        node,
+        &[Kind::Inodes, Kind::OpenFiles, Kind::FileSize],
+    );
     let said = facts.with_names(fault.map_or(&runtime.reason, |fault| &fault.reason));
     let (why, next) = match (fault.map(|fault| fault.kind), shortage) {
         (Some(FaultKind::Lost), _) => (said, String::new()),

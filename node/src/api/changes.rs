@@ -5,6 +5,7 @@ use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::input::Why;
 use crate::api::reads;
+use crate::api::room;
 use crate::api::routes::Api;
 use crate::api::{input, links};
 use axum::Json;
@@ -380,6 +381,7 @@ pub async fn create_volume<A: ClusterAccess>(
         preferred_domain,
     };
     check_links(&api, id, &wanted).await?;
+    let answering = room::for_volume(api.cluster.as_ref(), id, &wanted).await?;
     let (name, bytes, block_bytes) = (wanted.name.clone(), wanted.bytes, wanted.block_bytes);
     let command = match wanted.replicas_per_domain {
         1 => Command::CreateVolume {
@@ -406,6 +408,7 @@ pub async fn create_volume<A: ClusterAccess>(
             error: error.next("repeat it with a new request id"),
         });
     };
+    room::until_made(api.cluster.as_ref(), &wanted.name, volume, answering).await?;
     Ok((
         StatusCode::CREATED,
         Json(VolumeCreated {

@@ -44,7 +44,18 @@ pub fn next(facts: &Facts) -> String {
     }
 }
 
-/// The same, each way with what comes of it; empty while there is a majority.
+/// The same; with a majority, what brings the nodes back whose kvdb has stopped.
+pub fn next_for_kvdb(facts: &Facts) -> String {
+    let nodes = facts.observations.keys();
+    let stopped = nodes.filter_map(|node| causes::of_kvdb(facts, *node));
+    let cures: Vec<String> = stopped.map(|problem| problem.next).collect();
+    match facts.confirmed && !cures.is_empty() {
+        true => cures.join("; "),
+        false => next(facts),
+    }
+}
+
+/// What to do, each way with what comes of it; empty while there is a majority.
 pub fn remedies(facts: &Facts) -> Vec<Remedy> {
     if facts.confirmed {
         return Vec::new();

@@ -10,7 +10,7 @@ use crate::api::modify::{Asked, asked, shown};
 use crate::api::places::node_named;
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
-use crate::api::{input, links};
+use crate::api::{input, links, room};
 use crate::failover::watch::can_serve;
 use axum::Json;
 use axum::body::Bytes;
@@ -41,6 +41,9 @@ pub async fn add_replica<A: ClusterAccess>(
         let holders = catalog.volumes.get(&volume).map(|record| &record.replicas);
         let places = holders.into_iter().flatten().copied().chain([node]);
         links::check_new_volume(&facts, &name, &places.collect())?;
+    }
+    if earlier(&catalog, id).is_none() {
+        room::for_replica(api.cluster.as_ref(), &name, node).await?;
     }
     let command = Command::AddReplica { volume, node };
     propose(&api, id, cause, command).await?;

@@ -69,7 +69,7 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
             .incarnation
             .map(|incarnation| incarnation.to_string()),
         starts: starts_counted(record.starts),
-        voter: facts.kvdb.voters.contains(&id.0),
+        voter: facts.kvdb.voters.contains(&id.0) && causes::of_kvdb(facts, id).is_none(),
         leader: facts.kvdb.leader == Some(id.0),
         answers,
         observed_at_ms: facts.heard_at_ms(id),

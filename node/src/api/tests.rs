@@ -9,6 +9,7 @@ mod recovering;
 use crate::api::access::{ClusterAccess, Observation, Observations, SHOWN_WITHIN, Unavailable};
 use crate::api::routes::{OPENAPI, router};
 use crate::generation::Change;
+use crate::limits::placing::{Objections, Question};
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, StatusCode};
 use isthmus_api::description::Description;
@@ -23,6 +24,7 @@ use isthmus_catalog::{
 use isthmus_engine::{DomainId, Incarnation, NodeId, ReplicaId, VolumeId};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tower::ServiceExt;
@@ -205,6 +207,10 @@ impl ClusterAccess for Memory {
 
     async fn own_runtime(&self) -> NodeRuntime {
         runtime(1)
+    }
+
+    async fn objections(&self, _: BTreeSet<NodeId>, _: Question) -> Objections {
+        Objections::new()
     }
 
     fn link_action(&self) -> LinkAction {

@@ -32,7 +32,7 @@ pub fn status(facts: &Facts) -> Status {
         volumes_in_sync: count(
             volumes
                 .iter()
-                .filter(|volume| volume.sync_status == SyncStatus::InSync)
+                .filter(|volume| is_in_sync_everywhere(facts, volume))
                 .count(),
         ),
         volume_problems: volumes.iter().filter_map(problem).take(LINES_MAX).collect(),
@@ -57,6 +57,19 @@ pub fn status(facts: &Facts) -> Status {
         versions: versions(facts),
         observed: facts.observed(),
     }
+}
+
+/// A replica that can't be used stays in the set while nobody can take it out, as when both sites meet one limit.
+fn is_in_sync_everywhere(facts: &Facts, volume: &Volume) -> bool {
+    let id = VolumeId(volume.id);
+    let mut nodes = facts
+        .catalog
+        .volumes
+        .get(&id)
+        .into_iter()
+        .flat_map(|it| &it.replicas);
+    volume.sync_status == SyncStatus::InSync
+        && nodes.all(|node| !facts.answers(*node) || facts.can_serve(*node, id))
 }
 
 /// The versions that run, with the nodes that run them.
@@ -154,7 +167,7 @@ pub fn site_loss(facts: &Facts, lost: DomainId) -> SiteLoss {
     let voters = &facts.kvdb.voters;
     let left = voters
         .iter()
-        .filter(|id| outside(NodeId(**id)) && facts.answers(NodeId(**id)))
+        .filter(|id| outside(NodeId(**id)) && causes::can_vote(facts, NodeId(**id)))
         .count();
     let kvdb_goes_on = left * 2 > voters.len();
     if !kvdb_goes_on {
@@ -192,7 +205,7 @@ fn kvdb(facts: &Facts) -> KvdbStatus {
     let answering: Vec<NodeId> = voters
         .iter()
         .map(|id| NodeId(*id))
-        .filter(|id| facts.answers(*id))
+        .filter(|id| causes::can_vote(facts, *id))
         .collect();
     let needed = voters.len() / 2 + 1;
     KvdbStatus {
@@ -206,7 +219,7 @@ fn kvdb(facts: &Facts) -> KvdbStatus {
         tolerates_loss_of: tolerated(facts, &answering, needed),
         generation: facts.kvdb.generation.clone(),
         strangers: strangers(facts),
-        next: majority::next(facts),
+        next: majority::next_for_kvdb(facts),
     }
 }
 

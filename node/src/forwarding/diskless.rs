@@ -45,6 +45,7 @@ impl Diskless {
         detour::follow(kvdb, around, store.clone(), move |catalog| {
             hearing.hear(catalog);
         });
+        let room = crate::limits::clients::room(config);
         let limits = Limits {
             connections: CLIENTS_MAX,
             ..Limits::default()
@@ -55,7 +56,9 @@ impl Diskless {
             .context("listen.nbd: it is missing: clients reach the volumes there")?;
         let served = Arc::clone(&exports);
         let server = data
-            .spawn(async move { Server::start(&[Address::Tcp(address)], served, limits).await })
+            .spawn(async move {
+                Server::start_within(&[Address::Tcp(address)], served, limits, room).await
+            })
             .await?;
         let server = server.with_context(|| {
             format!("can't listen for NBD clients on {address}: is another program using the port?")

@@ -56,10 +56,10 @@ impl Taker {
 
     /// A tunnel came, whose first bytes say what for. Does not block.
     pub fn take(&self, peer: NodeId, tunnel: Tunnel) {
-        let way = self.way.clone();
+        let (way, no_room) = (self.way.clone(), self.adopter.refusal());
         self.adopter
             .adopt(format!("{peer}, which forwards it"), |client| async move {
-                match adopted(way, peer, client, tunnel).await {
+                match adopted(way, peer, client, tunnel, no_room).await {
                     Ok(adopted) => adopted,
                     Err(error) => {
                         tracing::debug!(%peer, %error, "a forwarded client did not come to be one");
@@ -76,6 +76,7 @@ async fn adopted(
     peer: NodeId,
     client: Connection,
     mut tunnel: Tunnel,
+    no_room: Option<String>,
 ) -> io::Result<Option<Adopted<Tunnel>>> {
     let mut message = said(&mut tunnel).await?;
     // One of whom nothing is told, by an older node, is let in beside all others, as it was.
@@ -97,8 +98,14 @@ async fn adopted(
         return Err(out_of_turn());
     };
     let forwarded = Forwarded { by: peer, epoch };
+    let attaching = async {
+        match no_room {
+            Some(reason) => Err((RefusedKind::Told, reason)),
+            None => attach(way, volume, (forwarded, is_alone), client).await,
+        }
+    };
     let attached = tokio::select! {
-        attached = attach(way, volume, (forwarded, is_alone), client) => attached,
+        attached = attaching => attached,
         // Nothing is to be said now: this is the end, or as bad.
         _ = tunnel.read_u8() => return Ok(None),
     };

@@ -59,7 +59,11 @@ impl StoreSpace {
     }
 }
 
-fn ask(path: &Path) -> std::io::Result<Space> {
+/// Asks the file system now. Blocks.
+///
+/// # Errors
+/// What it says.
+pub fn ask(path: &Path) -> std::io::Result<Space> {
     let said = rustix::fs::statvfs(path)?;
     Ok(Space {
         total_bytes: said.f_blocks.saturating_mul(said.f_frsize),

@@ -114,6 +114,8 @@ impl Config {
 
 /// What the tasks of a transport have in common.
 pub(crate) struct Shared {
+    /// Told when the QUIC endpoint has ended by itself.
+    deaf: tokio::sync::Notify,
     pub(crate) me: NodeId,
     pub(crate) cluster: u64,
     pub(crate) lineage: Vec<u64>,
@@ -249,6 +251,11 @@ impl Transport {
             shared,
             stop: Mutex::new(Some(stop)),
         })
+    }
+
+    /// Returns, to one caller, when the socket has failed for good: no session comes up any more.
+    pub async fn failed(&self) {
+        self.shared.deaf.notified().await;
     }
 
     /// The address that is listened on, with the port that the kernel chose when none was named.
@@ -470,6 +477,7 @@ fn share(
         tunnels_dialed: Semaphore::new(TUNNELS_DIALED_MAX),
         sessions: AtomicU64::new(0),
         attempts: AtomicU64::new(0),
+        deaf: tokio::sync::Notify::new(),
         jitter: AtomicU64::new(process),
     };
     Ok((shared, found))
@@ -482,7 +490,11 @@ async fn serve(
     mut stopping: oneshot::Receiver<()>,
 ) {
     let mut tasks = JoinSet::new();
-    tasks.spawn(accept::quic(Arc::clone(&shared)));
+    let listening = Arc::clone(&shared);
+    tasks.spawn(async move {
+        accept::quic(Arc::clone(&listening)).await;
+        listening.deaf.notify_one();
+    });
     tasks.spawn(accept::tls(Arc::clone(&shared)));
     let mut forgetting = interval(FORGETTING);
     loop {

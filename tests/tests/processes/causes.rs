@@ -110,7 +110,10 @@ fn a_replica_that_finds_no_inodes_is_not_said_to_come_back_by_itself() {
     (0..200).try_for_each(fill).unwrap_err();
     // Room for a file that is replaced, and none for a replica.
     fs::remove_file(disk.0.join("other-0")).unwrap();
-    cluster.done(&["create", "volume", "more", "--size", "16MiB"]);
+    // A node that answers would refuse the volume.
+    cluster.stop_node(Node::B1);
+    cluster.until_done(&["create", "volume", "more", "--size", "16MiB"], SOON);
+    cluster.start_node(Node::B1);
     let cause = "lacks acknowledged writes; b1 can't use its replica: the file system of its data directory is out of inodes";
     let said = until_said(&cluster, Node::A1, "status", cause);
     assert!(!said.contains("by itself"), "{said}");

@@ -1,15 +1,29 @@
 //! Whether this process is about to run out of file descriptors.
 
 use rustix::io::Errno;
-use rustix::process::{Resource, getrlimit};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::fs;
 
-/// With fewer left, a replica and its clients may not fit.
-const FREE_MIN: u64 = 16;
+/// Kept for the node's own work: sessions with peers, snapshots, and telling clients that there is no room.
+pub const FREE_MIN: u64 = 32;
+
+/// Takes as many open files as the process may have: what a shell gives is 1,024.
+pub fn raise() {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        tracing::info!(%error, "the limit of open files stays as it is");
+    }
+}
+
+/// The limit of open files.
+pub fn limit() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
 
 /// The limit of open files, if it is nearly reached.
 pub fn limit_reached() -> Option<u64> {
-    let limit = getrlimit(Resource::Nofile).current?;
+    let limit = limit()?;
     let high = limit.saturating_sub(FREE_MIN);
     // Counting takes long where there are many; while none of the highest numbers is in use, enough are free.
     (high..limit).find(|number| fs::read_link(format!("/proc/self/fd/{number}")).is_ok())?;

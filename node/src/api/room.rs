@@ -1,0 +1,82 @@
+//! A new replica goes only where there is room, and is reported only if it could be made. A node that is silent, or of the first release,
+//! objects to nothing: volumes can be created while a site is down.
+
+use crate::api::access::ClusterAccess;
+use crate::api::changes::earlier;
+use crate::api::errors::HttpError;
+use crate::api::facts::volume_named;
+use crate::limits::placing::{Objections, Question};
+use axum::http::StatusCode;
+use isthmus_api::{ApiError, CreateVolume};
+use isthmus_catalog::{DomainRole, DomainState, RequestId};
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeSet;
+
+/// Refuses a volume that would be placed on a node at a limit. Gives the nodes that have answered.
+pub async fn for_volume(
+    cluster: &impl ClusterAccess,
+    id: RequestId,
+    wanted: &CreateVolume,
+) -> Result<BTreeSet<NodeId>, HttpError> {
+    let catalog = cluster.local();
+    let stores = catalog.nodes.iter().filter(|(node, record)| {
+        let domain = catalog.domains.get(&record.domain);
+        !catalog.diskless.contains(node)
+            && domain
+                .is_some_and(|it| it.role == DomainRole::Data && it.state == DomainState::Active)
+    });
+    let stores = stores.map(|(node, _)| *node).collect();
+    let mut objections = cluster.objections(stores, Question::Room).await;
+    let answering = objections.keys().copied().collect();
+    let catalog = cluster.local();
+    // A repetition, a name that is taken and a volume without a place are for the command to answer.
+    if objections.values().any(|found| !found.is_empty())
+        && earlier(&catalog, id).is_none()
+        && volume_named(&catalog, &wanted.name).is_err()
+        && let Ok(places) = catalog.place(wanted.replicas_per_domain)
+    {
+        objections.retain(|node, _| places.contains(node));
+        heed(objections, format!("volume {} is not created", wanted.name))?;
+    }
+    Ok(answering)
+}
+
+/// Refuses another replica on a node at a limit.
+pub async fn for_replica(
+    cluster: &impl ClusterAccess,
+    name: &str,
+    node: NodeId,
+) -> Result<(), HttpError> {
+    let objections = cluster.objections([node].into(), Question::Room).await;
+    heed(objections, format!("volume {name} gets no new replica"))
+}
+
+/// Waits for these nodes to make their replicas of a new volume, and fails if one can't.
+pub async fn until_made(
+    cluster: &impl ClusterAccess,
+    name: &str,
+    volume: VolumeId,
+    nodes: BTreeSet<NodeId>,
+) -> Result<(), HttpError> {
+    let objections = cluster.objections(nodes, Question::Made(volume)).await;
+    heed(
+        objections,
+        format!("volume {name} exists, but lacks a replica"),
+    )
+}
+
+fn heed(objections: Objections, error: String) -> Result<(), HttpError> {
+    let all = objections.into_values().flatten();
+    let (reasons, cures): (Vec<_>, Vec<_>) = all
+        .map(|it| (format!("node {}: {}", it.node, it.reason), it.next))
+        .unzip();
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(HttpError {
+        status: StatusCode::CONFLICT,
+        error: ApiError::new(error)
+            .because(reasons.join("; "))
+            .next(cures.join("; ")),
+    })
+}

@@ -1,0 +1,13 @@
+//! The limits of the machine. Near one, a node refuses what is new and goes on with what is there (decision 39).
+//!
+//! No limit is remembered: each can be changed while the process runs.
+//!
+//! Reading order: [`open_files`], [`threads`], [`memory`] (what the kernel says), [`needs`] (what a node needs of each), [`clients`] (what
+//! NBD clients get), [`placing`] (what a node is asked about a new replica).
+
+pub mod clients;
+pub mod memory;
+pub mod needs;
+pub mod open_files;
+pub mod placing;
+pub mod threads;
