@@ -103,7 +103,7 @@ pub struct SimulatedFile {
     /// Changes that readers see and no sync has covered, in order, each with its number.
     unsynced: Vec<(u64, Change)>,
     changes: u64,
-    /// Ranges whose space was allocated when they were made.
+    /// Ranges whose space was allocated when they were made: ascending, and apart.
     reserved: Vec<Range<u64>>,
     /// Pages that exist outside of the reserved ranges.
     loose_pages: u64,
@@ -160,24 +160,34 @@ impl SimulatedFile {
     }
 
     fn is_reserved_whole(&self, range: &Range<u64>) -> bool {
-        let pages = range.start / PAGE_BYTES * PAGE_BYTES..range.end;
-        self.reserved
-            .iter()
-            .any(|held| held.start <= pages.start && pages.end <= held.end)
+        self.reserved_around(range.start / PAGE_BYTES)
+            .is_some_and(|held| range.end <= held.end)
     }
 
     fn is_reserved(&self, page: u64) -> bool {
+        self.reserved_around(page).is_some()
+    }
+
+    fn reserved_around(&self, page: u64) -> Option<&Range<u64>> {
+        let at = self
+            .reserved
+            .partition_point(|held| held.end <= page * PAGE_BYTES);
         self.reserved
-            .iter()
-            .any(|range| range.contains(&(page * PAGE_BYTES)))
+            .get(at)
+            .filter(|held| held.start <= page * PAGE_BYTES)
     }
 
     /// Notes that the range's space is allocated.
     pub fn reserve(&mut self, range: Range<u64>) {
         if range.start < range.end {
-            self.unreserve(&range);
-            self.reserved.push(range);
-            self.count_loose_pages();
+            let pages = self
+                .current
+                .numbers_within(range.start.div_ceil(PAGE_BYTES)..range.end.div_ceil(PAGE_BYTES));
+            let loose = pages.filter(|page| !self.is_reserved(*page)).count() as u64;
+            // A flipped bit may have made a page that was never counted.
+            self.loose_pages = self.loose_pages.saturating_sub(loose);
+            let at = self.unreserve(&range);
+            self.reserved.insert(at, range);
         }
     }
 
@@ -191,16 +201,28 @@ impl SimulatedFile {
         absent * PAGE_BYTES
     }
 
-    /// The range's space is allocated no more, except where something is written.
-    fn unreserve(&mut self, range: &Range<u64>) {
-        let reserved = std::mem::take(&mut self.reserved);
-        let pieces = reserved.into_iter().flat_map(|held| {
-            [
-                held.start..held.end.min(range.start),
-                held.start.max(range.end)..held.end,
-            ]
-        });
-        self.reserved = pieces.filter(|piece| piece.start < piece.end).collect();
+    /// The range's space is allocated no more, except where something is written. Returns its place among the reserved ones.
+    fn unreserve(&mut self, range: &Range<u64>) -> usize {
+        let first = self
+            .reserved
+            .partition_point(|held| held.end <= range.start);
+        let end = self
+            .reserved
+            .partition_point(|held| held.start < range.end)
+            .max(first);
+        let met = &self.reserved[first..end];
+        let before = met
+            .first()
+            .map(|held| held.start..range.start)
+            .filter(|it| !it.is_empty());
+        let behind = met
+            .last()
+            .map(|held| range.end..held.end)
+            .filter(|it| !it.is_empty());
+        let at = first + usize::from(before.is_some());
+        self.reserved
+            .splice(first..end, before.into_iter().chain(behind));
+        at
     }
 
     fn count_loose_pages(&mut self) {
@@ -315,9 +337,7 @@ impl SimulatedFile {
     fn shrink(&mut self, bytes: u64) {
         self.current.clear(bytes, self.length - bytes);
         self.stable.clear(bytes, self.length - bytes);
-        for range in &mut self.reserved {
-            range.end = range.end.min(bytes).max(range.start);
-        }
+        self.unreserve(&(bytes..u64::MAX));
         self.length = bytes;
     }
 

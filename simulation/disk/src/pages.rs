@@ -121,6 +121,11 @@ impl Pages {
         self.pages.keys().copied()
     }
 
+    /// Those of these pages that exist.
+    pub fn numbers_within(&self, numbers: std::ops::Range<u64>) -> impl Iterator<Item = u64> + '_ {
+        self.pages.range(numbers).map(|(number, _)| *number)
+    }
+
     /// How many pages that do not exist yet, outside of what `reserved` says is allocated, a write would add.
     pub fn absent(&self, offset: u64, length: u64, reserved: impl Fn(u64) -> bool) -> u64 {
         if length == 0 {
