@@ -3,7 +3,7 @@
 //! It holds committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `extent_map`,
 //! `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
-//! operation from submission to its event), `growth`, `checkpoint`, `opening`. The format and its rules are in
+//! operation from submission to its event), `growth`, `thin`, `checkpoint`, `opening`. The format and its rules are in
 //! `docs/decisions/0003-extents-format.md`.
 //!
 //! Invariants:
@@ -23,8 +23,10 @@ mod opening;
 mod parts;
 mod requests;
 mod slots;
+mod thin;
 
 pub use error::StoreError;
+pub use thin::{STEP_BLOCKS, Steps};
 
 use bytes::Bytes;
 use checkpoint::Checkpoints;
@@ -149,10 +151,11 @@ pub struct VolumeStore {
     ids: OpIds,
     map: ExtentMap,
     slots: Slots,
+    reserved: thin::Reserved,
     /// Free slots before this one may have space that an earlier process left there.
     kept_before: u32,
-    /// An extent has lost its slot since trimmed space was last given back.
-    was_trimmed: bool,
+    /// Since spare space was last given back, an extent has lost its slot, or not needed the one that was ready.
+    may_have_spare_space: bool,
     /// Room in the map file, in pairs of pages.
     map_pairs: u32,
     headers: HeaderCache,
@@ -195,8 +198,18 @@ impl VolumeStore {
     /// Hands work to the disk, and appends what has happened to `out`. To be called after submitting operations, after
     /// completions, and, while [`VolumeStore::is_waiting_for_disk`], after completions of anyone.
     pub fn step<D: Disk>(&mut self, disk: &mut D, out: &mut Vec<StoreEvent>) {
+        self.step_expecting(disk, &|_| Steps::default(), out);
+    }
+
+    /// [`VolumeStore::step`] for a caller that has promised space: `expected` tells which steps of an extent writes under way count on.
+    pub fn step_expecting<D: Disk>(
+        &mut self,
+        disk: &mut D,
+        expected: &dyn Fn(u64) -> Steps,
+        out: &mut Vec<StoreEvent>,
+    ) {
         while let Some(extent) = self.listed.pop_front() {
-            self.look_at(extent, disk);
+            self.look_at(extent, expected, disk);
         }
         self.step_checkpoint(disk);
         while let Some((id, op)) = self.outbox.front() {
@@ -322,6 +335,7 @@ impl VolumeStore {
         let requests = self.requests.len() * (size_of::<Request>() + 8);
         self.map.memory_bytes()
             + self.slots.memory_bytes()
+            + self.reserved.memory_bytes()
             + self.headers.memory_bytes()
             + active
             + requests

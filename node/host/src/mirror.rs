@@ -402,7 +402,7 @@ impl<R> Mirror<R> {
             return false;
         }
         let mut events = Vec::new();
-        self.store.step(disk, &mut events);
+        self.step_store_in_its_space(disk, &mut events);
         let any = !events.is_empty();
         for event in events {
             self.on_store(context, event);

@@ -80,7 +80,7 @@ series! {
     IN_FLIGHT = Gauge "isthmus_volume_requests_in_flight" VOLUME, "Requests of clients under way.";
     OLDEST = Gauge "isthmus_volume_oldest_request_seconds" VOLUME, "For how long the oldest of them has been under way.";
     CLIENTS = Gauge "isthmus_volume_clients" VOLUME, "Clients attached here.";
-    USED = Gauge "isthmus_volume_used_bytes" VOLUME, "Bytes that this replica takes.";
+    USED = Gauge "isthmus_volume_used_bytes" VOLUME, "Bytes of the extents (1 MiB each) that hold data here. Sparsely written ones take less disk space.";
     FROZEN_TOTAL = FractionalCounter "isthmus_volume_frozen_seconds_total" VOLUME, "For how long requests could not be answered here, in all. Looked at ten times a second.";
     FROZEN = Gauge "isthmus_volume_frozen_seconds" VOLUME, "For how long requests can't be answered now; 0 when they can.";
     UNPROTECTED = Gauge "isthmus_volume_unprotected_seconds" VOLUME, "For how long a domain that holds replicas has had none in the in-sync set; 0 while each has one. As kvdb says here.";

@@ -1,12 +1,12 @@
 //! Slots given out and taken back. The files grow here, with their space reserved, so that a full disk is met here.
 
-use super::VolumeStore;
 use super::format::{EXTENT_BLOCKS, Entry, Header, PAGE_BYTES, PAGE_ENTRIES, SLOT_BYTES, Stamp};
+use super::{Steps, VolumeStore};
 use isthmus_journal::Disk;
 use std::io;
 
 /// Slots by which the files grow at least and at most: small at first, so that a small volume stays small.
-const GROWTH_SLOTS_MIN: u32 = 16;
+pub(super) const GROWTH_SLOTS_MIN: u32 = 16;
 const GROWTH_SLOTS_MAX: u32 = 64;
 /// Free slots that are looked at in one go for space that they have kept: each costs a call to the file system.
 const KEPT_TRIES_MAX: u32 = 256;
@@ -14,17 +14,32 @@ const KEPT_TRIES_MAX: u32 = 256;
 const GROWTH_MAP_PAIRS: u32 = 8;
 
 impl VolumeStore {
-    /// Gives the extent a fresh slot, with an empty header.
-    pub(super) fn allocate<D: Disk>(&mut self, extent: u32, disk: &mut D) -> io::Result<u32> {
+    /// Gives the extent a fresh slot, with an empty header and the space of these steps at least.
+    pub(super) fn allocate<D: Disk>(
+        &mut self,
+        extent: u32,
+        steps: Steps,
+        disk: &mut D,
+    ) -> io::Result<u32> {
         if !self.map.has_page_of(extent) {
             if self.map.locations() == self.map_pairs {
                 self.grow_map(1, disk)?;
             }
             self.map.add_page_of(extent);
         }
-        let slot = self
-            .take_slot(disk)
-            .inspect_err(|_| self.checkpoints.note_full())?;
+        let slot = match self.take_thin_slot(steps, disk) {
+            Some(slot) => slot,
+            None if self.would_be_thin(steps) && self.frees_kept_steps(disk) => {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            None => {
+                let slot = self
+                    .take_slot(disk)
+                    .inspect_err(|_| self.checkpoints.note_full())?;
+                self.reserved.set(slot, Steps::ALL);
+                slot
+            }
+        };
         self.map.set(
             extent,
             Some(Entry {
@@ -34,6 +49,19 @@ impl VolumeStore {
         );
         self.headers.insert_dirty(extent, Header::empty());
         Ok(slot)
+    }
+
+    /// Whether a small write that finds no steps has to come again, when those of an earlier process are free. If a replay took the whole slots
+    /// instead, none would be left to go on with. A write that was let in never has to: a slot is ready for it.
+    fn frees_kept_steps<D: Disk>(&mut self, disk: &mut D) -> bool {
+        self.reserved.is_freeing |= self.kept_before > 0 && self.slots.ready_count() == 0;
+        while self.reserved.is_freeing
+            && self
+                .find_kept_space(io::ErrorKind::StorageFull.into(), disk)
+                .is_ok()
+        {}
+        self.reserved.is_freeing &= self.is_giving_space_back();
+        self.reserved.is_freeing
     }
 
     /// The first free slot; where its space can't be had, one that has its space.
@@ -111,6 +139,8 @@ impl VolumeStore {
             self.kept_before = slot.unwrap_or(0);
             match slot {
                 Some(slot) if self.allocate_slots(slot, 1, disk).is_ok() => return Ok(()),
+                // It may have been a thin one.
+                Some(slot) if !self.is_small() => self.give_space_back(vec![slot]),
                 Some(_) => {}
                 None => break,
             }
@@ -123,25 +153,33 @@ impl VolumeStore {
     pub fn give_kept_space_back(&mut self) {
         let end = std::mem::take(&mut self.kept_before);
         let kept: Vec<u32> = self.slots.unallocated_before(end).collect();
-        for slot in &kept {
-            assert!(self.slots.take_exactly(*slot), "slot {slot} is free");
-        }
-        self.checkpoints.queue_punches(kept);
+        self.give_space_back(kept);
     }
 
-    /// Whether trims have left more unused space than any volume keeps at hand.
+    /// Whether trims or thin slots have left more unused space than any volume keeps at hand.
     #[must_use]
     pub fn holds_trimmed_space(&self) -> bool {
-        self.was_trimmed
+        self.may_have_spare_space
             && self.checkpoints.released_count() + self.slots.ready_count() as usize
                 > GROWTH_SLOTS_MIN as usize
     }
 
     /// Gives the space of free slots back, but for `slots_needed` and a few. Slots that a checkpoint refers to follow after the next one.
     pub fn give_trimmed_space_back(&mut self, slots_needed: u32) {
-        self.was_trimmed = false;
+        self.may_have_spare_space = false;
         let kept = slots_needed.saturating_add(GROWTH_SLOTS_MIN);
         let spare: Vec<u32> = self.slots.ready().skip(kept as usize).collect();
+        self.give_space_back(spare);
+    }
+
+    /// Gives the space of one slot beyond `slots_needed` back, so that steps of others can have it. Returns whether there was one.
+    pub fn give_one_slot_back(&mut self, slots_needed: u32) -> bool {
+        let spare = self.slots.ready().nth(slots_needed as usize);
+        self.give_space_back(spare.into_iter().collect());
+        spare.is_some()
+    }
+
+    fn give_space_back(&mut self, spare: Vec<u32>) {
         for slot in &spare {
             assert!(self.slots.take_exactly(*slot), "slot {slot} is free");
         }
@@ -165,9 +203,19 @@ impl VolumeStore {
     /// Makes room for more slots: a good many at once, or a single one where no more fits.
     fn grow_files<D: Disk>(&mut self, disk: &mut D) -> io::Result<()> {
         let capacity = self.slots.capacity();
+        let before = u64::from(capacity) * SLOT_BYTES;
         let mut grow_to = |capacity: u32| -> io::Result<()> {
             disk.resize(self.files.headers, headers_bytes(capacity), true)?;
-            disk.resize(self.files.data, u64::from(capacity) * SLOT_BYTES, true)
+            let bytes = u64::from(capacity) * SLOT_BYTES;
+            // A crash may have kept a growth of this file only, and one without space.
+            let left_over = disk
+                .length(self.files.data)?
+                .min(bytes)
+                .saturating_sub(before);
+            if left_over > 0 {
+                disk.reserve(self.files.data, before, left_over)?;
+            }
+            disk.resize(self.files.data, bytes, true)
         };
         let mut grown = capacity + capacity.clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX);
         if grow_to(grown).is_err() {
@@ -180,10 +228,23 @@ impl VolumeStore {
         Ok(())
     }
 
+    /// Makes room for more slots without space for their data. Returns the first.
+    pub(super) fn add_bare_slots<D: Disk>(&mut self, disk: &mut D) -> io::Result<u32> {
+        let capacity = self.slots.capacity();
+        let grown = capacity + GROWTH_SLOTS_MIN;
+        disk.resize(self.files.headers, headers_bytes(grown), true)?;
+        disk.resize(self.files.data, u64::from(grown) * SLOT_BYTES, false)?;
+        self.checkpoints.note_grown();
+        self.slots.grow(grown);
+        Ok(capacity)
+    }
+
     /// Takes an extent's slot back. One that a checkpoint refers to, or may refer to, is free after the next one.
     pub(super) fn give_back(&mut self, entry: Entry) {
-        self.was_trimmed = true;
-        if entry.stamp == Stamp::NEVER {
+        self.may_have_spare_space = true;
+        if entry.stamp == Stamp::NEVER && !self.slots.is_allocated(entry.slot) {
+            self.checkpoints.queue_punches(vec![entry.slot]);
+        } else if entry.stamp == Stamp::NEVER {
             self.slots.give(entry.slot, false);
         } else {
             self.checkpoints.release(entry.slot);
@@ -193,6 +254,7 @@ impl VolumeStore {
     /// Slots whose space was given back are free.
     pub(super) fn on_punched(&mut self, slot: u32, count: u32) {
         self.end_punch();
+        self.reserved.is_freeing &= self.is_giving_space_back();
         (slot..slot + count).for_each(|slot| self.slots.give(slot, true));
     }
 }

@@ -3,14 +3,19 @@
 use super::block_set::BlockSet;
 use super::extent_queue::{Part, PartKind};
 use super::format::{EXTENT_BLOCKS, Entry, Header, PAGE_BYTES, SLOT_BYTES};
-use super::{Job, VolumeStore};
-use isthmus_engine::BLOCK_BYTES;
+use super::{Job, Steps, VolumeStore};
+use isthmus_engine::{BLOCK_BYTES, BlockRange};
 use isthmus_journal::{Disk, DiskOp, Done};
 use std::io;
 
 impl VolumeStore {
     /// Starts what may start in an extent.
-    pub(super) fn look_at<D: Disk>(&mut self, extent: u32, disk: &mut D) {
+    pub(super) fn look_at<D: Disk>(
+        &mut self,
+        extent: u32,
+        expected: &dyn Fn(u64) -> Steps,
+        disk: &mut D,
+    ) {
         self.active
             .get_mut(&extent)
             .expect("listed extents are active")
@@ -39,7 +44,7 @@ impl VolumeStore {
                 break;
             }
             for part in started {
-                self.start(extent, part, disk);
+                self.start(extent, part, expected, disk);
             }
         }
         if self.active[&extent].holds_up_a_read() {
@@ -71,7 +76,7 @@ impl VolumeStore {
         }
     }
 
-    fn load_header(&mut self, extent: u32, entry: Entry) {
+    pub(super) fn load_header(&mut self, extent: u32, entry: Entry) {
         self.active
             .get_mut(&extent)
             .expect("listed extents are active")
@@ -98,11 +103,17 @@ impl VolumeStore {
             Ok(Done::Read(page)) => {
                 // What a damaged header said is lost; each block is bad until it is written or cleared.
                 let header = Header::decode(&page, self.spec.volume, extent, entry);
-                self.headers
-                    .insert_clean(extent, header.unwrap_or_else(|_| Header::all_lost()));
+                let header = header.unwrap_or_else(|_| Header::all_lost());
+                self.reserved
+                    .add(entry.slot, Steps::holding(header.present));
+                self.headers.insert_clean(extent, header);
             }
             Ok(Done::Finished) => panic!("a read completes with what was read"),
-            Err(error) => self.give_up_waiting(extent, &error),
+            Err(error) => {
+                // A write must not wait for ever to hear of its space: it shall meet this error itself.
+                self.reserved.set(entry.slot, Steps::ALL);
+                self.give_up_waiting(extent, &error);
+            }
         }
         self.list(extent);
     }
@@ -135,7 +146,13 @@ impl VolumeStore {
         }
     }
 
-    fn start<D: Disk>(&mut self, extent: u32, part: Part, disk: &mut D) {
+    fn start<D: Disk>(
+        &mut self,
+        extent: u32,
+        part: Part,
+        expected: &dyn Fn(u64) -> Steps,
+        disk: &mut D,
+    ) {
         match part.kind {
             PartKind::Read => self.start_read(extent, part),
             PartKind::Status => {
@@ -145,7 +162,7 @@ impl VolumeStore {
                 self.add_status(part.ticket, extent, allocated);
                 self.end_part(extent, part.ticket, None);
             }
-            PartKind::Write => self.start_write(extent, part, disk),
+            PartKind::Write => self.start_write(extent, part, expected, disk),
             PartKind::Clear => {
                 self.clear_blocks(extent, &part);
                 self.end_part(extent, part.ticket, None);
@@ -203,13 +220,17 @@ impl VolumeStore {
         );
     }
 
-    fn start_write<D: Disk>(&mut self, extent: u32, part: Part, disk: &mut D) {
-        let slot = match self.map.get(extent) {
-            Some(entry) => entry.slot,
-            None => match self.allocate(extent, disk) {
-                Ok(slot) => slot,
-                Err(error) => return self.end_part(extent, part.ticket, Some(error)),
-            },
+    fn start_write<D: Disk>(
+        &mut self,
+        extent: u32,
+        part: Part,
+        expected: &dyn Fn(u64) -> Steps,
+        disk: &mut D,
+    ) {
+        let steps = Steps::of(BlockRange::new(part.first, part.count), 0);
+        let slot = match self.slot_for_write(extent, steps, expected, disk) {
+            Ok(slot) => slot,
+            Err(error) => return self.end_part(extent, part.ticket, Some(error)),
         };
         let (bytes, _) = self.written(extent, &part);
         let offset = u64::from(slot) * SLOT_BYTES + part.first * BLOCK_BYTES;

@@ -6,7 +6,7 @@ pub(super) struct Slots {
     capacity: u32,
     free: Vec<u64>,
     free_count: u32,
-    /// Slots whose space is allocated in the file system; says nothing of taken ones.
+    /// Slots whose space is allocated in the file system as a whole; of a taken one, as it was when it was taken.
     allocated: Vec<u64>,
     /// Slots that are free and allocated.
     ready_count: u32,
@@ -25,7 +25,7 @@ impl Slots {
         self.ready_count
     }
 
-    /// Whether the slot's space is allocated. Asked of a free one, or of one that was just taken.
+    /// Whether the slot's space is allocated.
     pub(super) fn is_allocated(&self, slot: u32) -> bool {
         self.allocated[slot as usize / 64] & (1 << (slot % 64)) != 0
     }
@@ -42,6 +42,14 @@ impl Slots {
     pub(super) fn unallocated_before(&self, end: u32) -> impl Iterator<Item = u32> + '_ {
         let slots = (0..end.min(self.capacity)).rev();
         slots.filter(|slot| self.is_bare(*slot))
+    }
+
+    /// The first free slot without space, from this one on.
+    pub(super) fn first_unallocated_from(&self, start: u32) -> Option<u32> {
+        let words = (self.hint.max(start as usize / 64)..self.free.len())
+            .filter(|word| self.bare(*word) != 0);
+        let mut slots = words.flat_map(|word| word as u32 * 64..(word as u32 + 1) * 64);
+        slots.find(|slot| *slot >= start && self.is_bare(*slot))
     }
 
     fn bare(&self, word: usize) -> u64 {

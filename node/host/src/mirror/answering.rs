@@ -10,7 +10,7 @@ use ahead::Ahead;
 use bytes::{BufMut, Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Seq, Time};
 use isthmus_mutation::Mutation;
-use isthmus_volume::{EXTENT_BLOCKS, unknown_checksum};
+use isthmus_volume::{EXTENT_BLOCKS, STEP_BLOCKS, unknown_checksum};
 use std::collections::VecDeque;
 
 /// Questions that a primary keeps, or works on, at once for one volume; more are not answered, and asked again.
@@ -204,16 +204,19 @@ impl<R> Mirror<R> {
         self.answering.next_look = None;
     }
 
-    /// Zeroes travel as holes, but written ones have reserved their extent's space. Where a range has nothing else of an extent, one of them travels
-    /// as data, which reserves it at the joiner, too. Returns these blocks (bit i: the i-th).
+    /// Zeroes travel as holes, but written ones have reserved their space. If a range has a whole step of them in an extent, one travels as data,
+    /// for which the joiner reserves the extent. Returns these blocks (bit i: the i-th).
     fn anchors(&mut self, range: BlockRange, data: &[u8]) -> u64 {
         let split = range.count.min(EXTENT_BLOCKS - range.start % EXTENT_BLOCKS);
-        let (front, back) = data.split_at((split * BLOCK_BYTES) as usize);
-        [(0..split, front), (split..range.count, back)]
+        let mut is_written_zero = |at: u64| {
+            let block = &data[(at * BLOCK_BYTES) as usize..][..BLOCK_BYTES as usize];
+            self.store.is_known_as_written(range.start + at) && block.iter().all(|byte| *byte == 0)
+        };
+        [0..split, split..range.count]
             .into_iter()
-            .filter(|(_, bytes)| bytes.iter().all(|byte| *byte == 0))
-            .filter_map(|(mut part, _)| {
-                part.find(|at| self.store.is_known_as_written(range.start + at))
+            .filter_map(|part| {
+                let mut steps = part.clone().step_by(STEP_BLOCKS as usize);
+                steps.find(|at| (*at..part.end.min(at + STEP_BLOCKS)).all(&mut is_written_zero))
             })
             .fold(0, |mask, at| mask | (1 << at))
     }

@@ -457,6 +457,12 @@ impl<R> Mirror<R> {
             let op = self.store_op(StoreWork::TargetWrite(id));
             self.mending.touch(range);
             self.checkpoint.note(payload.data.len());
+            for (block, bytes) in (range.start..).zip(payload.data.chunks(BLOCK_BYTES as usize)) {
+                // Only anchors are sent as zeroes.
+                if bytes.iter().all(|byte| *byte == 0) {
+                    self.store.reserve_extent_of(block);
+                }
+            }
             match kind {
                 RecordKind::Write => self.store.write(op, range, payload.data, payload.checksums),
                 RecordKind::Clear => self.store.clear(op, range),

@@ -103,7 +103,7 @@ impl<R> Mirror<R> {
                         self.want_space_for(&[range]);
                         return;
                     }
-                    if self.space_may_come(context) {
+                    if self.space_may_come(context) || self.looks_up_space_for(&[range]) {
                         return;
                     }
                     // To be said before it is acknowledged: the primary has room, or it would not have ordered it.

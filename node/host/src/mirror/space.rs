@@ -9,7 +9,7 @@ use crate::wire::{Copying, TAG_COPY, encode_value};
 use bytes::Bytes;
 use isthmus_engine::{BlockRange, NodeId, Position, Seq, Time};
 use isthmus_journal::Disk;
-use isthmus_volume::EXTENT_BLOCKS;
+use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -30,6 +30,10 @@ pub(super) struct Space {
     pub unapplied: Unapplied,
     /// Slots to be reserved, with those for what is under way.
     wanted: u32,
+    /// Blocks in thin slots to be reserved.
+    wanted_blocks: Vec<BlockRange>,
+    /// They wait for the space of a slot that was at hand.
+    waits_for_own: bool,
     /// Since when they can't be.
     pub short_since: Option<Time>,
     next_try: Time,
@@ -84,7 +88,7 @@ impl<R> Mirror<R> {
         let unapplied = &self.space.unapplied;
         debug_assert!(
             self.window.len() + self.applying.len() > RECOUNTED_MAX
-                || *unapplied == self.count_unapplied()
+                || unapplied.counts().eq(self.count_unapplied().counts())
         );
         let merges = self.merges.values().map(|merge| merge.range());
         let others: BTreeSet<u64> = merges
@@ -127,6 +131,9 @@ impl<R> Mirror<R> {
         if ranges.is_empty() {
             return true;
         }
+        if !ranges.iter().all(|range| self.store.has_steps_for(*range)) {
+            return false;
+        }
         let mapped = |extent: u64| self.store.has_slot_for(extent * EXTENT_BLOCKS);
         (!self.clears_are_under_way() && ranges.iter().copied().flat_map(extents).all(mapped))
             || self.slots_needed(ranges) <= self.store.slots_ready()
@@ -134,8 +141,62 @@ impl<R> Mirror<R> {
 
     /// Wants space for these blocks to be reserved.
     pub(super) fn want_space_for(&mut self, ranges: &[BlockRange]) {
-        self.space.wanted = self.space.wanted.max(self.slots_needed(ranges));
+        let mut lacking = ranges
+            .iter()
+            .filter(|range| !self.store.has_steps_for(**range))
+            .peekable();
+        if lacking.peek().is_none() {
+            self.space.wanted = self.space.wanted.max(self.slots_needed(ranges));
+        } else if self.space.waits_for_own && self.store.is_giving_space_back() {
+            return;
+        } else {
+            self.space.wanted_blocks.extend(lacking);
+        }
         self.store_busy = true;
+    }
+
+    /// Whether headers are being read that may show that these blocks have their space.
+    pub(super) fn looks_up_space_for(&mut self, ranges: &[BlockRange]) -> bool {
+        let waits = ranges
+            .iter()
+            .any(|range| self.store.look_up_steps_for(*range));
+        self.store_busy |= waits;
+        waits
+    }
+
+    /// Lets the store go on. An extent that gets its slot now gets the space of all writes that were let in.
+    pub(super) fn step_store_in_its_space<D: Disk>(
+        &mut self,
+        disk: &mut D,
+        events: &mut Vec<StoreEvent>,
+    ) {
+        let expected = |extent| {
+            let merges = self
+                .merges
+                .values()
+                .map(|merge| Steps::of(merge.range(), extent));
+            merges.fold(self.space.unapplied.steps(extent), Steps::or)
+        };
+        self.store.step_expecting(disk, &expected, events);
+    }
+
+    /// Reserves the blocks that are wanted. On a full disk, the slots at hand give their space for it, and the blocks are wanted again afterwards.
+    fn reserve_blocks<D: Disk>(&mut self, disk: &mut D) -> std::io::Result<()> {
+        let result = self
+            .space
+            .wanted_blocks
+            .drain(..)
+            .try_for_each(|range| self.store.reserve_steps_for(range, disk));
+        self.space.waits_for_own = result
+            .as_ref()
+            .is_err_and(|error| fault::kind_of(error) == FaultKind::Full)
+            && self.store.give_one_slot_back(self.slots_needed(&[]));
+        self.store_busy |= self.space.waits_for_own;
+        if self.space.waits_for_own {
+            Ok(())
+        } else {
+            result
+        }
     }
 
     /// A member's primary wants to know whether there is room here.
@@ -172,7 +233,7 @@ impl<R> Mirror<R> {
     /// Whether something waits for space to be reserved.
     #[must_use]
     pub fn wants_space(&self) -> bool {
-        self.space.wanted > 0 && self.fault.is_none()
+        (self.space.wanted > 0 || !self.space.wanted_blocks.is_empty()) && self.fault.is_none()
     }
 
     /// Reserves what is wanted, and looks again where it could not be had.
@@ -184,11 +245,12 @@ impl<R> Mirror<R> {
                 .wanted
                 .max(self.slots_needed(&[]) + fault::SLOTS_AGAIN);
         }
-        if self.space.wanted == 0 || self.fault.is_some() {
+        if !self.wants_space() {
             return;
         }
         let wanted = std::mem::take(&mut self.space.wanted);
-        match self.store.reserve(wanted, disk) {
+        let blocks = self.reserve_blocks(disk);
+        match blocks.and_then(|()| self.store.reserve(wanted, disk)) {
             Ok(()) if self.space.short_since.is_some() => {
                 // What a single write wanted may fit where there is no room to speak of.
                 if again {
@@ -206,7 +268,7 @@ impl<R> Mirror<R> {
                     self.space.short_since = Some(context.now);
                     context.outputs.events.push((
                         self.volume,
-                        format!("no space: {wanted} MiB can't be reserved for writes under way and to come: {error}"),
+                        format!("no space: {} MiB can't be reserved for writes under way and to come: {error}", wanted.max(1)),
                     ));
                 }
             }
@@ -263,7 +325,7 @@ impl<R> Mirror<R> {
             self.want_space_for(ranges);
             return Verdict::Wait;
         }
-        if self.space_may_come(context) {
+        if self.space_may_come(context) || self.looks_up_space_for(ranges) {
             return Verdict::Wait;
         }
         let members = self.engine.members_in_reach();

@@ -3,27 +3,41 @@
 
 use super::space::extents;
 use isthmus_engine::{Entry, RecordKind};
+use isthmus_volume::Steps;
 use std::collections::BTreeMap;
 
-/// By extent: how many records of the window, or on their way into the extents, write it.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Unapplied(BTreeMap<u64, u32>);
+/// By extent: how many records of the window, or on their way into the extents, write it; and at least the steps that they write.
+#[derive(Debug, Default)]
+pub(super) struct Unapplied(BTreeMap<u64, (u32, Steps)>);
 
 impl Unapplied {
     pub fn add(&mut self, entry: Entry) {
         for extent in written(entry) {
-            *self.0.entry(extent).or_default() += 1;
+            let (count, steps) = self.0.entry(extent).or_default();
+            *count += 1;
+            *steps = steps.or(Steps::of(entry.range, extent));
         }
     }
 
     pub fn remove(&mut self, entry: Entry) {
         for extent in written(entry) {
-            let count = self.0.get_mut(&extent).expect("it was added");
+            let (count, _) = self.0.get_mut(&extent).expect("it was added");
             *count -= 1;
             if *count == 0 {
                 self.0.remove(&extent);
             }
         }
+    }
+
+    pub fn steps(&self, extent: u64) -> Steps {
+        self.0
+            .get(&extent)
+            .map(|(_, steps)| *steps)
+            .unwrap_or_default()
+    }
+
+    pub fn counts(&self) -> impl Iterator<Item = (u64, u32)> {
+        self.0.iter().map(|(extent, (count, _))| (*extent, *count))
     }
 
     pub fn contains(&self, extent: u64) -> bool {

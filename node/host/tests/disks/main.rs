@@ -16,6 +16,7 @@ mod growth;
 mod journal;
 mod leases;
 mod resync;
+mod scattered;
 mod sick;
 mod space;
 mod thin;

@@ -166,7 +166,7 @@ fn writes_side_by_side_never_take_the_space_of_each_other() {
     for room in 0..12 {
         let mut world = World::new(100 + room, &[64]);
         world.attach(0, 1);
-        world.write(0, 1, 0, 1, 1).unwrap();
+        world.write(0, 1, 0, BLOCKS_A_MIB, 1).unwrap();
         world.run_for(Duration::from_millis(20));
         for node in 0..2 {
             limit(&mut world, node, room << 20);
@@ -175,7 +175,7 @@ fn writes_side_by_side_never_take_the_space_of_each_other() {
             .map(|mib| {
                 let request = isthmus_host::ClientRequest::Write {
                     offset: mib << 20,
-                    data: vec![mib as u8; 4096].into(),
+                    data: vec![mib as u8; 256 << 10].into(),
                 };
                 (mib, world.submit(0, 1, request))
             })

@@ -222,6 +222,12 @@ fn a_resync_reserves_what_was_filled_without_sending_it() {
     assert_eq!(status.used_bytes, 20 * MIB);
     assert!(status.moved_bytes < MIB, "{}", status.moved_bytes);
     assert!(has_dots(&mut world, 0..24, 0));
+    limit(&mut world, 1, 0);
+    for mib in 4..24 {
+        world
+            .write(1, 1, mib * BLOCKS_A_MIB, BLOCKS_A_MIB, 1)
+            .unwrap();
+    }
 }
 
 #[test]

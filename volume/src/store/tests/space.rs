@@ -35,6 +35,8 @@ fn a_slot_goes_to_another_extent_only_after_the_checkpoint_that_records_its_retu
     rig.write(BlockRange::new(0, 256));
     rig.restart();
     assert_eq!(rig.store.map.get(0).unwrap().slot, 0);
+    rig.store.give_kept_space_back();
+    rig.settle();
     rig.clear(BlockRange::new(0, 256));
     rig.write(BlockRange::new(256, 1));
     rig.settle();
