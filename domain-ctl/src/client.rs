@@ -345,7 +345,8 @@ fn attempt(
             Err(error) => Try::NotHere(format!("{address}: its answer is no JSON ({error})"), None),
         };
     }
-    let Ok(error) = serde_json::from_str::<ApiError>(&text) else {
+    let error = serde_json::from_str(&text).map(crate::output::fit_to_show);
+    let Ok(error) = error.and_then(serde_json::from_value::<ApiError>) else {
         return Try::NotHere(
             format!("{address}: HTTP status {status}; is an isthmusd's admin API there?"),
             None,
@@ -380,7 +381,7 @@ fn is_confirmed(value: &serde_json::Value) -> bool {
 }
 
 fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Failure> {
-    serde_json::from_value(value)
+    serde_json::from_value(crate::output::fit_to_show(value))
         .map_err(|error| Failure::Plain(format!("error: the answer is not what this domain-ctl understands ({error}); are both of one version?")))
 }
 

@@ -2,6 +2,7 @@
 
 use crate::arguments::Format;
 use crate::failure::Failure;
+use isthmus_api::text::{make_visible, visible, visible_json};
 use serde::Serialize;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::OnceLock;
@@ -28,6 +29,14 @@ pub fn choose(format: Format) {
 /// How this run prints its answer.
 pub fn format() -> Format {
     FORMAT.get().copied().unwrap_or_default()
+}
+
+/// What came from outside, fit to be laid out: for people, no text in it can begin a line or command a terminal. Programs get the exact text.
+pub fn fit_to_show(mut value: serde_json::Value) -> serde_json::Value {
+    if format() == Format::Table {
+        make_visible(&mut value);
+    }
+    value
 }
 
 /// Tells a person how things go: nothing where a program reads the answer.
@@ -90,7 +99,9 @@ pub fn show_progress(text: &str) {
 
 /// Writes a line to standard error.
 pub fn complain(text: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{text}");
+    for line in text.split('\n') {
+        let _ = writeln!(std::io::stderr().lock(), "{}", visible(line));
+    }
 }
 
 /// Prints a result in the format that was asked for; `table` makes the text for people.
@@ -109,7 +120,7 @@ pub fn print<T: Serialize>(value: &T, table: impl FnOnce(&T) -> String) -> Resul
         Format::Yaml => serde_saphyr::to_string(value)
             .map_err(|error| Failure::Plain(format!("error: {error}")))?,
     };
-    say(&text);
+    say_answer(&text);
     Ok(())
 }
 
@@ -126,8 +137,15 @@ pub fn print_one<T: Serialize>(value: &T, line: impl FnOnce() -> String) -> Resu
         }
         Format::Yaml => return print(&[value], |_| String::new()),
     };
-    say(&text);
+    say_answer(&text);
     Ok(())
+}
+
+fn say_answer(text: &str) {
+    match format() {
+        Format::Table => say(text),
+        Format::Json | Format::Yaml => say(&visible_json(text)),
+    }
 }
 
 /// A colour for a word on a terminal.

@@ -131,7 +131,8 @@ fn read(file: &Path) -> Result<KvdbSnapshot, Failure> {
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(wrong(file, "it is longer than any copy of kvdb"));
     }
-    let snapshot: KvdbSnapshot = serde_json::from_slice(&bytes).map_err(|error| {
+    let value = serde_json::from_slice(&bytes).map(output::fit_to_show);
+    let snapshot: KvdbSnapshot = value.and_then(serde_json::from_value).map_err(|error| {
         wrong(
             file,
             &format!("it is no copy of kvdb, or damaged ({error})"),

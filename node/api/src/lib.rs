@@ -22,6 +22,7 @@ mod problems;
 pub mod recovery;
 pub mod size;
 pub mod status;
+pub mod text;
 pub mod timestamp;
 pub mod upgrade;
 pub mod volumes;

@@ -2,6 +2,7 @@
 
 use super::limit::{Limit, PERIOD};
 use crate::metrics::events;
+use isthmus_api::text;
 use parking_lot::Mutex;
 use std::fmt::{self, Write as _};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -62,18 +63,19 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        match self.admit(event) {
-            None => {
-                events::note_line_left_out();
-                Ok(())
-            }
-            Some(0) => self.inner.format_event(context, writer, event),
-            Some(left_out) => {
-                let mut line = String::new();
-                self.inner
-                    .format_event(context, Writer::new(&mut line), event)?;
-                writer.write_str(&counted(&line, left_out, self.is_json))
-            }
+        let Some(left_out) = self.admit(event) else {
+            events::note_line_left_out();
+            return Ok(());
+        };
+        let mut line = String::new();
+        self.inner
+            .format_event(context, Writer::new(&mut line), event)?;
+        if left_out > 0 {
+            line = counted(&line, left_out, self.is_json);
+        }
+        match self.is_json {
+            true => writer.write_str(&text::visible_json(&line)),
+            false => writeln!(writer, "{}", text::visible(line.trim_end())),
         }
     }
 }
