@@ -3,7 +3,7 @@
 //! What is read is confirmed by a majority of kvdb's voters where one is reachable in time; else it is what this node knows,
 //! and says so. What is changed is a command for kvdb, applied once per request id.
 //!
-//! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`server`] (sockets, limits), [`routes`]
+//! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`server`] (sockets), [`intake`] (memory), [`routes`]
 //! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`],
 //! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
 
@@ -17,6 +17,7 @@ mod explain;
 pub mod facts;
 mod failovers;
 mod input;
+pub mod intake;
 mod links;
 mod majority;
 mod members;

@@ -47,11 +47,11 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, HttpError> {
     })
 }
 
-/// The body as a value of `T`.
+/// Whether a request says that its body is JSON, which also keeps web pages of other origins out.
 ///
 /// # Errors
-/// 415 when it does not say that it is JSON (which also keeps web pages of other origins out), 400 when it is not a `T`.
-pub fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, HttpError> {
+/// 415 when it does not.
+pub fn said_to_be_json(headers: &HeaderMap) -> Result<(), HttpError> {
     let kind = headers
         .get(header::CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
@@ -64,11 +64,28 @@ pub fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T,
             error,
         });
     }
+    Ok(())
+}
+
+/// The body as a value of `T`.
+///
+/// # Errors
+/// 415 when it does not say that it is JSON, 400 when it is not a `T`.
+pub fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, HttpError> {
+    said_to_be_json(headers)?;
+    // serde would take a list for the fields in their order, and an empty one for all defaults.
+    if !bytes.trim_ascii_start().starts_with(b"{") {
+        return Err(HttpError::field("body", "it must be a JSON object: {...}"));
+    }
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let value: T = serde_path_to_error::deserialize(&mut json).map_err(|error| {
         let path = error.path().to_string();
         let field = if path == "." { "body".to_owned() } else { path };
-        HttpError::field(&field, error.into_inner().to_string())
+        // Both may quote the body.
+        HttpError::field(
+            &format!("{field:.200}"),
+            format!("{:.1000}", error.inner().to_string()),
+        )
     })?;
     json.end()
         .map_err(|error| HttpError::field("body", error.to_string()))?;

@@ -2,7 +2,9 @@
 
 use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
-use crate::api::{changes, differences, input, members, modify, places, reads, recovery, upgrade};
+use crate::api::{
+    changes, differences, input, intake, members, modify, places, reads, recovery, upgrade,
+};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -107,11 +109,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64) -> Router {
         .route("/v1/nodes/{name}", delete(members::remove_node::<A>))
         .route("/v1/nodes/{name}/fence", post(members::fence_node::<A>))
         .route("/v1/kvdb/snapshot", get(recovery::snapshot::<A>))
-        .route(
-            "/v1/kvdb/recover",
-            post(recovery::recover_kvdb::<A>)
-                .layer(DefaultBodyLimit::max(input::SNAPSHOT_BYTES_MAX)),
-        )
+        .route("/v1/kvdb/recover", post(recovery::recover_kvdb::<A>))
         .route("/v1/failovers", get(reads::failover_list::<A>))
         .route("/v1/events", get(reads::events::<A>))
         .route("/v1/nodes", get(reads::node_list::<A>))
@@ -124,7 +122,11 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64) -> Router {
         .route("/metrics", get(reads::metrics::<A>))
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
-        .layer(DefaultBodyLimit::max(input::BODY_BYTES_MAX))
+        .layer(DefaultBodyLimit::disable())
+        .layer(middleware::from_fn_with_state(
+            intake::Budget::default(),
+            intake::admit,
+        ))
         .layer(middleware::from_fn(bounded))
         .layer(middleware::from_fn(from_this_machine))
         .with_state(api)
@@ -156,11 +158,6 @@ async fn wrong_method(request: Request) -> HttpError {
 
 async fn bounded(request: Request, next: Next) -> Response {
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
-        Ok(response) if response.status() == StatusCode::PAYLOAD_TOO_LARGE => HttpError {
-            status: StatusCode::PAYLOAD_TOO_LARGE,
-            error: ApiError::new("the body is longer than anything that this takes"),
-        }
-        .into_response(),
         Ok(response) => response,
         Err(_) => {
             let error = ApiError::new("the cluster did not answer in time")

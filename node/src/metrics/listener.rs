@@ -1,5 +1,6 @@
 //! Where only `GET /metrics` is answered, over plain HTTP, on whatever address the configuration names.
 
+use crate::api::intake;
 use crate::metrics::Metrics;
 use axum::Router;
 use axum::extract::State;
@@ -30,6 +31,10 @@ pub async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
 pub fn router(metrics: Arc<Metrics>) -> Router {
     Router::new()
         .route("/metrics", get(page))
+        .layer(axum::middleware::from_fn_with_state(
+            intake::Budget::default(),
+            intake::admit,
+        ))
         .with_state(metrics)
 }
 

@@ -13,6 +13,7 @@ mod configuration;
 mod diskless;
 mod domains;
 mod founding;
+mod intake;
 mod members;
 mod moves;
 mod operating;
