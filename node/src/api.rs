@@ -31,6 +31,7 @@ mod rollbacks;
 mod room;
 pub mod routes;
 pub mod server;
+mod survivors;
 mod upgrade;
 mod verdict;
 mod volumes;

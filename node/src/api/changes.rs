@@ -7,7 +7,7 @@ use crate::api::input::Why;
 use crate::api::reads;
 use crate::api::room;
 use crate::api::routes::Api;
-use crate::api::{input, links};
+use crate::api::{input, links, survivors};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -24,9 +24,6 @@ use isthmus_catalog::{
 use isthmus_engine::{DomainId, Epoch, NodeId, Seq, VolumeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// How often silent nodes are asked again, for half a second each, before a deactivation counts them as lost.
-const LOOKS_AGAIN_MAX: usize = 4;
 
 /// Who asks, in the audit trail.
 const OPERATOR: &str = "operator";
@@ -121,20 +118,7 @@ pub async fn deactivate<A: ClusterAccess>(
         facts = reads::facts(api.cluster.as_ref()).await;
     }
     let domain = find(&facts.catalog, &name)?;
-    // A survivor that is busy for a moment is no reason to speak of a loss.
-    for _ in 0..LOOKS_AGAIN_MAX {
-        if !facts
-            .plan_deactivation(domain)
-            .is_ok_and(|plan| !plan.lost.is_empty())
-            || !has_silent_survivor(&facts, domain)
-        {
-            break;
-        }
-        let again = reads::facts(api.cluster.as_ref()).await;
-        if again.confirmed {
-            facts = again;
-        }
-    }
+    let facts = survivors::awaited(api.cluster.as_ref(), facts, domain).await;
     let answering = facts.answering();
     let planned = facts.plan_deactivation(domain);
     if change.dry_run {
@@ -521,10 +505,4 @@ pub async fn delete_volume<A: ClusterAccess>(
     };
     propose(&api, id, cause, command).await?;
     Ok(Json(VolumeDeleted { name }))
-}
-
-/// Whether a node outside of the domain is in an in-sync set, and does not answer.
-fn has_silent_survivor(facts: &Facts, domain: DomainId) -> bool {
-    let mut members = facts.catalog.volumes.values().flat_map(|it| &it.in_sync);
-    members.any(|it| facts.catalog.domain_of(it.node) != Some(domain) && !facts.answers(it.node))
 }

@@ -132,3 +132,21 @@ async fn the_verdict_says_no_when_a_site_holds_the_only_replica_that_answers() {
     );
     assert_eq!(status["nodes_silent"], json!(["b1"]));
 }
+
+#[tokio::test]
+async fn a_survivor_that_is_busy_or_has_just_started_is_waited_for() {
+    let started = heard(NodeRuntime {
+        starts: 2,
+        ..runtime(2)
+    });
+    for at_first in [started, Observation::default()] {
+        let memory = with_volume().await;
+        let later = memory.observations.lock().clone();
+        memory.observations.lock().insert(NodeId(2), at_first);
+        let (path, id) = ("/v1/clusterdomains/site-a/deactivate", id(2));
+        let ((status, answer), ()) = tokio::join!(post(&memory, path, &id, json!({})), async {
+            *memory.observations.lock() = later;
+        });
+        assert_eq!(status, StatusCode::ACCEPTED, "{answer}");
+    }
+}
