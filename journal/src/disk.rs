@@ -2,6 +2,7 @@
 //! files under one data directory, the simulated one (`simulation/disk`) an event heap and a seed.
 
 use bytes::Bytes;
+use std::any::Any;
 use std::io;
 
 /// Names one submitted operation until its completion. The upper 16 bits name the component that submitted it
@@ -129,6 +130,23 @@ pub trait Disk {
     /// written; a disk without such a cache has nothing to do.
     fn write_again(&mut self, _file: FileId, _offset: u64, _length: usize) -> io::Result<()> {
         Ok(())
+    }
+
+    /// Does a chore that makes or removes `folder`, by the calls above, and gives its result. A disk with a thread for it gives nothing
+    /// here, and the result by [`Disk::done_aside`]. Until then nothing else may touch the folder; ids of its files from before may end.
+    fn aside<T: Any + Send>(
+        &mut self,
+        _folder: &str,
+        chore: impl FnOnce(&mut Self) -> T + Send + 'static,
+    ) -> Option<T>
+    where
+        Self: Sized,
+    {
+        Some(chore(self))
+    }
+    /// The result of the oldest chore, once it is done. The files that it has opened are this disk's from then on.
+    fn done_aside(&mut self) -> Option<Box<dyn Any + Send>> {
+        None
     }
 
     /// Starts an operation. Its completion comes by [`Disk::completed`], in any order with others.

@@ -3,12 +3,27 @@
 use crate::layout::Lsn;
 use std::io;
 
+// Linux' numbers, the same for all processors.
+const ENFILE: i32 = 23;
+const EMFILE: i32 = 24;
+
+/// What to do, if the error is that no more files may be open.
+#[must_use]
+pub fn file_limit_met(error: &io::Error) -> Option<&'static str> {
+    match error.raw_os_error()? {
+        EMFILE => Some("raise the node's limit of open files (LimitNOFILE, ulimit -Hn)"),
+        ENFILE => Some("raise the machine's limit of open files (sysctl fs.file-max)"),
+        _ => None,
+    }
+}
+
 /// A journal that can't be used, or can't be used any more.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// The disk refused a call.
     #[error(
-        "the journal can't {action} {path}: {source}; check the disk and the permissions of the data directory"
+        "the journal can't {action} {path}: {source}; {}",
+        file_limit_met(.source).unwrap_or("check the disk and the permissions of the data directory")
     )]
     Io {
         /// What was tried.

@@ -146,6 +146,7 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
             let config = isthmus_config::Config::load(&config)?;
             logging::start(arguments.log_format)?;
             config_check::warn(&config);
+            isthmus_disk::modes::make_new_files_private();
             run::run(config, &form_without)
         }
         Command::Quickstart(options) => quickstart::run(&options, arguments.log_format),

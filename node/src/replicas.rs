@@ -77,6 +77,7 @@ impl OpenDirectory {
         let mut disk = FileDisk::open(&config.data_dir, Arc::new(move || waker.send(Input::Disk)))
             .with_context(|| format!("can't use {}", config.data_dir.display()))?;
         disk.keep_writes_back();
+        disk.keep_many_in("volumes");
         let completions = disk.do_without_threads();
         if let Err(error) = &completions {
             tracing::info!(%error, "no io_uring here: durable writes go by threads, which takes more time and CPU");

@@ -163,6 +163,20 @@ pub fn kvdb_folder(lineage: &Lineage) -> String {
 /// One line for the operator: the store of another cluster or node, a damaged one, data without a store, or what the file
 /// system said. Nothing has changed then.
 pub fn start(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Store> {
+    let store = count_start(folder, cluster, node)?;
+    isthmus_disk::modes::tighten(folder, is_a_nodes);
+    Ok(store)
+}
+
+/// Whether a node makes this name in its data directory. An operator may keep other things there.
+fn is_a_nodes(name: &str) -> bool {
+    let names = [
+        "founding", "in-use", "journal", "lock", "raft", "store", "volumes",
+    ];
+    names.contains(&name.trim_end_matches(".new")) || name.starts_with("raft-")
+}
+
+fn count_start(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Store> {
     let path = folder.join("store");
     let file = match File::options().read(true).write(true).open(&path) {
         Ok(file) => file,

@@ -1,22 +1,26 @@
 //! [`FileDisk`]: the files of one data directory as the [`Disk`] of a host.
 
 use crate::aligned::AlignedBuffer;
+use crate::descriptors;
+use crate::errands::Errands;
+use crate::file_table::{FileTable, Waiting};
 use crate::folders;
 use crate::lone::{LONE_BYTES_MAX, Lone};
 use crate::open_file::{Attempt, OpenFile, reserve_space, write_zeroes};
 use crate::ring::{Collected, Ring};
-use crate::workers::{Completion, Completions, Job, Work, Workers};
+use crate::workers::{Completion, Completions, Job, Waker, Work, Workers};
 use bytes::Bytes;
 use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId};
+use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
-use std::collections::BTreeMap;
+use std::any::Any;
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
-use std::ops::Bound;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Operations submitted and not yet collected, at most.
 pub const OPERATIONS_IN_FLIGHT_MAX: usize = 4096;
@@ -49,10 +53,7 @@ const DURABLE_WRITERS: usize = 3;
 /// worker threads. Dropped, it waits for what the workers have begun; what was queued behind that is not done.
 pub struct FileDisk {
     root: PathBuf,
-    files: BTreeMap<FileId, Arc<OpenFile>>,
-    /// The same files by their paths.
-    by_path: BTreeMap<PathBuf, FileId>,
-    file_next: u32,
+    files: FileTable,
     operations_in_flight: usize,
     bytes_in_flight: usize,
     completions: Arc<Completions>,
@@ -69,7 +70,14 @@ pub struct FileDisk {
     keeps_back: bool,
     kept_back: Vec<Job>,
     kept_back_bytes: usize,
+    chores: Errands,
+    chores_done: Arc<Mutex<VecDeque<ChoreDone>>>,
+    /// Gives the space of what was removed back, which takes long for a large file.
+    sweeper: Arc<Errands>,
 }
+
+/// A chore's result, and the files that it has opened.
+type ChoreDone = (Box<dyn Any + Send>, FileTable);
 
 impl FileDisk {
     /// Opens (or makes) the folder `root`, removes what a crash left half made or half removed in it, and starts the
@@ -82,18 +90,31 @@ impl FileDisk {
         std::fs::create_dir_all(root)?;
         let root = root.canonicalize()?;
         folders::sweep(&root)?;
+        let files = FileTable::new(Arc::clone(&waker));
+        let mut disk = FileDisk::without_workers(root, files, Arc::default(), waker);
+        disk.staff(1)?;
+        if let Err(error) = disk.staff(usize::MAX) {
+            tracing::warn!(%error, "the disk goes on with fewer threads");
+        }
+        Ok(disk)
+    }
+
+    fn without_workers(
+        root: PathBuf,
+        files: FileTable,
+        sweeper: Arc<Errands>,
+        waker: Waker,
+    ) -> FileDisk {
         let completions = Arc::new(Completions::new(waker));
-        Ok(FileDisk {
+        FileDisk {
             root,
-            files: BTreeMap::new(),
-            by_path: BTreeMap::new(),
-            file_next: 1,
+            files,
             operations_in_flight: 0,
             bytes_in_flight: 0,
-            readers: Workers::start("disk-read", READERS, 1, &completions)?,
-            writers: Workers::start("disk-write", WRITERS, KEPT_BACK_MAX, &completions)?,
-            syncers: Workers::start("disk-sync", SYNCERS, 1, &completions)?,
-            durable_writers: Workers::start("disk-durable", DURABLE_WRITERS, 1, &completions)?,
+            readers: Workers::new(1, &completions),
+            writers: Workers::new(KEPT_BACK_MAX, &completions),
+            syncers: Workers::new(1, &completions),
+            durable_writers: Workers::new(1, &completions),
             completions,
             ring: None,
             to_start: Vec::new(),
@@ -102,7 +123,33 @@ impl FileDisk {
             keeps_back: false,
             kept_back: Vec::new(),
             kept_back_bytes: 0,
-        })
+            chores: Errands::default(),
+            chores_done: Arc::default(),
+            sweeper,
+        }
+    }
+
+    /// Starts the workers, but no more than `each_max` of a kind.
+    fn staff(&mut self, each_max: usize) -> io::Result<()> {
+        self.durable_writers
+            .staff("disk-durable", DURABLE_WRITERS.min(each_max))?;
+        self.syncers.staff("disk-sync", SYNCERS.min(each_max))?;
+        self.writers.staff("disk-write", WRITERS.min(each_max))?;
+        self.readers.staff("disk-read", READERS.min(each_max))
+    }
+
+    /// Lets `folder` hold any number of files: they are open only while in use, and take at most half of the limit of open files. Chores
+    /// get a thread. To be called before a file is opened. [`Disk::write_again`] is not for these files.
+    pub fn keep_many_in(&mut self, folder: &str) {
+        self.files.close_below(self.root.join(folder));
+        self.chores = Errands::start("disk-chore");
+        self.sweeper = Arc::new(Errands::start("disk-sweep"));
+    }
+
+    /// Closes those of the many files that were not used for some seconds. To be called at least once a second, as is
+    /// [`Disk::completed`], with the time since any fixed moment.
+    pub fn close_idle(&mut self, now: Duration) {
+        self.files.close_idle(now);
     }
 
     /// Has durable writes done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
@@ -222,59 +269,26 @@ impl FileDisk {
         out.push((completion.id, completion.result));
     }
 
-    fn file(&self, file: FileId) -> io::Result<&Arc<OpenFile>> {
-        match self.files.get(&file) {
-            Some(open) => Ok(open),
-            None => Err(io::Error::new(
-                io::ErrorKind::NotFound,
-                format!("file {} is not open: it was removed", file.0),
-            )),
+    /// Lets operations go on that have waited for their files.
+    fn step_files(&mut self, out: &mut Vec<(OpId, io::Result<Done>)>) {
+        for ready in self.files.step() {
+            match ready {
+                Ok(job) => self.hand_to_worker(job),
+                Err(failed) => self.account(failed, out),
+            }
         }
-    }
-
-    /// One id for one file, however often it is opened, since a durable write covers all that was written to the file before.
-    fn open_path(&mut self, path: PathBuf) -> io::Result<FileId> {
-        if let Some(id) = self.by_path.get(&path) {
-            return Ok(*id);
-        }
-        let open = Arc::new(OpenFile::open(&path)?);
-        let id = FileId(self.file_next);
-        self.file_next = self
-            .file_next
-            .checked_add(1)
-            .expect("files are opened fewer than 2^32 times");
-        self.files.insert(id, open);
-        self.by_path.insert(path, id);
-        Ok(id)
     }
 
     /// Tries the operation on this thread where that can't wait; gives back what a worker has to do.
-    fn attempt(file: &OpenFile, op: DiskOp) -> io::Result<Result<Done, Work>> {
-        let work = match op {
-            DiskOp::Read { offset, length, .. } => {
-                if length <= INLINE_BYTES_MAX {
-                    let mut bytes = vec![0; length];
-                    if let Attempt::Finished(()) = file.read_cached(offset, &mut bytes)? {
-                        return Ok(Ok(Done::Read(bytes.into())));
-                    }
-                }
-                Work::Read { offset, length }
+    fn attempt(file: &OpenFile, work: Work) -> io::Result<Result<Done, Work>> {
+        if let Work::Read { offset, length } = work
+            && length <= INLINE_BYTES_MAX
+        {
+            let mut bytes = vec![0; length];
+            if let Attempt::Finished(()) = file.read_cached(offset, &mut bytes)? {
+                return Ok(Ok(Done::Read(bytes.into())));
             }
-            DiskOp::Write {
-                offset,
-                parts,
-                durable: true,
-                ..
-            } => Work::WriteDurably { offset, parts },
-            DiskOp::Write {
-                offset,
-                parts,
-                durable: false,
-                ..
-            } => Work::Write { offset, parts },
-            DiskOp::Sync { .. } => Work::Sync,
-            DiskOp::Punch { offset, length, .. } => Work::Punch { offset, length },
-        };
+        }
         Ok(Err(work))
     }
 
@@ -291,43 +305,41 @@ impl FileDisk {
 impl Disk for FileDisk {
     fn open(&mut self, path: &str) -> io::Result<FileId> {
         let path = folders::below(&self.root, path)?;
-        self.open_path(path)
+        self.files.id_of(&path)
     }
 
     fn create(&mut self, path: &str, bytes: u64, reserve: bool) -> io::Result<FileId> {
         let path = folders::below(&self.root, path)?;
         folders::create_whole(&self.root, &path, |file| fill(file, bytes, reserve))?;
-        self.open_path(path)
+        self.files.id_of(&path)
     }
 
     fn resize(&mut self, file: FileId, bytes: u64, reserve: bool) -> io::Result<()> {
-        self.file(file)?
-            .resize(bytes, reserve)
+        self.files
+            .call(file, |file| file.resize(bytes, reserve))
             .map_err(too_large_is_full)
     }
 
     fn reserve(&mut self, file: FileId, offset: u64, bytes: u64) -> io::Result<()> {
-        self.file(file)?.reserve(offset, bytes)
+        self.files.call(file, |file| file.reserve(offset, bytes))
     }
 
     fn length(&mut self, file: FileId) -> io::Result<u64> {
-        self.file(file)?.length()
+        self.files.call(file, OpenFile::length)
     }
 
     fn remove(&mut self, path: &str) -> io::Result<()> {
         let path = folders::below(&self.root, path)?;
-        folders::remove_whole(&path)?;
-        // Paths are in the order of their components: what is below a folder comes right behind it.
-        let below = self
-            .by_path
-            .range::<Path, _>((Bound::Included(path.as_path()), Bound::Unbounded));
-        let below = below.take_while(|(open, _)| open.starts_with(&path));
-        let below: Vec<PathBuf> = below.map(|(open, _)| open.clone()).collect();
-        let ids = below.iter().filter_map(|open| self.by_path.remove(open));
-        let gone: Vec<Arc<OpenFile>> = ids.filter_map(|id| self.files.remove(&id)).collect();
-        // The last to close a file that was removed gives its space back, which takes long for a large one.
-        let closing = std::thread::Builder::new().name("disk-close".into());
-        closing.spawn(move || drop(gone)).map(drop)
+        let leftover = folders::retire(&path)?;
+        self.files.forget(&path);
+        if let Some(leftover) = leftover {
+            self.sweeper.push(move || {
+if let Err(error) = descriptors::patiently(|| folders::remove_now(&leftover)) {
+tracing::warn!(%error, path = %leftover.display(), "keeps its space until the next start");
+}
+});
+        }
+        Ok(())
     }
 
     fn list(&mut self, folder: &str) -> io::Result<Vec<String>> {
@@ -338,18 +350,47 @@ impl Disk for FileDisk {
     }
 
     fn read_now(&mut self, file: FileId, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.file(file)?.read(offset, buffer)
+        self.files.call(file, |file| file.read(offset, buffer))
     }
 
     fn write_now(&mut self, file: FileId, offset: u64, data: &[u8]) -> io::Result<()> {
-        let file = Arc::clone(self.file(file)?);
-        file.write_durably(offset, &[Bytes::copy_from_slice(data)], &mut self.buffer)
+        let parts = [Bytes::copy_from_slice(data)];
+        self.files.call(file, |file| {
+            file.write_durably(offset, &parts, &mut self.buffer)
+        })
     }
 
     fn write_again(&mut self, file: FileId, offset: u64, length: usize) -> io::Result<()> {
-        let (file, mut bytes) = (self.file(file)?, vec![0; length]);
+        let file = self.files.get(file)?.ok_or(io::ErrorKind::Unsupported)?;
+        let mut bytes = vec![0; length];
         file.read(offset, &mut bytes)?;
         file.write(offset, &[Bytes::from(bytes)])
+    }
+
+    fn aside<T: Any + Send>(
+        &mut self,
+        folder: &str,
+        chore: impl FnOnce(&mut FileDisk) -> T + Send + 'static,
+    ) -> Option<T> {
+        // Closed while they have their names: the last to close a file that has none waits until its space is given back.
+        self.files.forget(&self.root.join(folder));
+        self.hurry();
+        let (root, files) = (self.root.clone(), self.files.for_chore());
+        let (sweeper, done) = (Arc::clone(&self.sweeper), Arc::clone(&self.chores_done));
+        let waker = self.completions.waker();
+        self.chores.push(move || {
+            let mut disk = FileDisk::without_workers(root, files, sweeper, Arc::clone(&waker));
+            let result = Box::new(chore(&mut disk));
+            done.lock().push_back((result, disk.files));
+            waker();
+        });
+        None
+    }
+
+    fn done_aside(&mut self) -> Option<Box<dyn Any + Send>> {
+        let (result, files) = self.chores_done.lock().pop_front()?;
+        self.files.adopt(files);
+        Some(result)
     }
 
     fn submit(&mut self, id: OpId, op: DiskOp) -> Result<(), DiskBusy> {
@@ -366,10 +407,12 @@ impl Disk for FileDisk {
         }
         self.operations_in_flight += 1;
         self.bytes_in_flight += bytes;
-        let attempt = self
-            .file(file)
-            .cloned()
-            .and_then(|open| Ok((FileDisk::attempt(&open, op)?, open)));
+        let work = Work::of(op);
+        let Some(open) = self.files.get(file).transpose() else {
+            self.files.wait(file, Waiting { id, bytes, work });
+            return Ok(());
+        };
+        let attempt = open.and_then(|open| Ok((FileDisk::attempt(&open, work)?, open)));
         match attempt {
             Ok((Err(work), file)) => self.hand_over(Job {
                 id,
@@ -409,8 +452,13 @@ impl Disk for FileDisk {
         }
         self.operations_in_flight += 1;
         self.bytes_in_flight += bytes;
-        let result = match self.file(file).cloned() {
-            Ok(file) if bytes > INLINE_BYTES_MAX => {
+        let result = match self.files.get(file) {
+            Ok(None) => {
+                let work = Work::Write { offset, parts };
+                self.files.wait(file, Waiting { id, bytes, work });
+                return Ok(());
+            }
+            Ok(Some(file)) if bytes > INLINE_BYTES_MAX => {
                 let work = Work::Write { offset, parts };
                 self.hand_to_worker(Job {
                     id,
@@ -420,7 +468,7 @@ impl Disk for FileDisk {
                 });
                 return Ok(());
             }
-            Ok(file) => file.write(offset, &parts).map(|()| Done::Finished),
+            Ok(Some(file)) => file.write(offset, &parts).map(|()| Done::Finished),
             Err(error) => Err(error),
         };
         self.completions.push(Completion { id, bytes, result });
@@ -445,6 +493,10 @@ impl Disk for FileDisk {
         }
         for completion in self.completions.take() {
             self.account(completion, out);
+        }
+        // Last: what has completed has let go of its file.
+        if self.files.is_to_step() {
+            self.step_files(out);
         }
     }
 }

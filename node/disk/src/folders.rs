@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 const CREATING: &str = ".creating";
 const REMOVING: &str = ".removing";
@@ -84,20 +85,24 @@ pub(crate) fn create_whole(
     sync_folder(parent(path))
 }
 
-/// Removes a file, or a folder with all it holds, durably and as one step. Absent is fine.
-pub(crate) fn remove_whole(path: &Path) -> io::Result<()> {
-    let leftover = with_ending(path, REMOVING);
-    remove_now(&leftover)?;
-    match fs::rename(path, &leftover) {
-        Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(error),
+/// Takes the name from a file, or a folder with all it holds, durably and as one step. Gives the leftover, which still holds the space,
+/// for [`remove_now`]. Absent is fine.
+pub(crate) fn retire(path: &Path) -> io::Result<Option<PathBuf>> {
+    // An earlier leftover of that name may not be gone yet.
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let count = COUNT.fetch_add(1, Ordering::Relaxed);
+    let leftover = with_ending(path, &format!(".{count}{REMOVING}"));
+    // Opened first: short of a descriptor, nothing is left half done.
+    let renamed =
+        File::open(parent(path)).and_then(|folder| fs::rename(path, &leftover).map(|()| folder));
+    match renamed {
+        Ok(folder) => folder.sync_all().map(|()| Some(leftover)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
     }
-    sync_folder(parent(path))?;
-    remove_now(&leftover)
 }
 
-fn remove_now(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_now(path: &Path) -> io::Result<()> {
     let metadata = match path.symlink_metadata() {
         Ok(metadata) => metadata,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -6,13 +6,18 @@
 //! their own, so that a long sync holds up neither a read nor the journal.
 //!
 //! Reading order: [`file_disk`] (the seam), `open_file` (what is done to one file), `workers` (who does it),
+//! `file_table` (which files are open), `descriptors` (how many may be), `errands` (threads for what is rare), [`modes`],
 //! `ring` (durable writes without a thread), `lone` (those that are waited for), `folders` (names, and how they are made durable), `aligned`, [`lock`], [`platform`].
 
 mod aligned;
+mod descriptors;
+mod errands;
 pub mod file_disk;
+mod file_table;
 mod folders;
 pub mod lock;
 mod lone;
+pub mod modes;
 mod open_file;
 pub mod platform;
 mod ring;

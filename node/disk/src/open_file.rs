@@ -8,9 +8,10 @@ use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::SystemTime;
 
 /// Parts handed to the kernel in one call; Linux takes at most 1024.
 const PARTS_A_CALL_MAX: usize = 256;
@@ -75,9 +76,17 @@ impl<'a> Unwritten<'a> {
     }
 }
 
+/// Tells a file from another one of its name: device, inode, and birth where that is kept, since inodes are used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Identity(u64, u64, Option<SystemTime>);
+
+/// What an earlier process has written may be in the page cache only: it counts as a change, so that the first durable write covers it.
+const CHANGED_AT_OPENING: u64 = 1;
+
 /// A file of the data directory. All methods may be called from several threads at once.
 #[derive(Debug)]
 pub(crate) struct OpenFile {
+    identity: Identity,
     buffered: File,
     /// Opened for direct, synced writes, where the file system has them.
     direct: Option<File>,
@@ -97,7 +106,8 @@ impl OpenFile {
     /// Opens an existing file.
     pub(crate) fn open(path: &Path) -> io::Result<OpenFile> {
         let buffered = File::options().read(true).write(true).open(path)?;
-        if !buffered.metadata()?.is_file() {
+        let metadata = buffered.metadata()?;
+        if !metadata.is_file() {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
                 format!("{} is not a regular file", path.display()),
@@ -110,15 +120,30 @@ impl OpenFile {
             .open(path)
             .ok();
         Ok(OpenFile {
+            identity: Identity(metadata.dev(), metadata.ino(), metadata.created().ok()),
             buffered,
             direct,
             direct_works: AtomicBool::new(true),
-            // What an earlier process has written may be in the page cache only: the first durable write covers that, too.
-            changed: AtomicU64::new(1),
+            changed: AtomicU64::new(CHANGED_AT_OPENING),
             synced: AtomicU64::new(0),
             not_begun: AtomicU64::new(0),
             sync_failed: AtomicBool::new(false),
         })
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        self.identity
+    }
+
+    /// Whether it was changed through these descriptors since its last sync.
+    pub(crate) fn has_unsynced_changes(&self) -> bool {
+        let changed = self.changed();
+        changed > CHANGED_AT_OPENING && !self.is_synced(changed)
+    }
+
+    /// No sync is good from now on.
+    pub(crate) fn note_failed_sync(&self) {
+        self.sync_failed.store(true, Ordering::SeqCst);
     }
 
     /// The file's length in bytes.
@@ -214,7 +239,7 @@ impl OpenFile {
             // Not to be had here: the sync does it all.
             Some(libc::ENOSYS | libc::EPERM | libc::EINVAL | libc::EOPNOTSUPP) => {}
             // As of a failed sync: the kernel may say it only once.
-            _ => self.sync_failed.store(true, Ordering::SeqCst),
+            _ => self.note_failed_sync(),
         }
     }
 
@@ -294,7 +319,7 @@ impl OpenFile {
         self.check_syncs()?;
         let completed_before = self.changed();
         if let Err(error) = fdatasync(&self.buffered) {
-            self.sync_failed.store(true, Ordering::SeqCst);
+            self.note_failed_sync();
             return Err(error.into());
         }
         self.check_syncs()?;
@@ -306,7 +331,7 @@ impl OpenFile {
     pub(crate) fn check_syncs(&self) -> io::Result<()> {
         if self.sync_failed.load(Ordering::SeqCst) {
             return Err(io::Error::other(
-                "an earlier sync of this file failed, so what it holds is not known; it takes no durable write until it is opened anew",
+                "an earlier sync of this file failed, so what it holds is not known; it takes no durable write until the node is restarted",
             ));
         }
         Ok(())
@@ -364,7 +389,9 @@ impl OpenFile {
             return Ok(());
         }
         // All of it: a data sync need not keep a length that only shrank.
-        self.buffered.sync_all()?;
+        self.buffered
+            .sync_all()
+            .inspect_err(|_| self.note_failed_sync())?;
         self.sync()
     }
 }

@@ -4,7 +4,7 @@
 use crate::aligned::AlignedBuffer;
 use crate::open_file::OpenFile;
 use bytes::Bytes;
-use isthmus_journal::{Done, OpId};
+use isthmus_journal::{DiskOp, Done, OpId};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::io;
@@ -25,6 +25,26 @@ pub(crate) enum Work {
 }
 
 impl Work {
+    pub(crate) fn of(op: DiskOp) -> Work {
+        match op {
+            DiskOp::Read { offset, length, .. } => Work::Read { offset, length },
+            DiskOp::Write {
+                offset,
+                parts,
+                durable: true,
+                ..
+            } => Work::WriteDurably { offset, parts },
+            DiskOp::Write {
+                offset,
+                parts,
+                durable: false,
+                ..
+            } => Work::Write { offset, parts },
+            DiskOp::Sync { .. } => Work::Sync,
+            DiskOp::Punch { offset, length, .. } => Work::Punch { offset, length },
+        }
+    }
+
     fn run(self, file: &OpenFile, buffer: &mut AlignedBuffer) -> io::Result<Done> {
         match self {
             Work::Read { offset, length } => {
@@ -63,6 +83,10 @@ impl Completions {
             list: Mutex::new(Vec::new()),
             waker,
         }
+    }
+
+    pub(crate) fn waker(&self) -> Waker {
+        Arc::clone(&self.waker)
     }
 
     /// Adds one. The caller is woken by the first after a collection only: it collects all there are.
@@ -142,30 +166,31 @@ pub(crate) struct Workers {
 }
 
 impl Workers {
-    pub(crate) fn start(
-        name: &str,
-        threads: usize,
-        together: usize,
-        completions: &Arc<Completions>,
-    ) -> io::Result<Workers> {
+    /// Without threads yet.
+    pub(crate) fn new(together: usize, completions: &Arc<Completions>) -> Workers {
         let shared = Arc::new(Shared {
             queue: Mutex::new(Queue::default()),
             filled: Condvar::new(),
             together,
             completions: Arc::clone(completions),
         });
-        let mut workers = Workers {
+        Workers {
             shared,
             threads: Vec::new(),
-        };
-        for number in 0..threads {
-            let shared = Arc::clone(&workers.shared);
+        }
+    }
+
+    /// Starts threads until there are so many.
+    pub(crate) fn staff(&mut self, name: &str, threads: usize) -> io::Result<()> {
+        for number in self.threads.len()..threads {
+            let shared = Arc::clone(&self.shared);
             let thread = std::thread::Builder::new()
                 .name(format!("{name}-{number}"))
-                .spawn(move || work(&shared))?;
-            workers.threads.push(thread);
+                .spawn(move || work(&shared));
+            self.threads
+                .push(thread.map_err(|error| no_thread(name, &error))?);
         }
-        Ok(workers)
+        Ok(())
     }
 
     /// Queues jobs. The bound on what may be queued is the disk's bound on operations in flight.
@@ -192,6 +217,13 @@ impl Drop for Workers {
             let _ = thread.join();
         }
     }
+}
+
+pub(crate) fn no_thread(name: &str, error: &io::Error) -> io::Error {
+    let why = format!(
+        "can't start a thread {name}: {error}; raise the limit of processes (TasksMax, LimitNPROC, ulimit -u) or of memory"
+    );
+    io::Error::new(error.kind(), why)
 }
 
 fn work(shared: &Shared) {

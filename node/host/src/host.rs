@@ -1,5 +1,6 @@
 //! The host: the volumes of one node, their journal, and the loop that lets them go on. How they are found at a start: `opening`.
 
+mod chores;
 mod closed;
 mod marks;
 mod measured;
@@ -17,6 +18,7 @@ use crate::questions::QuestionNumbers;
 use crate::status::{FaultKind, VolumeStatus};
 use crate::wire::Malformed;
 use bytes::Bytes;
+use chores::Chores;
 use closed::{answer_for_closed, say_unable};
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{Epoch, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
@@ -28,7 +30,7 @@ pub use scrub::ScrubPace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
-use tags::{FIRST_VOLUME_TAG, tag_after};
+use tags::FIRST_VOLUME_TAG;
 use views::{course, view};
 
 const JOURNAL_FOLDER: &str = "journal";
@@ -79,6 +81,7 @@ pub struct Host<D: Disk, R> {
     /// Those of them that could not be made, and when that is tried again.
     unmade: BTreeSet<VolumeId>,
     next_making: Time,
+    chores: Chores<R>,
     tags: BTreeMap<u16, VolumeId>,
     next_tag: u16,
     lives: Lives,
@@ -188,6 +191,7 @@ impl<D: Disk, R> Host<D, R> {
             closed,
             unmade: BTreeSet::new(),
             next_making: now,
+            chores: Chores::new(),
             tags,
             next_tag,
             lives,
@@ -249,38 +253,60 @@ impl<D: Disk, R> Host<D, R> {
             self.remove(volume, outputs);
         }
         for (volume, record) in &catalog.volumes {
-            if !record.replicas.contains(&self.me.node) {
-                continue;
+            self.follow(now, &catalog, *volume, record, outputs);
+        }
+    }
+
+    /// Tells a replica that was made aside what kvdb has committed by now.
+    fn catch_up(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
+        let catalog = Arc::clone(&self.catalog);
+        if catalog.was_deleted(volume) || self.was_removed(&catalog, volume) {
+            self.remove(volume, outputs);
+        } else if let Some(record) = catalog.volumes.get(&volume) {
+            self.follow(now, &catalog, volume, record, outputs);
+        }
+    }
+
+    /// Makes and informs the replica of one volume.
+    fn follow(
+        &mut self,
+        now: Time,
+        catalog: &Catalog,
+        volume: VolumeId,
+        record: &VolumeRecord,
+        outputs: &mut Outputs<R>,
+    ) {
+        if !record.replicas.contains(&self.me.node) {
+            return;
+        }
+        if self.damaged.contains(&volume) && !self.may_be_counted_on(volume) {
+            self.remove_damaged(volume, outputs);
+        }
+        // While no set counts, it is not known what was here.
+        let counts = !catalog.unproven.contains(&volume);
+        if counts && !self.mirrors.contains_key(&volume) && !self.closed.contains_key(&volume) {
+            self.make_folder(now, volume, outputs);
+        }
+        let course = course(catalog, volume, self.me);
+        if let Some(mirror) = self.mirrors.get_mut(&volume) {
+            mirror.on_size(record.bytes);
+            if mirror.on_comparison_terms(catalog) || mirror.course() != course {
+                self.schedule.wake(volume);
             }
-            if self.damaged.contains(volume) && !self.may_be_counted_on(*volume) {
-                self.remove_damaged(*volume, outputs);
-            }
-            // While no set counts, it is not known what was here.
-            let counts = !catalog.unproven.contains(volume);
-            if counts && !self.mirrors.contains_key(volume) && !self.closed.contains_key(volume) {
-                self.create(now, *volume, record, outputs);
-            }
-            let course = course(&catalog, *volume, self.me);
-            if let Some(mirror) = self.mirrors.get_mut(volume) {
-                mirror.on_size(record.bytes);
-                if mirror.on_comparison_terms(&catalog) || mirror.course() != course {
-                    self.schedule.wake(*volume);
-                }
-                mirror.on_course(context!(self, now, outputs), course);
-            }
-            let view = view(&catalog, *volume, record);
-            if let Some(mirror) = self.mirrors.get_mut(volume)
-                && mirror.engine().view().is_none_or(|old| *old != view)
-                && mirror
-                    .engine()
-                    .view()
-                    .is_none_or(|old| old.configuration.epoch <= view.configuration.epoch)
-            {
-                self.schedule.wake(*volume);
-                // Where no set counts, nothing is known of what was served.
-                let never_served = !record.served && !catalog.unproven.contains(volume);
-                mirror.on_view(context!(self, now, outputs), view, never_served);
-            }
+            mirror.on_course(context!(self, now, outputs), course);
+        }
+        let view = view(catalog, volume, record);
+        if let Some(mirror) = self.mirrors.get_mut(&volume)
+            && mirror.engine().view().is_none_or(|old| *old != view)
+            && mirror
+                .engine()
+                .view()
+                .is_none_or(|old| old.configuration.epoch <= view.configuration.epoch)
+        {
+            self.schedule.wake(volume);
+            // Where no set counts, nothing is known of what was served.
+            let never_served = !record.served && !catalog.unproven.contains(&volume);
+            mirror.on_view(context!(self, now, outputs), view, never_served);
         }
     }
 
@@ -292,50 +318,21 @@ impl<D: Disk, R> Host<D, R> {
         catalog.is_removed_from(volume, self.me.node, taken)
     }
 
-    fn create(
+    /// A replica that was just made takes part from now on.
+    fn admit(
         &mut self,
         now: Time,
         volume: VolumeId,
-        record: &VolumeRecord,
+        made: Recovering<R>,
         outputs: &mut Outputs<R>,
     ) {
-        let folder = folder(volume);
-        if record.served && record.in_sync.contains(&self.me) {
-            let reason = format!(
-                "kvdb counts the replica on this node as in sync, but {folder} is not there: it was lost. Empty the data directory, so that the node comes back as a new replica"
-            );
-            outputs.events.push((volume, format!("STOPPED: {reason}")));
-            self.closed.insert(volume, reason);
-            return;
+        let mut mirror = made.finish(self.me, self.settings, now, &mut outputs.events);
+        for peer in self.sessions.clone() {
+            mirror.on_session_up(context!(self, now, outputs), peer);
         }
-        let life = self.lives.fresh(volume);
-        let made = Recovering::<R>::format(&mut self.disk, &folder, volume, life, record.bytes)
-            .and_then(|()| {
-                Recovering::open(
-                    &mut self.disk,
-                    &folder,
-                    self.next_tag,
-                    self.me,
-                    self.settings,
-                )
-            });
-        match made {
-            Ok(mirror) => {
-                let mut mirror = mirror.finish(self.me, self.settings, now, &mut outputs.events);
-                for peer in self.sessions.clone() {
-                    mirror.on_session_up(context!(self, now, outputs), peer);
-                }
-                mirror.on_slow_peers(context!(self, now, outputs), &self.slow);
-                self.tags.insert(self.next_tag, volume);
-                self.next_tag = tag_after(self.next_tag, |tag| self.tags.contains_key(&tag));
-                self.mirrors.insert(volume, mirror);
-                self.schedule.wake(volume);
-            }
-            Err(error) => {
-                self.lives.forget(volume, life);
-                self.could_not_make(now, volume, error.to_string(), outputs);
-            }
-        }
+        mirror.on_slow_peers(context!(self, now, outputs), &self.slow);
+        self.mirrors.insert(volume, mirror);
+        self.schedule.wake(volume);
     }
 
     /// The set is without a replica whose extents are damaged: it is made anew, and copied.
@@ -359,14 +356,7 @@ impl<D: Disk, R> Host<D, R> {
         self.schedule.forget(volume);
         self.closed.remove(&volume);
         self.tags.retain(|_, owner| *owner != volume);
-        for stream in self.lives.streams(volume) {
-            self.journal.release(stream, self.journal.next());
-        }
-        if let Err(error) = self.disk.remove(&folder(volume)) {
-            outputs
-                .events
-                .push((volume, format!("its files could not be removed: {error}")));
-        }
+        self.remove_folder(volume, outputs);
     }
 
     fn wake_all(&mut self) {
@@ -376,6 +366,7 @@ impl<D: Disk, R> Host<D, R> {
     /// A session with a peer is up.
     pub fn on_session_up(&mut self, now: Time, peer: NodeId, outputs: &mut Outputs<R>) {
         self.sessions.insert(peer);
+        self.chores.forget_frames_of(peer);
         self.wake_all();
         for (volume, reason) in &self.closed {
             say_unable(*volume, reason, peer, outputs);
@@ -388,6 +379,7 @@ impl<D: Disk, R> Host<D, R> {
     /// The session with a peer is gone. Frames that were received in it must not be given any more.
     pub fn on_session_down(&mut self, now: Time, peer: NodeId, outputs: &mut Outputs<R>) {
         self.sessions.remove(&peer);
+        self.chores.forget_frames_of(peer);
         self.wake_all();
         for mirror in self.mirrors.values_mut() {
             mirror.on_session_down(context!(self, now, outputs), peer);
@@ -425,9 +417,13 @@ impl<D: Disk, R> Host<D, R> {
         self.schedule.wake(volume);
         match self.mirrors.get_mut(&volume) {
             Some(mirror) => mirror.on_frame(context!(self, now, outputs), from, lane, frame),
+            None if self.chores.is_to_make(volume) => {
+                self.chores.keep_frame(volume, from, lane, frame);
+                Ok(())
+            }
             None => match self.closed.get(&volume) {
                 Some(reason) => answer_for_closed(volume, reason, from, lane, frame, outputs),
-                // Not made yet, or gone already.
+                // Not heard of yet, or gone already.
                 None => Ok(()),
             },
         }
@@ -450,6 +446,9 @@ impl<D: Disk, R> Host<D, R> {
         self.schedule.wake(volume);
         match self.mirrors.get_mut(&volume) {
             Some(mirror) => mirror.attach(context!(self, now, outputs), came_to, reply),
+            None if self.chores.is_to_make(volume) => {
+                self.chores.keep_client(volume, came_to, reply)
+            }
             None => {
                 let error = self
                     .closed
@@ -535,6 +534,7 @@ impl<D: Disk, R> Host<D, R> {
     /// made durable together. Returns whether it may go on at once.
     pub fn run(&mut self, now: Time, outputs: &mut Outputs<R>) -> bool {
         outputs.events.append(&mut self.announced);
+        self.look_at_chores(now, outputs);
         self.make_again(now, outputs);
         self.scrub(now);
         self.schedule.wake_due(now);

@@ -29,6 +29,7 @@ mod telling;
 mod unapplied;
 
 pub(crate) use fault::mark_of;
+pub(crate) use recovery::Stored;
 pub use recovery::{MirrorError, Recovering};
 
 use crate::lives::stream_of;

@@ -8,7 +8,7 @@ use isthmus_config::{
     Cluster, ClusterId, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Role,
     Scrub, Timing, Tls,
 };
-use isthmus_disk::DirectoryLock;
+use isthmus_disk::{DirectoryLock, modes};
 use isthmus_engine::NodeId;
 use isthmus_transport::{Authority, CertificateFiles};
 use std::fs::{self, File};
@@ -35,6 +35,7 @@ pub struct Folder {
 /// # Errors
 /// One line: the folder is somebody else's, in use, or can't be written. Nothing was changed then.
 pub fn open(root: &Path) -> anyhow::Result<Folder> {
+    modes::make_new_files_private();
     let marker = root.join("quickstart");
     let is_new = !marker.exists();
     if is_new && root.exists() {
@@ -60,6 +61,12 @@ pub fn open(root: &Path) -> anyhow::Result<Folder> {
         fs::read_to_string(&marker).with_context(|| format!("can't read {}", marker.display()))?;
     let cluster = ClusterId::try_from(text.trim().to_owned())
         .map_err(|error| anyhow::anyhow!("{}: {error}", marker.display()))?;
+    // Each node sees to its own data directory.
+    modes::tighten(root, |name| {
+        let is_a_nodes = |(stem, _)| NODES.iter().any(|(node, ..)| *node == stem);
+        ["lock", "quickstart", "tls"].contains(&name)
+            || name.split_once('.').is_some_and(is_a_nodes)
+    });
     Ok(Folder {
         root: root.to_path_buf(),
         cluster,

@@ -165,6 +165,7 @@ impl HostLoop {
                 self.host.disk_mut().start(busy);
             }
             self.look_at_kept_back();
+            self.host.disk_mut().close_idle(now.since(Time::default()));
             if self.is_over() {
                 return;
             }

@@ -16,6 +16,7 @@ mod founding;
 mod intake;
 mod members;
 mod moves;
+mod open_files;
 mod operating;
 mod quickstart;
 mod recovery;

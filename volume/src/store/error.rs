@@ -1,6 +1,7 @@
 //! Why a volume's folder can't be formatted or opened.
 
 use super::format::PageFault;
+use isthmus_journal::error::file_limit_met;
 use std::io;
 use thiserror::Error;
 
@@ -8,7 +9,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum StoreError {
     /// The disk refused.
-    #[error("{what}: {source}")]
+    #[error("{what}: {source}{}", file_limit_met(.source).map(|next| format!("; {next}")).unwrap_or_default())]
     Io {
         /// What was tried, on which file.
         what: String,

@@ -114,10 +114,14 @@ fn the_first_durable_write_covers_what_an_earlier_process_left_in_the_page_cache
     let mut bench = Bench::new();
     let file = bench.disk.create("file", 8192, true).unwrap();
     let written = [Bytes::from(vec![1; 4096])];
-    bench.disk.files[&file].write(4096, &written).unwrap();
+    bench
+        .disk
+        .files
+        .call(file, |file| file.write(4096, &written))
+        .unwrap();
     let (mut disk, _) = open(bench.folder.path());
     let file = disk.open("file").unwrap();
-    let opened = Arc::clone(&disk.files[&file]);
+    let opened = disk.files.get(file).unwrap().unwrap();
     assert!(!opened.is_synced(opened.changed()));
     disk.write_now(file, 0, &[2; 4096]).unwrap();
     assert!(opened.is_synced(opened.changed()));
@@ -425,6 +429,7 @@ fn reserving_allocates_a_punched_range_again_and_keeps_what_is_there() {
     );
 }
 
+mod many;
 mod without_threads;
 
 #[test]

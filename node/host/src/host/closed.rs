@@ -86,8 +86,6 @@ impl<D: Disk, R> Host<D, R> {
         reason: String,
         outputs: &mut Outputs<R>,
     ) {
-        // What was begun must not pass for a replica at the next try.
-        let _ = self.disk.remove(&folder(volume));
         if self.unmade.is_empty() {
             self.next_making = now + MAKING_PAUSE;
         }

@@ -35,6 +35,35 @@ pub enum MirrorError {
     State(String),
 }
 
+/// What a replica's folder holds.
+pub(crate) struct Stored {
+    store: VolumeStore,
+    state: Vec<u8>,
+    spec: VolumeSpec,
+    lost: bool,
+    short: bool,
+}
+
+impl Stored {
+    pub(crate) fn open<D: Disk>(
+        disk: &mut D,
+        folder: &str,
+        tag: u16,
+    ) -> Result<Stored, MirrorError> {
+        let files = disk.list(folder).map_err(StoreError::listing(folder))?;
+        let has = |mark: String| (files.iter()).any(|name| mark.ends_with(&format!("/{name}")));
+        let (lost, short) = (has(mark_of(folder)), has(short_mark_of(folder)));
+        let (store, state, spec) = VolumeStore::open(disk, folder, tag)?;
+        Ok(Stored {
+            store,
+            state,
+            spec,
+            lost,
+            short,
+        })
+    }
+}
+
 /// A replica between opening its extents and the end of the journal.
 #[derive(Debug)]
 pub struct Recovering<R> {
@@ -61,10 +90,22 @@ impl<R> Recovering<R> {
         me: ReplicaId,
         settings: Settings,
     ) -> Result<Recovering<R>, MirrorError> {
-        let files = disk.list(folder).map_err(StoreError::listing(folder))?;
-        let has = |mark: String| (files.iter()).any(|name| mark.ends_with(&format!("/{name}")));
-        let (lost, short) = (has(mark_of(folder)), has(short_mark_of(folder)));
-        let (store, state, spec) = VolumeStore::open(disk, folder, tag)?;
+        Recovering::of(Stored::open(disk, folder, tag)?, me, settings)
+    }
+
+    /// The replica as its last checkpoint has it.
+    pub(crate) fn of(
+        stored: Stored,
+        me: ReplicaId,
+        settings: Settings,
+    ) -> Result<Recovering<R>, MirrorError> {
+        let Stored {
+            store,
+            state,
+            spec,
+            lost,
+            short,
+        } = stored;
         let mut absent = BTreeMap::new();
         let mut todo = None;
         let mut durable = Durable::default();

@@ -81,7 +81,7 @@ fn durable_writes_of_any_form_reach_the_file_without_a_thread_or_by_one() {
         result.unwrap();
         expected[900_000..900_100].copy_from_slice(&before);
         expected[offset..offset + length].copy_from_slice(&data);
-        let synced = bench.disk.file(file).unwrap();
+        let synced = bench.disk.files.get(file).unwrap().unwrap();
         assert!(
             synced.is_synced(synced.changed()),
             "what was before is covered"
@@ -160,7 +160,15 @@ fn short_durable_writes_one_by_one_are_waited_for_and_others_are_not() {
         return;
     };
     let file = bench.disk.create("segment", 1 << 20, true).unwrap();
-    if bench.disk.file(file).unwrap().direct_for(0, 4096).is_none() {
+    if bench
+        .disk
+        .files
+        .get(file)
+        .unwrap()
+        .unwrap()
+        .direct_for(0, 4096)
+        .is_none()
+    {
         return;
     }
     // However slow this device is.
