@@ -162,13 +162,14 @@ impl Replicas {
             Some(address) => {
                 let exports = NodeExports::new(kvdb.clone(), store.node, inputs.clone(), forwarded);
                 let exports = Arc::new(exports);
+                let room = crate::limits::clients::room(config);
                 let limits = Limits {
                     connections: CLIENTS_MAX,
                     ..Limits::default()
                 };
-                let server =
-                    data.spawn(async move {
-                        Server::start(&[Address::Tcp(address)], exports, limits).await
+                let server = data
+                    .spawn(async move {
+                        Server::start_within(&[Address::Tcp(address)], exports, limits, room).await
                     })
                     .await?;
                 Some(server.with_context(|| format!("can't listen for NBD clients on {address}: is another program using the port?"))?)
