@@ -12,6 +12,9 @@ impl Catalog {
         for (id, volume) in &self.volumes {
             self.check_volume_rules(*id, volume, &mut broken);
         }
+        if !self.volumes.is_indexed() {
+            broken.push("the volumes' names or counts differ from their records".to_owned());
+        }
         let bounds = [
             ("volumes", self.volumes.len(), Catalog::VOLUMES_MAX),
             ("domain updates", self.updates.len(), Catalog::UPDATES_MAX),
@@ -79,7 +82,7 @@ impl Catalog {
             }
         }
         let placed = self.published.keys().chain(self.relocations.keys());
-        for id in placed.filter(|id| !self.volumes.contains_key(id)) {
+        for id in placed.filter(|id| !self.volumes.contains_key(*id)) {
             broken.push(format!("{id} is placed, and does not exist"));
         }
         broken

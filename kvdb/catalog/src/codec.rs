@@ -8,6 +8,7 @@
 //! input's length. bincode is unmaintained, and used nowhere else: replacing it changes this file only.
 
 mod earlier;
+pub(crate) mod shared;
 
 use crate::command::{Answer, Request};
 use crate::record::Catalog;

@@ -1,7 +1,9 @@
 //! What kvdb keeps to tell a store that is current from one that went back in time (I13, decision 34). All of it is empty at the first level.
 
+use crate::codec::shared;
 use crate::level::NodeTerms;
 use crate::record::{BootId, Catalog};
+use imbl::OrdMap;
 use isthmus_engine::{Epoch, Incarnation, NodeId, Position, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +12,18 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// What every member of a volume's last opened set holds at least.
-    pub marks: BTreeMap<VolumeId, Mark>,
+    #[serde(deserialize_with = "shared::map")]
+    pub marks: OrdMap<VolumeId, Mark>,
     /// The epochs of promotions that have not opened yet.
-    pub promotions: BTreeMap<VolumeId, Epoch>,
+    #[serde(deserialize_with = "shared::map")]
+    pub promotions: OrdMap<VolumeId, Epoch>,
     /// The lock that each node's last process held.
     pub locks: BTreeMap<NodeId, LockId>,
     /// The last time that each node's store went back.
     pub rollbacks: BTreeMap<NodeId, Rollback>,
     /// Volumes whose last member went back, with what their replicas hold. They are unproven, too.
-    pub stranded: BTreeMap<VolumeId, BTreeMap<ReplicaId, Holding>>,
+    #[serde(deserialize_with = "shared::map")]
+    pub stranded: OrdMap<VolumeId, BTreeMap<ReplicaId, Holding>>,
     /// Voters that went on by what their disks hold, each with the silent voters that may know more. Never an empty set.
     pub unconfirmed: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// By the name of a failover's report: the nodes whose disks it rests on without proof; mostly none.

@@ -4,21 +4,24 @@
 //! changed then. Reading order: [`record`] says what is kept, [`command`] what may be asked, [`apply`] what a command does,
 //! [`plan`] what a deactivation would do, [`failover`] when its leader asks for one by itself, [`voters`] who votes in kvdb,
 //! [`level`] what all nodes know, [`evidence`] what proves a store current, [`check`] what
-//! holds of every catalog, [`codec`] its bytes.
+//! holds of every catalog, [`codec`] its bytes, [`volumes`] how one is found, [`difference`] whom a commit concerns.
 
 pub mod apply;
 pub mod check;
 pub mod codec;
 pub mod command;
+pub mod difference;
 pub mod evidence;
 pub mod failover;
 pub mod level;
 pub mod plan;
 pub mod record;
+pub mod volumes;
 pub mod voters;
 
 pub use codec::CodecError;
 pub use command::{Answer, Cause, Command, Refusal, Request, RequestId, UpdateEnd};
+pub use difference::Concerned;
 pub use evidence::{
     Committed, Evidence, Finding, Holding, LockId, Mark, Renewal, Rollback, Sighting, Start,
 };

@@ -13,7 +13,7 @@ pub struct DeactivationPlan {
     /// Volumes that would lose an in-sync replica, but keep one that answers.
     pub unprotected: Vec<VolumeId>,
     /// Volumes that would be left without an in-sync replica that answers: the deactivation is refused for these, unless the
-    /// loss is accepted.
+    /// loss is accepted. In the order of their ids.
     pub lost: Vec<VolumeId>,
     /// Of these, the nodes whose replicas could make up the set from then on, where there are several: they may have left the old one at
     /// different times.

@@ -1,15 +1,18 @@
 //! What kvdb keeps: domains, nodes, volumes with their in-sync sets, domain updates and the audit trail.
 
+use imbl::{OrdMap, OrdSet, Vector};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
+use crate::codec::shared;
 use crate::command::{Answer, RequestId};
 use crate::evidence::Evidence;
 use crate::level::Level;
+use crate::volumes::Volumes;
 
-/// All that the cluster has agreed on.
+/// All that the cluster has agreed on. Each commit makes a clone, so clones share whatever grows with the number of volumes (decision 38).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Catalog {
     /// The cluster's name and random id, set once by `Form`.
@@ -25,34 +28,42 @@ pub struct Catalog {
     /// Nodes by id.
     pub nodes: BTreeMap<NodeId, NodeRecord>,
     /// Volumes by id. Deleted ones are gone; their ids are never used again.
-    pub volumes: BTreeMap<VolumeId, VolumeRecord>,
+    pub volumes: Volumes,
     /// The id that the next volume gets.
     pub next_volume: u64,
     /// Activations and deactivations, newest last; at most [`Catalog::UPDATES_MAX`].
     pub updates: VecDeque<DomainUpdate>,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].
-    pub audit: VecDeque<AuditRecord>,
+    #[serde(deserialize_with = "shared::list")]
+    pub audit: Vector<AuditRecord>,
     /// Answers of the last requests by id, so that a repeated request is applied once; at most [`Catalog::ANSWERS_MAX`].
-    pub answers: VecDeque<(RequestId, Answer)>,
+    #[serde(deserialize_with = "shared::list")]
+    pub answers: Vector<(RequestId, Answer)>,
     /// The boot id of the kernel under which each node was started last, where it has said so. Since schema 3.
     pub boots: BTreeMap<NodeId, BootId>,
     /// Of volumes with [`Durability::Flush`]: the members of the last opened set that lost power (their kernel was booted anew) since they
     /// were last known to hold everything acknowledged. As long as another member may have kept it, these are not promoted.
     /// Never empty. Since schema 3.
-    pub rebooted: BTreeMap<VolumeId, BTreeSet<ReplicaId>>,
+    #[serde(deserialize_with = "shared::map")]
+    pub rebooted: OrdMap<VolumeId, BTreeSet<ReplicaId>>,
     /// The node on which an orchestrator has a volume in use, where there is one. Since schema 4.
-    pub published: BTreeMap<VolumeId, Publication>,
+    #[serde(deserialize_with = "shared::map")]
+    pub published: OrdMap<VolumeId, Publication>,
     /// Planned moves of primaries that are under way. Since schema 4.
-    pub relocations: BTreeMap<VolumeId, Relocation>,
+    #[serde(deserialize_with = "shared::map")]
+    pub relocations: OrdMap<VolumeId, Relocation>,
     /// What the last deactivations of data domains meant for each volume, newest last; at most [`Catalog::FAILOVERS_MAX`]. Since schema 4.
-    pub failovers: VecDeque<FailoverReport>,
+    #[serde(deserialize_with = "shared::list")]
+    pub failovers: Vector<FailoverReport>,
     /// A digest for each record of `audit`, in their order. Since schema 4; computed where an older catalog is read.
-    pub audit_digests: VecDeque<AuditDigest>,
+    #[serde(deserialize_with = "shared::list")]
+    pub audit_digests: Vector<AuditDigest>,
     /// Where the present generation comes from. Since schema 5.
     pub lineage: Lineage,
     /// Volumes whose in-sync set counts no more since a generation was forced, because the survivor may not have heard of its last
     /// changes: nobody is promoted until an operator has named the replica that counts. Since schema 5.
-    pub unproven: BTreeSet<VolumeId>,
+    #[serde(deserialize_with = "shared::list")]
+    pub unproven: OrdSet<VolumeId>,
     /// Ids that volumes may have got which a forced generation has not heard of: from the first to before the second of each pair. A
     /// replica of such a volume was not deleted: it is kept where it is. Since schema 5.
     pub unheard: Vec<(u64, u64)>,
@@ -68,7 +79,8 @@ pub struct Catalog {
     /// What proves a store current. Since schema 8.
     pub evidence: Evidence,
     /// The replica that an operator last named as right where a volume's replicas differ, and the revision before that word. Since schema 8.
-    pub rulings: BTreeMap<VolumeId, (ReplicaId, u64)>,
+    #[serde(deserialize_with = "shared::map")]
+    pub rulings: OrdMap<VolumeId, (ReplicaId, u64)>,
 }
 
 /// The random ids of all forced generations up to the present one; none of the first. A generation descends from another one if its

@@ -7,6 +7,7 @@ mod domains;
 mod evidence;
 mod fencing;
 mod generations;
+mod growth;
 mod levels;
 mod nodes;
 mod places;

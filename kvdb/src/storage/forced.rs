@@ -112,7 +112,7 @@ fn all_that_is_held(recovered: Recovered) -> Result<Catalog, KvdbError> {
         }
     }
     // A deletion that is only in the log may never have been agreed on: others may have served the volume since. Their replicas are kept.
-    let gone = heard.iter().filter(|id| !catalog.volumes.contains_key(id));
+    let gone = heard.iter().filter(|id| !catalog.volumes.contains_key(*id));
     catalog.unheard.extend(gone.map(|id| (id.0, id.0 + 1)));
     Ok(catalog)
 }

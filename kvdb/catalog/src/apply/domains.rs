@@ -110,7 +110,7 @@ impl Catalog {
                     epoch,
                     id,
                     answering,
-                    loss.filter(|_| plan.lost.contains(&volume_id)),
+                    loss.filter(|_| plan.lost.binary_search(&volume_id).is_ok()),
                     at_ms,
                 );
             }

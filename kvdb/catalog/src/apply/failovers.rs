@@ -54,7 +54,7 @@ impl Catalog {
                     volume: *id,
                     name: volume.name.clone(),
                     moved: before.primary.as_ref().is_some_and(in_domain),
-                    lost: lost.contains(id),
+                    lost: lost.binary_search(id).is_ok(),
                     epoch: before.epoch,
                     in_sync_before: before.in_sync.clone(),
                     in_sync_after: nodes(&volume.opened_set),

@@ -127,7 +127,7 @@ impl Catalog {
                 false => mark.restored_with_all,
             };
         }
-        if was_last && volume.served && self.unproven.insert(id) {
+        if was_last && volume.served && self.unproven.insert(id).is_none() {
             self.evidence.stranded.entry(id).or_default();
             self.relocations.remove(&id);
         }

@@ -112,12 +112,15 @@ impl Catalog {
 
     /// The earlier process of the same store is gone: it is primary no more, and nobody has to wait for it.
     fn end_process(&mut self, replica: ReplicaId) {
-        for volume in self
+        let led = self
             .volumes
-            .values_mut()
-            .filter(|volume| volume.primary == Some(replica))
-        {
-            volume.end_released();
+            .iter()
+            .filter(|(_, volume)| volume.primary == Some(replica));
+        let led: Vec<VolumeId> = led.map(|(id, _)| *id).collect();
+        for id in led {
+            if let Some(volume) = self.volumes.get_mut(&id) {
+                volume.end_released();
+            }
         }
     }
 

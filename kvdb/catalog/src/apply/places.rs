@@ -154,7 +154,7 @@ impl Catalog {
     /// would not.
     pub(super) fn end_moves_without_goal(&mut self) {
         let (volumes, rebooted) = (&self.volumes, &self.rebooted);
-        self.relocations.retain(|id, relocation| {
+        let over = self.relocations.iter().filter(|&(id, relocation)| {
             let is_goal = |replica: &ReplicaId| replica.node == relocation.to;
             let lost_power = rebooted
                 .get(id)
@@ -162,8 +162,12 @@ impl Catalog {
             let is_member = volumes
                 .get(id)
                 .is_some_and(|volume| volume.in_sync.iter().any(is_goal));
-            is_member && !lost_power
+            !is_member || lost_power
         });
+        let over: Vec<VolumeId> = over.map(|(id, _)| *id).collect();
+        for id in over {
+            self.relocations.remove(&id);
+        }
     }
 
     /// Refuses a node that could not serve the volume: it holds no replica, or its domain is not active.

@@ -51,9 +51,9 @@ impl Catalog {
         );
         // Whatever this node takes part in from now on has a newer epoch than any removal before: whoever hears of one late can tell.
         let epoch = self.epoch_after(volume.epoch)?;
+        self.volumes.set_replica(id, node, true);
         let volume = self.volume_mut(id)?;
         volume.epoch = epoch;
-        volume.replicas.insert(node);
         self.note_protection(id, at_ms);
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -74,8 +74,8 @@ impl Catalog {
             volume.name,
             self.node_name(node)
         );
+        self.volumes.set_replica(id, node, false);
         let volume = self.volume_mut(id)?;
-        volume.replicas.remove(&node);
         // The new epoch ends what was asked for on its behalf, also where it is a joiner.
         volume.epoch = epoch;
         volume.remove(|replica| is_there(&replica));

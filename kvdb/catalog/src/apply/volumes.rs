@@ -19,7 +19,7 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         check_name("volume", name)?;
-        if self.volumes.values().any(|volume| volume.name == name) {
+        if self.volumes.named(name).is_some() {
             return Err(Refusal::VolumeExists(name.to_owned()));
         }
         self.check_volume(bytes, block_bytes, policy)?;
@@ -234,12 +234,7 @@ impl Catalog {
     /// The nodes of a domain that may hold replicas, the best for a new one first.
     pub(super) fn best_places(&self, domain: DomainId) -> Vec<NodeId> {
         let nodes = self.nodes_with_store(domain);
-        let rank = |id: NodeId| {
-            self.volumes
-                .values()
-                .filter(|volume| volume.replicas.contains(&id))
-                .count()
-        };
+        let rank = |id: NodeId| self.volumes.replicas_on(id);
         let mut ranked: Vec<_> = nodes
             .map(|(id, node)| {
                 let is_off = self.declared_off.contains(&id);

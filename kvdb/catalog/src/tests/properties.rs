@@ -298,9 +298,7 @@ proptest! {
     fn the_rules_hold_after_any_sequence_of_commands(steps in proptest::collection::vec(step(), 1..120)) {
         let mut cluster = Cluster::with_volume();
         cluster.done(started(4, 4, 1));
-        for volume in cluster.catalog.volumes.values_mut() {
-            volume.policy.durability = Durability::Flush;
-        }
+        cluster.catalog.volumes.get_mut(&super::DEMO).unwrap().policy.durability = Durability::Flush;
         let mut copy = cluster.catalog.clone();
         for (number, step) in steps.iter().enumerate() {
             let before = cluster.catalog.clone();
