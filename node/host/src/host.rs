@@ -4,6 +4,7 @@ mod chores;
 mod closed;
 mod marks;
 mod measured;
+mod news;
 mod opening;
 mod schedule;
 mod scrub;
@@ -16,6 +17,7 @@ use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
 use crate::status::{FaultKind, VolumeStatus};
+use crate::turns::Turns;
 use crate::wire::Malformed;
 use bytes::Bytes;
 use chores::Chores;
@@ -92,6 +94,7 @@ pub struct Host<D: Disk, R> {
     completions: Vec<(OpId, io::Result<isthmus_journal::Done>)>,
     pace: Pace,
     questions: QuestionNumbers,
+    turns: Turns,
     marking: Marking,
     journal_failed: bool,
     /// Replicas whose extents are damaged: they are made anew once the set is without them.
@@ -120,6 +123,7 @@ macro_rules! context {
             journal_reserve: $host.journal_reserve,
             pace: &mut $host.pace,
             questions: &mut $host.questions,
+            turns: &mut $host.turns,
         }
     };
 }
@@ -201,6 +205,7 @@ impl<D: Disk, R> Host<D, R> {
             completions: Vec::new(),
             pace: Pace::default(),
             questions: QuestionNumbers::default(),
+            turns: Turns::default(),
             marking: Marking::default(),
             journal_failed: false,
             damaged,
@@ -215,6 +220,12 @@ impl<D: Disk, R> Host<D, R> {
     #[must_use]
     pub fn me(&self) -> ReplicaId {
         self.me
+    }
+
+    /// For how long its grants last.
+    #[must_use]
+    pub fn lease(&self) -> std::time::Duration {
+        self.settings.lease
     }
 
     /// The mirrors, to look at.
@@ -237,14 +248,18 @@ impl<D: Disk, R> Host<D, R> {
     /// kvdb has committed something: makes, removes and informs replicas. To be called only from when kvdb has noted this start of
     /// the node (`NodeStarted`) on.
     pub fn on_catalog(&mut self, now: Time, catalog: Arc<Catalog>, outputs: &mut Outputs<R>) {
-        if let Some(volume) = self.behind_its_mark(&catalog) {
+        let concerned = self.concerned_by(&catalog);
+        if let Some(volume) = self.behind_its_mark(&catalog, &concerned) {
             outputs.went_back = Some(volume);
             return;
         }
         self.catalog = Arc::clone(&catalog);
-        let gone: Vec<VolumeId> = self
-            .mirrors
-            .keys()
+        let unseen = self.schedule.unseen();
+        unseen.by_catalog.clear();
+        unseen.by_marks.extend(&concerned);
+        let gone: Vec<VolumeId> = concerned
+            .iter()
+            .filter(|volume| self.mirrors.contains_key(volume))
             .chain(self.closed.keys())
             .filter(|volume| catalog.was_deleted(**volume) || self.was_removed(&catalog, **volume))
             .copied()
@@ -252,7 +267,10 @@ impl<D: Disk, R> Host<D, R> {
         for volume in gone {
             self.remove(volume, outputs);
         }
-        for (volume, record) in &catalog.volumes {
+        for (volume, record) in concerned
+            .iter()
+            .filter_map(|id| catalog.volumes.get_key_value(id))
+        {
             self.follow(now, &catalog, *volume, record, outputs);
         }
     }
@@ -505,9 +523,22 @@ impl<D: Disk, R> Host<D, R> {
         outputs: &mut Outputs<R>,
     ) {
         // That catalog comes as news, too, and ends this host: until then it is no grant.
-        let catalog = catalog.filter(|catalog| self.behind_its_mark(catalog).is_none());
-        self.wake_all();
-        for (volume, mirror) in &mut self.mirrors {
+        let catalog = catalog.filter(|catalog| {
+            let concerned = self.concerned_by(catalog);
+            self.behind_its_mark(catalog, &concerned).is_none()
+        });
+        // Only primaries take it, and each of them is awake or waits for its next tick.
+        let active: BTreeSet<VolumeId> = self
+            .schedule
+            .ticks
+            .volumes()
+            .chain(self.schedule.awake())
+            .collect();
+        for volume in &active {
+            let Some(mirror) = self.mirrors.get_mut(volume) else {
+                continue;
+            };
+            self.schedule.wake(*volume);
             let epoch = mirror.engine().configuration().epoch;
             let record = catalog.and_then(|catalog| catalog.volumes.get(volume));
             let confirmed = record
@@ -526,6 +557,7 @@ impl<D: Disk, R> Host<D, R> {
             .filter_map(|volume| self.mirrors.get(&volume)?.deadline())
             .chain(self.schedule.ticks.first())
             .chain(scrub.map(|due| due.max(self.next_scrub)))
+            .chain(self.turns.deadline())
             .chain(self.next_making())
             .min()
     }
@@ -537,6 +569,7 @@ impl<D: Disk, R> Host<D, R> {
         self.look_at_chores(now, outputs);
         self.make_again(now, outputs);
         self.scrub(now);
+        self.call_turns(now, outputs);
         self.schedule.wake_due(now);
         self.each_awake(|host, volume| {
             if let Some(mirror) = host.mirrors.get_mut(&volume)
@@ -558,6 +591,16 @@ impl<D: Disk, R> Host<D, R> {
         at_once |= self.make_room(now, outputs);
         self.let_sleep();
         at_once
+    }
+
+    /// Lets volumes begin that have waited for their turn to bring a replica back.
+    fn call_turns(&mut self, now: Time, outputs: &mut Outputs<R>) {
+        while let Some(volume) = self.turns.next_called(now) {
+            if let Some(mirror) = self.mirrors.get_mut(&volume) {
+                self.schedule.wake(volume);
+                mirror.tell_wanted(context!(self, now, outputs));
+            }
+        }
     }
 
     /// Calls `act` for each volume that is awake, in order, those included that it wakes behind the present one.
@@ -591,7 +634,10 @@ impl<D: Disk, R> Host<D, R> {
                 continue;
             };
             self.schedule.ticks.set(volume, mirror.deadline());
-            self.schedule.scrubs.set(volume, mirror.next_scrub());
+            let is_urgent = mirror.awaits_first_comparison();
+            self.schedule
+                .scrubs
+                .set(volume, mirror.next_scrub().map(|at| (at, is_urgent)));
             if mirror.is_awake() {
                 self.schedule.wake(volume);
             }

@@ -49,6 +49,7 @@ use crate::output::{OutgoingFrame, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
 use crate::status::{CopyProgress, Overwritten, ReplicaFault, VolumeStatus};
+use crate::turns::Turns;
 use crate::wire::Payload;
 use answering::{Answering, Joining, SourceRead};
 use attachment::Waiter;
@@ -84,6 +85,8 @@ pub struct Context<'a, R> {
     pub(crate) pace: &'a mut Pace,
     /// The numbers of questions to other nodes.
     pub(crate) questions: &'a mut QuestionNumbers,
+    /// Who may begin to bring a replica back.
+    pub(crate) turns: &'a mut Turns,
 }
 
 impl<R> Context<'_, R> {

@@ -117,6 +117,7 @@ impl<D: Disk, R> Host<D, R> {
             .partition(|volume| was_served(volume) && self.may_be_counted_on(**volume));
         self.unmade = missed;
         self.closed.retain(|volume, _| !again.contains(volume));
+        self.schedule.wake_all(again.into_iter());
         self.on_catalog(now, Arc::clone(&self.catalog), outputs);
     }
 }

@@ -7,6 +7,7 @@ use isthmus_catalog::{Catalog, Command, Holding, Level, Sighting, VolumeRecord};
 use isthmus_engine::{Position, Proposal, Time, VolumeId};
 use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// From one command with marks to the next.
@@ -25,14 +26,20 @@ pub(super) struct Marking {
 }
 
 impl<D: Disk, R> Host<D, R> {
-    /// A volume whose replica here lacks what kvdb knows it to have held.
-    pub(super) fn behind_its_mark(&self, catalog: &Catalog) -> Option<VolumeId> {
+    /// One of these volumes whose replica here lacks what kvdb knows it to have held.
+    pub(super) fn behind_its_mark(
+        &self,
+        catalog: &Catalog,
+        volumes: &BTreeSet<VolumeId>,
+    ) -> Option<VolumeId> {
         if Mutation::IgnoreMarks.is_on() {
             return None;
         }
-        let mut marks = catalog.evidence.marks.iter();
+        let mut marks = volumes
+            .iter()
+            .filter_map(|id| catalog.evidence.marks.get_key_value(id));
         let behind = marks.find(|(volume, mark)| {
-            let record = catalog.volumes.get(volume);
+            let record = catalog.volumes.get(*volume);
             let Some(record) = record.filter(|record| record.opened_set.contains(&self.me)) else {
                 return false;
             };
@@ -94,12 +101,17 @@ impl<D: Disk, R> Host<D, R> {
         if now < self.marking.due || self.catalog.level == Level::FIRST {
             return None;
         }
-        let (volumes, first) = (&self.catalog.volumes, VolumeId(self.marking.first));
-        let sightings: Vec<_> = (volumes.range(first..).chain(volumes.range(..first)))
+        let volumes = std::mem::take(&mut self.schedule.unseen().by_marks);
+        let first = VolumeId(self.marking.first);
+        let mut sightings: Vec<_> = (volumes.range(first..).chain(volumes.range(..first)))
+            .filter_map(|id| self.catalog.volumes.get_key_value(id))
             .filter(|(_, record)| record.replicas.contains(&self.me.node))
             .filter_map(|(id, record)| Some((*id, record.epoch, self.sighting(*id, record)?)))
-            .take(SIGHTINGS_MAX)
             .collect();
+        self.schedule.looks += volumes.len() as u64;
+        // Until a catalog shows that it has arrived.
+        (self.schedule.unseen().by_marks).extend(sightings.iter().map(|(id, ..)| id));
+        sightings.truncate(SIGHTINGS_MAX);
         self.marking.due = now + LOOK_PERIOD;
         self.marking = Marking {
             first: sightings.last()?.0.0 + 1,

@@ -1,5 +1,6 @@
 //! Which volumes have something to do, and when the others will: a volume that is idle costs nothing.
 
+use super::scrub::ScrubQueue;
 use isthmus_engine::{Time, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -12,7 +13,21 @@ pub(super) struct Schedule {
     /// When time matters to whom.
     pub(super) ticks: Alarms,
     /// When an extent of whom may be read to find bad blocks.
-    pub(super) scrubs: Alarms,
+    pub(super) scrubs: ScrubQueue,
+    /// These were awake, and are not in `unseen` yet.
+    stirred: BTreeSet<VolumeId>,
+    unseen: Unseen,
+    /// How often a volume was looked at.
+    pub(super) looks: u64,
+}
+
+/// Volumes that may have changed since they were last looked at for something. A replica changes only while it is awake.
+#[derive(Debug, Default)]
+pub(super) struct Unseen {
+    /// Since they were held against a catalog.
+    pub(super) by_catalog: BTreeSet<VolumeId>,
+    /// Since kvdb was found to know all that they hold.
+    pub(super) by_marks: BTreeSet<VolumeId>,
 }
 
 impl Schedule {
@@ -46,7 +61,18 @@ impl Schedule {
 
     /// Takes all that are awake: each is to be put back or given its alarms.
     pub(super) fn take_awake(&mut self) -> BTreeSet<VolumeId> {
+        self.looks += self.awake.len() as u64;
+        self.stirred.extend(&self.awake);
         std::mem::take(&mut self.awake)
+    }
+
+    /// Who may have changed, up to now.
+    pub(super) fn unseen(&mut self) -> &mut Unseen {
+        for volume in std::mem::take(&mut self.stirred).union(&self.awake) {
+            self.unseen.by_catalog.insert(*volume);
+            self.unseen.by_marks.insert(*volume);
+        }
+        &mut self.unseen
     }
 
     /// The volume is gone.
@@ -87,10 +113,9 @@ impl Alarms {
         self.by_time.first().map(|(at, _)| *at)
     }
 
-    /// Those whose time has come.
-    pub(super) fn due(&self, now: Time) -> impl Iterator<Item = VolumeId> + '_ {
-        let due = self.by_time.iter().take_while(move |(at, _)| *at <= now);
-        due.map(|(_, volume)| *volume)
+    /// All that have a time.
+    pub(super) fn volumes(&self) -> impl ExactSizeIterator<Item = VolumeId> + '_ {
+        self.by_volume.keys().copied()
     }
 }
 

@@ -4,6 +4,8 @@ use super::Host;
 use crate::mirror::Mirror;
 use isthmus_engine::{Time, VolumeId};
 use isthmus_journal::Disk;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::time::Duration;
 
 /// How fast, and how often, all blocks are read to find bad ones.
@@ -42,13 +44,11 @@ impl<D: Disk, R> Host<D, R> {
         if now < self.next_scrub || self.scrub.bytes_per_second == 0 {
             return;
         }
-        let wants = |volume: &VolumeId| {
+        let next = self.schedule.scrubs.due(now, self.scrubbed).find(|volume| {
+            self.schedule.looks += 1;
             let due = self.mirrors.get(volume).and_then(Mirror::next_scrub);
             due.is_some_and(|due| due <= now)
-        };
-        let due = self.schedule.scrubs.due(now).filter(wants);
-        let may_wait = |volume: &VolumeId| !self.mirrors[volume].awaits_first_comparison();
-        let next = due.min_by_key(|volume| (may_wait(volume), *volume <= self.scrubbed, *volume));
+        });
         let Some(volume) = next else { return };
         self.scrubbed = volume;
         self.schedule.wake(volume);
@@ -57,5 +57,65 @@ impl<D: Disk, R> Host<D, R> {
             let takes = u128::from(bytes) * 1_000_000_000 / u128::from(self.scrub.bytes_per_second);
             self.next_scrub = now + Duration::from_nanos(u64::try_from(takes).unwrap_or(u64::MAX));
         }
+    }
+}
+
+/// When each volume may be read next. After a start all may at once, so those that are due are kept in the order of their turns.
+#[derive(Debug, Default)]
+pub(super) struct ScrubQueue {
+    /// With whether it is urgent.
+    by_volume: BTreeMap<VolumeId, (Time, bool)>,
+    by_time: BTreeSet<(Time, VolumeId)>,
+    /// Those that are due by `due_by`: the others, and the urgent ones.
+    due: [BTreeSet<VolumeId>; 2],
+    due_by: Time,
+}
+
+impl ScrubQueue {
+    /// Sets a volume's time and whether it is urgent, or that it has none.
+    pub(super) fn set(&mut self, volume: VolumeId, next: Option<(Time, bool)>) {
+        let before = match next {
+            Some(next) => self.by_volume.insert(volume, next),
+            None => self.by_volume.remove(&volume),
+        };
+        if before == next {
+            return;
+        }
+        if let Some((at, is_urgent)) = before {
+            self.by_time.remove(&(at, volume));
+            self.due[usize::from(is_urgent)].remove(&volume);
+        }
+        if let Some((at, is_urgent)) = next {
+            self.by_time.insert((at, volume));
+            if at <= self.due_by {
+                self.due[usize::from(is_urgent)].insert(volume);
+            }
+        }
+    }
+
+    /// The earliest.
+    pub(super) fn first(&self) -> Option<Time> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+
+    /// Those whose time has come: urgent ones first, and of each kind first those behind `last`.
+    fn due(&mut self, now: Time, last: VolumeId) -> impl Iterator<Item = VolumeId> + '_ {
+        if now > self.due_by {
+            let end_of = |time| (time, VolumeId(u64::MAX));
+            for (_, volume) in self
+                .by_time
+                .range((Excluded(end_of(self.due_by)), Included(end_of(now))))
+            {
+                let (_, is_urgent) = self.by_volume[volume];
+                self.due[usize::from(is_urgent)].insert(*volume);
+            }
+            self.due_by = now;
+        }
+        (self.due.iter().rev())
+            .flat_map(move |due| {
+                due.range((Excluded(last), Unbounded))
+                    .chain(due.range(..=last))
+            })
+            .copied()
     }
 }

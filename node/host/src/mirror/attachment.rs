@@ -80,16 +80,23 @@ impl<R> Mirror<R> {
     }
 
     /// A primary is wanted by clients, or by who moves it here; and without either, as long as a replica is to be brought back.
-    pub(super) fn tell_wanted(&mut self, context: &mut Context<'_, R>) {
+    pub(crate) fn tell_wanted(&mut self, context: &mut Context<'_, R>) {
         let wanted = match self.course {
             Course::Comes => true,
             Course::Leaves(_) => false,
             Course::Stays => {
                 let brings_back = self.yields_until.is_none() && self.engine.could_bring_back();
-                self.clients > 0 || !self.waiters.is_empty() || brings_back
+                self.clients > 0
+                    || !self.waiters.is_empty()
+                    || (brings_back
+                        && (self.engine.is_wanted()
+                            || context.turns.take(context.now, self.volume)))
             }
         };
         if wanted != self.engine.is_wanted() {
+            if !wanted {
+                context.turns.end(self.volume);
+            }
             self.with_engine(context, |engine, now, effects| {
                 engine.want(now, wanted, effects)
             });

@@ -15,6 +15,7 @@ mod figures;
 mod growth;
 mod journal;
 mod leases;
+mod many;
 mod resync;
 mod scattered;
 mod sick;
