@@ -1,5 +1,7 @@
 //! The cluster as this node reaches it: kvdb and its peers behind [`ClusterAccess`].
 
+pub mod pages;
+
 use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable, now_ms};
 use crate::diagnosis;
 use crate::domains::driver::UpdatesWaiting;
@@ -15,22 +17,24 @@ use crate::rollback::Alarms;
 use crate::serve::DataPath;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
-use bytes::Bytes;
 use isthmus_api::{KvdbView, LinkAction, NodeProblem, NodeRuntime};
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, Lineage, NodeTerms, Request, RequestId, starts_counted,
 };
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Admission, Kvdb};
+use pages::Span;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
 const OBSERVE_WITHIN: Duration = Duration::from_millis(500);
+/// So much longer for each replica of the node: one commit can give all of them work, and a node that is busy with that is not dead.
+const OBSERVE_PER_REPLICA: Duration = Duration::from_micros(100);
 
 /// Why a node does not answer that belongs to another cluster.
 const OF_OTHER_CLUSTER: &str = "it belongs to another cluster with the same id: decide which one counts, stop the nodes of the other one, and empty their data directories";
@@ -73,8 +77,8 @@ pub struct OwnState {
 
 impl OwnState {
     /// What this node says about itself now.
-    pub async fn runtime(&self) -> NodeRuntime {
-        let state = self.data_path.state().await;
+    pub async fn runtime(&self, span: Span) -> NodeRuntime {
+        let state = self.data_path.state(span).await;
         let space = self.space.now();
         NodeRuntime {
             node: self.store.node.0,
@@ -165,7 +169,7 @@ impl OwnState {
 pub struct Cluster {
     own: Arc<OwnState>,
     metrics: Arc<Metrics>,
-    /// What each said last.
+    /// What each said last, without its replicas.
     last: Mutex<Observations>,
 }
 
@@ -180,11 +184,32 @@ impl Cluster {
     }
 }
 
-/// Asks a peer what it says about itself.
-async fn ask(outlet: Outlet, peer: NodeId) -> Result<(NodeRuntime, u64), String> {
-    let begun = Instant::now();
+/// Asks a peer what it says about itself; with how long its first page took, in microseconds.
+async fn ask(
+    outlet: Outlet,
+    peer: NodeId,
+    span: Span,
+    within: Duration,
+) -> Result<(NodeRuntime, u64), String> {
+    let (begun, took, outlet) = (Instant::now(), &OnceLock::new(), &outlet);
+    let runtime = pages::gather(span, |page| async move {
+        let answer = ask_page(outlet, peer, page, within).await;
+        took.get_or_init(|| begun.elapsed());
+        answer
+    });
+    let runtime = runtime.await?;
+    let took = took.get().map_or(0, Duration::as_micros);
+    Ok((runtime, u64::try_from(took).unwrap_or(u64::MAX)))
+}
+
+async fn ask_page(
+    outlet: &Outlet,
+    peer: NodeId,
+    page: Span,
+    within: Duration,
+) -> Result<NodeRuntime, String> {
     let answer = outlet
-        .call(peer, SERVICE_RUNTIME, Bytes::new(), OBSERVE_WITHIN)
+        .call(peer, SERVICE_RUNTIME, page.encode(), within)
         .await;
     let answer = answer.map_err(|error| error.to_string())?;
     let runtime: NodeRuntime = serde_json::from_slice(&answer)
@@ -192,10 +217,7 @@ async fn ask(outlet: Outlet, peer: NodeId) -> Result<(NodeRuntime, u64), String>
     if runtime.node != peer.0 {
         return Err(format!("it says that it is node n{}", runtime.node));
     }
-    Ok((
-        runtime,
-        u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX),
-    ))
+    Ok(runtime)
 }
 
 impl ClusterAccess for Cluster {
@@ -226,24 +248,33 @@ impl ClusterAccess for Cluster {
     }
 
     async fn observe(&self) -> Observations {
+        self.observe_some(Span::ALL).await
+    }
+
+    async fn observe_some(&self, span: Span) -> Observations {
+        let catalog = self.local();
         let mut asked = JoinSet::new();
         for peer in self.own.neighbours.now().into_keys() {
             let outlet = self.own.outlet.clone();
-            asked.spawn(async move { (peer, ask(outlet, peer).await) });
+            let replicas = u32::try_from(catalog.volumes.replicas_on(peer)).unwrap_or(u32::MAX);
+            let within = OBSERVE_WITHIN + OBSERVE_PER_REPLICA * replicas;
+            asked.spawn(async move { (peer, ask(outlet, peer, span, within).await) });
         }
-        let own = self.own.runtime().await;
+        let own = pages::gather(span, |page| async move { Ok(self.own.runtime(page).await) }).await;
         let elsewhere = self.own.founding.elsewhere();
-        let mut answers = vec![(self.this_node(), Ok((own, 0)))];
+        let mut answers = vec![(self.this_node(), own.map(|own| (own, 0)))];
         while let Some(joined) = asked.join_next().await {
             answers.extend(joined.ok());
         }
         let mut last = self.last.lock();
         // Who is no member any more has nothing to say.
         last.retain(|node, _| answers.iter().any(|(asked, _)| asked == node));
+        let mut replicas = Vec::new();
         for (node, answer) in answers {
             let observation = last.entry(node).or_default();
             match answer {
-                Ok((runtime, round_trip_us)) => {
+                Ok((mut runtime, round_trip_us)) => {
+                    replicas.push((node, std::mem::take(&mut runtime.volumes)));
                     *observation = Observation {
                         runtime: Some(runtime),
                         heard_at_ms: Some(now_ms()),
@@ -265,11 +296,20 @@ impl ClusterAccess for Cluster {
                 }
             }
         }
-        last.clone()
+        let mut observations = last.clone();
+        for (node, volumes) in replicas {
+            if let Some(runtime) = observations
+                .get_mut(&node)
+                .and_then(|seen| seen.runtime.as_mut())
+            {
+                runtime.volumes = volumes;
+            }
+        }
+        observations
     }
 
     async fn own_runtime(&self) -> NodeRuntime {
-        self.own.runtime().await
+        self.own.runtime(Span::ALL).await
     }
 
     async fn metrics(&self) -> Arc<str> {

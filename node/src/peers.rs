@@ -1,6 +1,7 @@
 //! The node's place on the network: who gets what peers send, and how kvdb asks them.
 
 use crate::cluster::OwnState;
+use crate::cluster::pages::Span;
 use crate::limits::placing;
 use crate::replicas::detour;
 use crate::rollback::Alarm;
@@ -17,7 +18,7 @@ use tokio::runtime::Handle;
 
 /// kvdb's messages.
 const SERVICE_KVDB: u8 = 1;
-/// What the node says about itself: JSON of [`isthmus_api::NodeRuntime`].
+/// What the node says about itself and a [`Span`] of its replicas: JSON of [`isthmus_api::NodeRuntime`].
 pub const SERVICE_RUNTIME: u8 = 2;
 /// The applied catalog, if it is newer than the revision asked with (8 bytes, little-endian).
 pub const SERVICE_CATALOG: u8 = 3;
@@ -141,7 +142,7 @@ impl Handler for Switchboard {
         let answer = self.runtime.spawn(async move {
             match service {
                 SERVICE_KVDB => kvdb.serve(peer, request).await,
-                SERVICE_RUNTIME => serde_json::to_vec(&own.runtime().await)
+                SERVICE_RUNTIME => serde_json::to_vec(&own.runtime(Span::decode(&request)).await)
                     .map_or_else(|_| Bytes::new(), Bytes::from),
                 SERVICE_CATALOG => detour::newer_catalog(&kvdb, &request),
                 SERVICE_CONFIRM => kvdb.confirmed_catalog().await,

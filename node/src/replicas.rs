@@ -1,7 +1,7 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` (kvdb), `detour` (kvdb's news, also by a peer), `export_name` and `exports` (NBD), `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `detour` (kvdb's news, also by a peer), `export_name` and `exports` (NBD), `report` (what it says about itself).
 
 pub mod detour;
 pub mod export_name;
@@ -9,10 +9,12 @@ pub mod exports;
 mod host_loop;
 pub mod inputs;
 mod outputs;
+mod proposals;
 pub mod questions;
 mod report;
 
 use crate::clock;
+use crate::cluster::pages::Span;
 use crate::forwarding::{Clients, ForwardedExports, Taker};
 use crate::peers::Outlet;
 use crate::rollback::Alarms;
@@ -221,9 +223,9 @@ impl DataPath for Replicas {
         self.inputs.send(Input::SlowPeers(slow));
     }
 
-    fn state(&self) -> BoxFuture<'_, DataPathState> {
+    fn state(&self, span: Span) -> BoxFuture<'_, DataPathState> {
         let (answer, answered) = oneshot::channel();
-        self.inputs.send(Input::Report(answer));
+        self.inputs.send(Input::Report(span, answer));
         Box::pin(async move { answered.await.unwrap_or_default() })
     }
 

@@ -1,5 +1,6 @@
 //! The data path as the rest of the node sees it: volumes, their clients, and the frames between replicas.
 
+use crate::cluster::pages::Span;
 use bytes::Bytes;
 use isthmus_api::VolumeRuntime;
 use isthmus_engine::{NodeId, VolumeId};
@@ -18,7 +19,7 @@ pub struct DataPathState {
     /// It has acted on the catalog up to this revision: no volume serves by an older one, and no grant is renewed to a primary
     /// that was replaced by then.
     pub acted_on_revision: u64,
-    /// Its replicas, in the order of their volumes' ids.
+    /// The replicas that were asked for, in the order of their volumes' ids.
     pub volumes: Vec<VolumeRuntime>,
 }
 
@@ -54,7 +55,7 @@ pub trait DataPath: Send + Sync + 'static {
     /// The links to these peers are too slow for replicas behind them to stay in sync, those to all others are not. Must not block.
     fn slow_peers(&self, _slow: BTreeSet<NodeId>) {}
     /// What it does now. Must answer within about 300 ms, also while volumes are frozen: fences are proven by it.
-    fn state(&self) -> BoxFuture<'_, DataPathState>;
+    fn state(&self, span: Span) -> BoxFuture<'_, DataPathState>;
     /// The figures of up to `count` volumes behind `after`.
     fn figures(&self, _after: Option<VolumeId>, _count: usize) -> BoxFuture<'_, FiguresPage> {
         Box::pin(async { FiguresPage::default() })
@@ -76,7 +77,7 @@ impl NoReplicas {
 }
 
 impl DataPath for NoReplicas {
-    fn state(&self) -> BoxFuture<'_, DataPathState> {
+    fn state(&self, _span: Span) -> BoxFuture<'_, DataPathState> {
         let acted_on_revision = self.kvdb.catalog().revision;
         Box::pin(async move {
             DataPathState {

@@ -1,10 +1,11 @@
 //! The seam between the admin API (and the domain updates' driver) and the cluster.
 
+use crate::cluster::pages::Span;
 use crate::generation::Change;
 use crate::limits::placing::{Objections, Question};
-use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
+use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId, starts_counted};
-use isthmus_engine::NodeId;
+use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transport::Obstacle;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -19,7 +20,7 @@ pub struct Unavailable(pub String);
 /// What this node last heard of a node (itself too).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// What it said last, however long ago.
+    /// What it said last, however long ago; its replicas only if it answered just now, and only those that were asked for.
     pub runtime: Option<NodeRuntime>,
     /// When it said so, in ms since 1970 by this node's clock.
     pub heard_at_ms: Option<u64>,
@@ -34,6 +35,13 @@ pub struct Observation {
 }
 
 impl Observation {
+    /// What the node says about its replica of a volume, if it answered just now. Nodes list them in the order of their ids.
+    pub fn replica(&self, volume: VolumeId) -> Option<&VolumeRuntime> {
+        let replicas = &self.runtime.as_ref().filter(|_| self.answers)?.volumes;
+        let found = replicas.binary_search_by_key(&volume.0, |replica| replica.volume);
+        replicas.get(found.ok()?)
+    }
+
     /// What the node says, if it answered just now and its process is the one that the catalog counts on. One whose disk was replaced is not; nor
     /// is one that was started anew and whose start the catalog has not noted: it may have lost with its kernel's memory what the catalog
     /// takes it to hold, and it serves nothing before. Nor is one that has not compared its replicas with the catalog's marks yet (I13).
@@ -87,6 +95,11 @@ pub trait ClusterAccess: Send + Sync + 'static {
         nodes: BTreeSet<NodeId>,
         question: Question,
     ) -> impl Future<Output = Objections> + Send;
+
+    /// The same where only some replicas matter: others may be left out.
+    fn observe_some(&self, _span: Span) -> impl Future<Output = Observations> + Send {
+        self.observe()
+    }
 
     /// What this node tells Prometheus.
     fn metrics(&self) -> impl Future<Output = Arc<str>> + Send;

@@ -412,7 +412,7 @@ async fn check_links<A: ClusterAccess>(
     if api.cluster.link_action() != LinkAction::RefuseNew {
         return Ok(());
     }
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = reads::facts_of_nodes(api.cluster.as_ref()).await;
     let is_there = facts.volume_named(&wanted.name).is_ok();
     // A repetition is answered as the first try was; one that is there is refused for that.
     if is_there || earlier(&facts.catalog, id).is_some() {
@@ -486,19 +486,14 @@ pub async fn delete_volume<A: ClusterAccess>(
     let id = api.request_id(&headers)?;
     let cause = operator(&headers, input::reason_asked(why)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let found = catalog
-        .volumes
-        .iter()
-        .find(|(_, record)| record.name == name);
-    let Some((volume, _)) = found else {
+    let Some((volume, _)) = catalog.volumes.named(&name) else {
         // An earlier try of this very request may have deleted it, and its answer was lost on the way.
         return match earlier(&catalog, id) {
             Some(Answer::Done) => Ok(Json(VolumeDeleted { name })),
             _ => Err(HttpError::not_found(format!("volume {name} not found"))),
         };
     };
-    let volume = *volume;
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
     let command = match idle_epoch(&facts, volume) {
         Some(epoch) => Command::DeleteIdleVolume { volume, epoch },
         None => Command::DeleteVolume { volume },

@@ -132,16 +132,7 @@ impl Facts {
 
     /// What a node that answered just now says about its replica of a volume.
     pub fn runtime(&self, node: NodeId, volume: VolumeId) -> Option<&VolumeRuntime> {
-        let observation = self
-            .observations
-            .get(&node)
-            .filter(|observation| observation.answers)?;
-        observation
-            .runtime
-            .as_ref()?
-            .volumes
-            .iter()
-            .find(|runtime| runtime.volume == volume.0)
+        self.observations.get(&node)?.replica(volume)
     }
 
     /// Whether a node answers, and its replica of a volume is able to serve, as far as that is known.
@@ -174,12 +165,9 @@ pub fn volume_named<'a>(
     catalog: &'a Catalog,
     name: &str,
 ) -> Result<(VolumeId, &'a VolumeRecord), HttpError> {
-    let found = catalog
+    catalog
         .volumes
-        .iter()
-        .find(|(_, record)| record.name == name);
-    found
-        .map(|(id, record)| (*id, record))
+        .named(name)
         .ok_or_else(|| HttpError::not_found(format!("volume {name} not found")))
 }
 

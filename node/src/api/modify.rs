@@ -105,6 +105,6 @@ pub(super) async fn shown<A: ClusterAccess>(
     api: &Api<A>,
     name: &str,
 ) -> Result<Json<ObservedVolume>, HttpError> {
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = reads::facts_of_volume(api.cluster.as_ref(), name).await;
     reads::shown(&facts, name).map(Json)
 }

@@ -60,7 +60,7 @@ pub async fn unpublish<A: ClusterAccess>(
     let Asked {
         id, wanted, volume, ..
     } = asked::<A, UnpublishVolume>(&api, &name, &headers, &bytes).await?;
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
     let node = node_named(&facts.catalog, &wanted.node)?;
     // What is forwarded is attached at the primary.
     let served_by = match facts.catalog.volumes.get(&volume) {
@@ -186,7 +186,7 @@ pub async fn relocate_volume<A: ClusterAccess>(
     bytes: Bytes,
 ) -> Result<(StatusCode, Json<ObservedVolume>), HttpError> {
     let Asked { id, wanted, .. } = asked::<A, Relocate>(&api, &name, &headers, &bytes).await?;
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
     let (volume, record) = facts.volume_named(&name)?;
     let nodes = goals(&facts, &wanted.to)?;
     let to = goal(&facts, (volume, record), &nodes).map_err(|reason| {

@@ -5,6 +5,7 @@ use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::routes::Api;
 use crate::api::{domains, explain, failovers, links, nodes, verdict, volumes};
+use crate::cluster::pages::Span;
 use crate::metrics::listener::CONTENT_TYPE;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
@@ -21,8 +22,29 @@ use std::sync::Arc;
 
 /// What can be known now: confirmed where a majority answers, else what this node knows.
 pub async fn facts<A: ClusterAccess>(cluster: &A) -> Facts {
+    facts_within(cluster, Span::ALL).await
+}
+
+/// The same without what nodes say of their replicas.
+pub async fn facts_of_nodes<A: ClusterAccess>(cluster: &A) -> Facts {
+    facts_within(cluster, Span::NONE).await
+}
+
+/// The same with the replicas of one volume only.
+pub async fn facts_of_volume<A: ClusterAccess>(cluster: &A, name: &str) -> Facts {
+    let id = |catalog: &Catalog| catalog.volumes.named(name).map(|(id, _)| id);
+    let known = id(&cluster.local());
+    let mut facts = facts_within(cluster, known.map_or(Span::NONE, Span::of)).await;
+    if let Some(volume) = id(&facts.catalog).filter(|id| known != Some(*id)) {
+        // This node had not heard of it yet.
+        facts.observations = cluster.observe_some(Span::of(volume)).await;
+    }
+    facts
+}
+
+async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
     let (confirmed, observations) =
-        tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe());
+        tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe_some(span));
     let (catalog, confirmed) = match confirmed {
         Ok(catalog) => (catalog, true),
         Err(_) => (cluster.local(), false),
@@ -48,7 +70,9 @@ pub async fn cluster_domains<A: ClusterAccess>(
 pub async fn cluster_domain_updates<A: ClusterAccess>(
     State(api): State<Arc<Api<A>>>,
 ) -> Json<ClusterDomainUpdateList> {
-    Json(domains::updates(&facts(api.cluster.as_ref()).await))
+    Json(domains::updates(
+        &facts_of_nodes(api.cluster.as_ref()).await,
+    ))
 }
 
 /// GET /v1/volumes
@@ -69,7 +93,7 @@ pub async fn volume<A: ClusterAccess>(
     State(api): State<Arc<Api<A>>>,
     Path(name): Path<String>,
 ) -> Result<Json<ObservedVolume>, HttpError> {
-    let facts = facts(api.cluster.as_ref()).await;
+    let facts = facts_of_volume(api.cluster.as_ref(), &name).await;
     shown(&facts, &name).map(Json)
 }
 
@@ -125,7 +149,7 @@ pub async fn events<A: ClusterAccess>(
     wanted: Result<Query<Events>, QueryRejection>,
 ) -> Result<Json<EventList>, HttpError> {
     let Query(wanted) = wanted.map_err(|error| HttpError::field("after", error.body_text()))?;
-    let facts = facts(api.cluster.as_ref()).await;
+    let facts = facts_of_nodes(api.cluster.as_ref()).await;
     let audit = &facts.catalog.audit;
     let dropped = audit.len() >= Catalog::AUDIT_MAX;
     let oldest = audit.front().filter(|_| dropped);
@@ -154,17 +178,17 @@ pub async fn events<A: ClusterAccess>(
 pub async fn failover_list<A: ClusterAccess>(
     State(api): State<Arc<Api<A>>>,
 ) -> Json<FailoverReportList> {
-    Json(failovers::list(&facts(api.cluster.as_ref()).await))
+    Json(failovers::list(&facts_of_nodes(api.cluster.as_ref()).await))
 }
 
 /// GET /v1/nodes
 pub async fn node_list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<NodeList> {
-    Json(nodes::list(&facts(api.cluster.as_ref()).await))
+    Json(nodes::list(&facts_of_nodes(api.cluster.as_ref()).await))
 }
 
 /// GET /v1/links
 pub async fn link_list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<LinkList> {
-    Json(links::list(&facts(api.cluster.as_ref()).await))
+    Json(links::list(&facts_of_nodes(api.cluster.as_ref()).await))
 }
 
 /// GET /v1/node

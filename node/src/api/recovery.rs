@@ -152,7 +152,7 @@ pub async fn recover_volume<A: ClusterAccess>(
     let id = api.request_id(&headers)?;
     let wanted: RecoverVolume = input::body(&headers, &bytes)?;
     let cause = operator(&headers, input::reason(&wanted.reason)?);
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
     let (volume, record) = facts.volume_named(&name)?;
     let replicas: Vec<(NodeId, ReplicaEvidence)> = (record.replicas.iter())
         .map(|node| (*node, evidence(&facts, volume, record, *node)))

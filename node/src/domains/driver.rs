@@ -2,9 +2,12 @@
 
 use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms};
 use crate::clock;
+use crate::cluster::pages::Span;
 use crate::domains::step::{Step, Update, View};
 use crate::proposing::Proposer;
-use isthmus_catalog::{Answer, Catalog, Command, DomainUpdate, UpdateEnd, UpdateStatus};
+use isthmus_catalog::{
+    Answer, Catalog, Command, DomainUpdate, UpdateAction, UpdateEnd, UpdateStatus,
+};
 use isthmus_engine::NodeId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,9 +83,14 @@ impl<A: ClusterAccess> Driver<A> {
             self.waiting.keep(&BTreeSet::new());
             return;
         }
+        let span = needed(&cluster.local());
         let (catalog, observations) =
-            tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe());
+            tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe_some(span));
         let Ok(catalog) = catalog else { return };
+        if needed(&catalog) != span {
+            // A node that was not asked for its replicas must not pass for one that serves none.
+            return;
+        }
         let records: Vec<DomainUpdate> = in_progress(&catalog).cloned().collect();
         let names: BTreeSet<&str> = records.iter().map(|record| record.name.as_str()).collect();
         self.updates.retain(|name, _| names.contains(name.as_str()));
@@ -125,6 +133,14 @@ impl<A: ClusterAccess> Driver<A> {
                 tracing::info!(update = record.name, %unavailable, "domain update's step is tried again")
             }
         }
+    }
+}
+
+/// Only a fence is proven by what replicas do.
+fn needed(catalog: &Catalog) -> Span {
+    match in_progress(catalog).any(|update| update.action == UpdateAction::Deactivate) {
+        true => Span::ALL,
+        false => Span::NONE,
     }
 }
 

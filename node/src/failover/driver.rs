@@ -1,12 +1,13 @@
 //! Does what [`Watch`] finds, on the node that leads kvdb.
 
 use super::watch::{View, Watch};
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms};
+use crate::api::access::{ClusterAccess, Observations, SHOWN_WITHIN, now_ms};
 use crate::api::facts::Facts;
 use crate::clock;
+use crate::cluster::pages::Span;
 use crate::proposing::Proposer;
 use isthmus_catalog::failover::Policy;
-use isthmus_catalog::{Answer, Catalog, Command};
+use isthmus_catalog::{Answer, Catalog, Command, DomainRole, DomainState};
 use isthmus_engine::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ pub async fn drive<A: ClusterAccess>(cluster: Arc<A>, policy: Policy, client: u6
         proposer: Proposer::new(cluster, client),
         policy,
         watch: Watch::default(),
+        span: Span::NONE,
     };
     let mut period = tokio::time::interval(PERIOD);
     period.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -33,6 +35,8 @@ struct Driver<A> {
     proposer: Proposer<A>,
     policy: Policy,
     watch: Watch,
+    /// The replicas that the last round needed.
+    span: Span,
 }
 
 impl<A: ClusterAccess> Driver<A> {
@@ -46,13 +50,19 @@ impl<A: ClusterAccess> Driver<A> {
         if !self.policy.automatic && !has_something_open(&cluster.local()) {
             return;
         }
-        let (catalog, observations) =
-            tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe());
+        let (catalog, mut observations) = tokio::join!(
+            cluster.confirmed(SHOWN_WITHIN),
+            cluster.observe_some(self.span)
+        );
         let Ok(catalog) = catalog else {
             // Who can't confirm that it leads decides nothing, and counts anew.
             self.watch = Watch::default();
             return;
         };
+        let asked = std::mem::replace(&mut self.span, needed(&catalog, &observations));
+        if (asked, self.span) == (Span::NONE, Span::ALL) {
+            observations = cluster.observe().await;
+        }
         let facts = Facts {
             catalog,
             confirmed: true,
@@ -92,9 +102,24 @@ impl<A: ClusterAccess> Driver<A> {
     }
 }
 
+/// Replicas matter only while something is open, or an active site is silent.
+fn needed(catalog: &Catalog, observations: &Observations) -> Span {
+    let answers = |node| observations.get(&node).is_some_and(|seen| seen.answers);
+    let is_one_silent = catalog.domains.iter().any(|(id, domain)| {
+        (domain.role, domain.state) == (DomainRole::Data, DomainState::Active)
+            && !catalog.nodes_with_store(*id).any(|(node, _)| answers(node))
+    });
+    match is_one_silent || has_something_open(catalog) {
+        true => Span::ALL,
+        false => Span::NONE,
+    }
+}
+
 /// Whether something is open that needs a look although nothing is automatic: a move, or a report without its positions.
 fn has_something_open(catalog: &Catalog) -> bool {
-    let open = |volume: &isthmus_catalog::FailoverVolume| volume.committed_seq.is_none();
+    let open = |volume: &isthmus_catalog::FailoverVolume| {
+        volume.committed_seq.is_none() && catalog.volumes.contains_key(&volume.volume)
+    };
     let newest = catalog.failovers.back();
     !catalog.relocations.is_empty() || newest.is_some_and(|report| report.volumes.iter().any(open))
 }

@@ -111,11 +111,7 @@ fn hearing(view: &View<'_>) -> Hearing {
 }
 
 fn runtime(observations: &Observations, node: NodeId, volume: VolumeId) -> Option<&VolumeRuntime> {
-    let observation = observations
-        .get(&node)
-        .filter(|observation| observation.answers)?;
-    let volumes = &observation.runtime.as_ref()?.volumes;
-    volumes.iter().find(|runtime| runtime.volume == volume.0)
+    observations.get(&node)?.replica(volume)
 }
 
 /// Adds to the newest failover's report what its survivors know as committed, once they say so.

@@ -1,6 +1,7 @@
 //! The data path of a diskless node: an NBD server that forwards.
 
 use super::exports::ForwardedExports;
+use crate::cluster::pages::Span;
 use crate::peers::Outlet;
 use crate::replicas::{CLIENTS_MAX, detour};
 use crate::serve::{BoxFuture, DataPath, DataPathState};
@@ -77,7 +78,7 @@ impl DataPath for Diskless {
         Box::pin(self.exports.clients().tell(number))
     }
 
-    fn state(&self) -> BoxFuture<'_, DataPathState> {
+    fn state(&self, _span: Span) -> BoxFuture<'_, DataPathState> {
         let acted_on_revision = self.exports.acted_on_revision();
         Box::pin(async move {
             DataPathState {

@@ -2,6 +2,7 @@
 //! answer takes time in the number of volumes.
 
 use crate::cluster::OwnState;
+use crate::cluster::pages::Span;
 use crate::diagnosis;
 use crate::failover::watch::can_serve;
 use crate::peers::SERVICE_PLACING;
@@ -104,7 +105,12 @@ async fn unmade(own: &OwnState, volume: VolumeId) -> Option<NodeProblem> {
             sleep(LOOK_PAUSE).await;
         }
         if closed > 0 {
-            let mut all = own.data_path.state().await.volumes.into_iter();
+            let mut all = own
+                .data_path
+                .state(Span::of(volume))
+                .await
+                .volumes
+                .into_iter();
             if let Some(failed) = all.find(|it| it.volume == volume.0 && !can_serve(it)) {
                 return Some(diagnosis::unmade(&own.name, failed.reason));
             }

@@ -3,6 +3,7 @@
 //! Not at once: the same cause may have met the other site, and a node that serves is worth more than one that can't start.
 
 use crate::cluster::OwnState;
+use crate::cluster::pages::Span;
 use crate::limits::clients;
 use crate::limits::needs::KVDB_SEGMENT_BYTES;
 use isthmus_api::FaultKind;
@@ -50,7 +51,7 @@ pub async fn due(own: Arc<OwnState>) {
 }
 
 async fn has_failing_replica(own: &OwnState) -> bool {
-    let replicas = own.data_path.state().await.volumes.into_iter();
+    let replicas = own.data_path.state(Span::ALL).await.volumes.into_iter();
     replicas
         .filter_map(|it| it.disk.fault)
         .any(|fault| fault.kind == FaultKind::Failing)

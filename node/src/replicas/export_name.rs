@@ -24,8 +24,7 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         Some((volume_name, manner)) => (volume_name, Some(manner)),
         None => (name, None),
     };
-    let mut volumes = catalog.volumes.iter();
-    let Some((volume, record)) = volumes.find(|(_, record)| record.name == volume_name) else {
+    let Some((volume, record)) = catalog.volumes.named(volume_name) else {
         return Err(Refusal {
             kind: RefusalKind::Unknown,
             message: format!(
@@ -42,7 +41,7 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         });
     }
     Ok(Found {
-        volume: *volume,
+        volume,
         record,
         shares: manner.is_some(),
     })

@@ -1,12 +1,13 @@
 //! The host's loop: waits for inputs, hands all that are there to the host, lets it run, and does what it wants done.
 
 use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, Ticket};
+use super::proposals::Proposals;
 use super::report;
 use crate::clock;
 use crate::peers::Outlet;
 use crate::rollback::{Alarm, Alarms};
 use crate::serve::FiguresPage;
-use isthmus_catalog::{Catalog, Finding};
+use isthmus_catalog::{Catalog, Command, Finding};
 use isthmus_disk::FileDisk;
 use isthmus_engine::{Epoch, NodeId, Standing, Time, VolumeId};
 use isthmus_host::{Host, Lane, Outputs};
@@ -48,6 +49,7 @@ pub struct HostLoop {
     pub(super) crowded: BTreeSet<NodeId>,
     pub(super) clients: BTreeMap<VolumeId, BTreeMap<u64, Client>>,
     pub(super) outputs: Outputs<Ticket>,
+    pub(super) proposals: Proposals<Command>,
     /// Whether kvdb is being asked to confirm the catalog, and whether it must be asked once more after that.
     pub(super) confirming: bool,
     pub(super) confirm_again: bool,
@@ -92,6 +94,7 @@ impl HostLoop {
             crowded: BTreeSet::new(),
             clients: BTreeMap::new(),
             outputs: Outputs::default(),
+            proposals: Proposals::default(),
             confirming: false,
             confirm_again: false,
             catalog: Arc::default(),
@@ -229,11 +232,15 @@ impl HostLoop {
             // What came by a detour may be ahead of what kvdb brings here.
             Input::Catalog(catalog) if catalog.revision < self.catalog.revision => {}
             Input::Catalog(catalog) => {
+                let concerned = catalog.difference(&self.catalog);
                 self.catalog = Arc::clone(&catalog);
                 self.host.on_catalog(now, catalog, outputs);
-                self.send_away_who_is_not_let_in();
+                self.send_away_who_is_not_let_in(concerned);
             }
-            Input::Answer { volume, done } => self.host.on_answer(now, volume, done, outputs),
+            Input::Answer { volume, done } => {
+                self.proposals.on_answer();
+                self.host.on_answer(now, volume, done, outputs);
+            }
             Input::Confirmed { begun, catalog } => {
                 self.confirming = false;
                 self.host
@@ -257,9 +264,9 @@ impl HostLoop {
                     self.host.detach(now, volume, outputs);
                 }
             }
-            Input::Report(answer) => {
+            Input::Report(span, answer) => {
                 // Whoever asked may have gone.
-                let _ = answer.send(report::state(&self.host, now, self.catalog.revision));
+                let _ = answer.send(report::state(&self.host, now, self.catalog.revision, span));
             }
             Input::Figures {
                 after,
@@ -340,9 +347,9 @@ impl HostLoop {
             return false;
         };
         let now = clock::now();
-        let serving = self.host.status(now).iter().any(|volume| {
+        let serving = self.host.mirrors().values().any(|mirror| {
             matches!(
-                volume.standing,
+                mirror.engine().standing(now),
                 Standing::Promoting { .. } | Standing::Serving { .. } | Standing::Releasing
             )
         });

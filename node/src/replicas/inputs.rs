@@ -1,5 +1,6 @@
 //! Everything that reaches the host's loop.
 
+use crate::cluster::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
@@ -63,8 +64,8 @@ pub enum Input {
         request: ClientRequest,
         ticket: Ticket,
     },
-    /// What is known of the volumes?
-    Report(oneshot::Sender<DataPathState>),
+    /// What is known of these volumes?
+    Report(Span, oneshot::Sender<DataPathState>),
     /// Some volumes in figures.
     Figures {
         after: Option<VolumeId>,

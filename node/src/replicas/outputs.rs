@@ -3,6 +3,7 @@
 use super::host_loop::HostLoop;
 use super::inputs::{AttachError, Attached, Client, Served, Ticket, answer};
 use crate::clock;
+use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::{ClientError, Lane, Outcome, OutgoingFrame};
 use isthmus_nbd::{Connection, succeed};
@@ -45,14 +46,18 @@ impl HostLoop {
         }
         self.keep_memory(frames, replies);
         self.send_away(&demoted);
-        if !demoted.is_empty() {
+        for volume in &demoted {
             // Clients of a replica that was removed: one that is made in its place knows nothing of them.
-            let mirrors = self.host.mirrors();
-            self.clients
-                .retain(|volume, _| mirrors.contains_key(volume));
+            if !self.host.mirrors().contains_key(volume) {
+                self.clients.remove(volume);
+            }
         }
         for (volume, proposal) in std::mem::take(&mut self.outputs.proposals) {
-            self.propose(volume, proposal);
+            let command = self.host.command_for(volume, &proposal);
+            self.proposals.push(volume, command);
+        }
+        while let Some((volume, command)) = self.proposals.pop() {
+            self.propose(volume, command);
         }
         if std::mem::take(&mut self.outputs.confirm) {
             self.confirm();
@@ -101,8 +106,12 @@ impl HostLoop {
     /// Closes the connections of clients that other nodes forward and may forward no more: their domain is not active (I8), or the volume is
     /// published elsewhere. Where it is published to a node that forwards, also of those that came here before: once its client is let
     /// in, nobody else's requests are taken.
-    pub(super) fn send_away_who_is_not_let_in(&self) {
-        for volume in self.clients.keys() {
+    pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned) {
+        let volumes = match concerned {
+            Concerned::Volumes(volumes) => volumes,
+            Concerned::All => self.clients.keys().copied().collect(),
+        };
+        for volume in &volumes {
             for client in self.clients_of(*volume) {
                 if !self.is_welcome(*volume, client.came_to) {
                     client.connection.close(self.unwelcome(client.came_to));

@@ -7,17 +7,22 @@ use crate::clock;
 use crate::metrics::events;
 use crate::store::Store;
 use isthmus_catalog::{Answer, Catalog, Cause, Command};
-use isthmus_engine::{Proposal, VolumeId};
+use isthmus_engine::VolumeId;
 use isthmus_host::Overwritten;
 use std::time::{Duration, Instant};
 
 /// How long kvdb may take to confirm the catalog.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
+/// Each primary asks for confirmations at times of its own, and each confirmation is handed to all of them. So the more there are, the longer
+/// a read waits for others to ask: [`CONFIRM_PAUSE`] for so many.
+const PRIMARIES_PER_PAUSE: usize = 32;
+const CONFIRM_PAUSE: Duration = Duration::from_millis(1);
+/// But never longer than this part of a lease.
+const PAUSES_PER_LEASE: u32 = 8;
 
 impl HostLoop {
-    pub(super) fn propose(&self, volume: VolumeId, proposal: Proposal) {
+    pub(super) fn propose(&self, volume: VolumeId, command: Command) {
         let me = self.host.me();
-        let command = self.host.command_for(volume, &proposal);
         let cause = Cause {
             who: me.node.to_string(),
             why: String::new(),
@@ -94,8 +99,13 @@ impl HostLoop {
             return;
         }
         let (detour, inputs) = (self.detour.clone(), self.inputs.clone());
-        let begun = clock::now();
+        let pauses = u32::try_from(self.host.ticking() / PRIMARIES_PER_PAUSE).unwrap_or(u32::MAX);
+        let pause = (CONFIRM_PAUSE * pauses).min(self.host.lease() / PAUSES_PER_LEASE);
         self.runtime.spawn(async move {
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            let begun = clock::now();
             let catalog = detour.confirm(CONFIRM_WITHIN).await;
             inputs.send(Input::Confirmed { begun, catalog });
         });

@@ -2,6 +2,7 @@
 
 use super::inputs::Ticket;
 use crate::api::access::now_ms;
+use crate::cluster::pages::Span;
 use crate::serve::DataPathState;
 use isthmus_api::{
     ByteRange, Comparison, DiskState, FaultKind, Grant, Overwritten, ReplicaFault, ReplicaProgress,
@@ -12,14 +13,16 @@ use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time};
 use isthmus_host::{Host, VolumeStatus};
 use std::time::Duration;
 
-/// The state of all volumes, having acted on the catalog up to `revision`.
-pub fn state(host: &Host<FileDisk, Ticket>, now: Time, revision: u64) -> DataPathState {
+/// The state of some volumes, having acted on the catalog up to `revision`.
+pub fn state(host: &Host<FileDisk, Ticket>, now: Time, revision: u64, span: Span) -> DataPathState {
     let mut volumes: Vec<VolumeRuntime> = host
-        .status(now)
-        .iter()
-        .map(|status| runtime(status, now))
+        .mirrors()
+        .range(span.first..)
+        .take(span.count)
+        .map(|(_, mirror)| runtime(&mirror.status(now), now))
         .collect();
-    volumes.extend(host.closed().iter().map(|(volume, reason)| VolumeRuntime {
+    let closed = host.closed().range(span.first..).take(span.count);
+    volumes.extend(closed.map(|(volume, reason)| VolumeRuntime {
         volume: volume.0,
         epoch: (0, 0),
         role: VolumeRole::Stopped,
@@ -38,6 +41,7 @@ pub fn state(host: &Host<FileDisk, Ticket>, now: Time, revision: u64) -> DataPat
         disk: DiskState::default(),
     }));
     volumes.sort_by_key(|volume| volume.volume);
+    volumes.truncate(span.count);
     DataPathState {
         acted_on_revision: revision,
         volumes,

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-/// Lanes of one kind that a peer may have open: one for each volume that the two nodes share.
-const LANES_MAX: u32 = 4096;
+/// Lanes of one kind that a peer may have open: one for each volume that the two nodes share, and more than a cluster may have.
+const LANES_MAX: u32 = 16_384;
 
 /// Calls under way at once, in each direction.
 pub(crate) const CALLS_MAX: u32 = 64;
