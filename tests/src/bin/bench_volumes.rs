@@ -2,12 +2,14 @@
 //! in volumes of several sizes; memory and start-up with 100 idle volumes of 1 TiB. Prints tables in Markdown.
 //!
 //! `bench-volumes [SECONDS [VOLUMES]]`: how long each job runs (5), and how many idle volumes there are at most (1000).
+//!
+//! `bench-volumes growth [VOLUMES...]`: instead, how costs grow with the number of volumes (500 and 5000).
 
 use anyhow::{Context, ensure};
-use std::fs;
 use std::time::{Duration, Instant};
 use tests::bench::fio::{self, Job, Place};
 use tests::bench::foreground::{Foreground, Seen};
+use tests::bench::growth::{self, resident_bytes};
 use tests::bench::server::used_us;
 use tests::bench::volumes;
 use tests::cluster::config::Timing;
@@ -35,7 +37,9 @@ struct Row {
 }
 
 fn main() -> anyhow::Result<()> {
-    let numbers = std::env::args().skip(1).map(|word| {
+    let mut words = std::env::args().skip(1).peekable();
+    let is_growth = words.next_if_eq("growth").is_some();
+    let numbers = words.map(|word| {
         let number = word.parse::<u64>();
         number
             .ok()
@@ -43,6 +47,15 @@ fn main() -> anyhow::Result<()> {
             .with_context(|| format!("{word} is no count"))
     });
     let numbers = numbers.collect::<anyhow::Result<Vec<u64>>>()?;
+    if is_growth {
+        let counts = if numbers.is_empty() {
+            &[500, 5000]
+        } else {
+            &numbers[..]
+        };
+        print!("{}", growth::table(counts)?);
+        return Ok(());
+    }
     let time = Duration::from_secs(numbers.first().copied().unwrap_or(5));
     let idle_max = numbers.get(1).copied().unwrap_or(1000) as usize;
     ensure!(
@@ -56,7 +69,7 @@ fn main() -> anyhow::Result<()> {
         "\nOne writer of 4 KiB, one request at a time, in the first {} MiB:\n",
         WINDOW_BYTES >> 20
     );
-    let (rows, started) = growth(time, idle_max)?;
+    let (rows, started) = one_writer(time, idle_max)?;
     print(&rows);
     println!("\n{started}");
     Ok(())
@@ -119,7 +132,7 @@ fn depth(cluster: &Cluster, time: Duration) -> anyhow::Result<Row> {
 }
 
 /// One writer, in volumes of several sizes and beside idle ones; and the start with 100 of 1 TiB.
-fn growth(time: Duration, idle_max: usize) -> anyhow::Result<(Vec<Row>, String)> {
+fn one_writer(time: Duration, idle_max: usize) -> anyhow::Result<(Vec<Row>, String)> {
     let mut cluster = cluster();
     let mut rows = Vec::new();
     for (index, (size, bytes)) in SIZES.into_iter().enumerate() {
@@ -187,15 +200,6 @@ fn start(cluster: &mut Cluster) -> anyhow::Result<String> {
         megabytes(Node::A1)?,
         megabytes(Node::B1)?,
     ))
-}
-
-fn resident_bytes(process: u32) -> anyhow::Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    kilobytes
-        .map(|kilobytes| kilobytes << 10)
-        .context("/proc has another format")
 }
 
 fn write(
