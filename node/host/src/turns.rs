@@ -7,8 +7,9 @@ use std::time::Duration;
 
 /// Turns at a time: enough to keep kvdb's commits in groups.
 const TURNS_MAX: usize = 64;
-/// A volume that takes longer goes on without a turn, so that a long or stuck resync keeps no other from beginning.
-const TURN: Duration = Duration::from_secs(2);
+/// A volume that takes longer goes on without a turn, so that a long or stuck resync keeps no other from beginning. Long enough
+/// that a busy machine does not begin them faster than it ends them.
+const TURN: Duration = Duration::from_secs(15);
 
 /// Who has a turn, and who waits for one.
 #[derive(Debug, Default)]
