@@ -70,7 +70,9 @@ fn read<T: serde::de::DeserializeOwned>(agent: &ureq::Agent, url: &str) -> anyho
     if !response.status().is_success() {
         bail!("{url}: HTTP status {}", response.status());
     }
-    Ok(response.body_mut().read_json()?)
+    // `read_json` asks for each byte by itself: too slow for a list of thousands of volumes.
+    let body = std::io::BufReader::new(response.body_mut().as_reader());
+    Ok(serde_json::from_reader(body)?)
 }
 
 fn create(agent: &ureq::Agent, address: &str, volume: &Volume) -> anyhow::Result<()> {
