@@ -150,3 +150,24 @@ async fn a_survivor_that_is_busy_or_has_just_started_is_waited_for() {
         assert_eq!(status, StatusCode::ACCEPTED, "{answer}");
     }
 }
+
+#[tokio::test]
+async fn a_node_whose_kvdb_has_stopped_is_no_survivor() {
+    let memory = with_volume().await;
+    let problems = vec![isthmus_api::NodeProblem {
+        node: "b1".into(),
+        kind: isthmus_api::NodeProblemKind::KvdbStopped,
+        reason: String::new(),
+        next: String::new(),
+    }];
+    memory.observations.lock().insert(
+        NodeId(2),
+        heard(NodeRuntime {
+            problems,
+            ..runtime(2)
+        }),
+    );
+    let path = "/v1/clusterdomains/site-a/deactivate";
+    let (status, error) = post(&memory, path, &id(2), json!({"accept_data_loss": true})).await;
+    assert_eq!(status, StatusCode::CONFLICT, "{error}");
+}
