@@ -1,4 +1,4 @@
-//! Whole clusters in one thread from one seed: one or two data nodes in each of two sites, each the real host (`node/host`: engine, journal and extents joined)
+//! Whole clusters in one thread from one seed: one or two data nodes in each of two sites, each the real host (`host`: engine, journal and extents joined)
 //! over a simulated disk, links that cut and reorder, clocks that drift, an operator, clients, and crashes of everything at any time.
 //! The checkers then say whether what the clients saw can be told from one correct disk.
 //!

@@ -59,7 +59,7 @@ const ARROWS: [(&str, &[&str]); 19] = [
 ];
 
 /// Crates that are synchronous and threadless: no runtime, no sockets, no clock.
-const BELOW_THE_RIM: [&str; 5] = ["engine", "journal", "volume", "kvdb/catalog", "node/host"];
+const BELOW_THE_RIM: [&str; 5] = ["engine", "journal", "volume", "kvdb/catalog", "host"];
 
 fn members() -> Vec<PathBuf> {
     let text = fs::read_to_string(workspace().join("Cargo.toml")).unwrap();

@@ -1,6 +1,6 @@
 //! The protocol of a mirrored volume as a model, explored exhaustively within bounds (crate `stateright`, breadth first).
 //!
-//! The code is not run here, its *rules* are: each step says what `engine`, `kvdb/catalog` or `node/host` would do, and every order of
+//! The code is not run here, its *rules* are: each step says what `engine`, `kvdb/catalog` or `host` would do, and every order of
 //! steps within the bounds is tried. The simulator runs the code, but only the orders that its seeds happen to give.
 //!
 //! Reading order: [`state`] (what there is), [`log`], [`action`] (what can happen), [`protocol`] (when, and what it does), [`replica`]
