@@ -1,6 +1,6 @@
 //! Nodes: as the cluster knows them, and what each says about itself.
 
-use crate::Comparison;
+use crate::comparison::Comparison;
 use crate::domains::DomainState;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;

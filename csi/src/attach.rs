@@ -20,7 +20,7 @@ pub mod process;
 pub mod requests;
 pub mod transmission;
 
-use crate::node::mounts;
+use crate::mounts;
 use device::Device;
 use kernel::NbdDevice;
 use loop_device::LoopDevice;

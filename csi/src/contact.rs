@@ -4,9 +4,7 @@
 //! for a lease again only when it is ready. So the driver ends, and the next process is not ready until it reaches a majority.
 
 use crate::cluster::{Cluster, Trouble};
-use crate::identity::Driver;
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Few, for each makes a node ask all the others; more than one, so that an election ends nothing.
@@ -39,27 +37,17 @@ impl Contact {
         Ok(())
     }
 
-    fn why_lost(&self, cluster: &Cluster) -> Option<anyhow::Error> {
+    /// The time between two checks.
+    pub fn period(&self) -> Duration {
+        self.limit / CHECKS_PER_LIMIT
+    }
+
+    /// Checks, and says why this controller has to end, if it has to.
+    pub fn why_lost(&self, cluster: &Cluster) -> Option<anyhow::Error> {
         let trouble = self.check(cluster).err()?;
         let silence = self.reached.lock().as_ref()?.elapsed();
         (silence >= self.limit).then(|| {
             anyhow::anyhow!("this controller ends so that another one takes over, after {} s without the cluster: {trouble}", silence.as_secs())
         })
-    }
-}
-
-/// Waits until the driver has lost the cluster, and says why; for ever if it is not to make way.
-pub async fn lost(driver: &Arc<Driver>) -> anyhow::Error {
-    let Some(contact) = &driver.contact else {
-        return std::future::pending().await;
-    };
-    loop {
-        let driver = Arc::clone(driver);
-        let check = move || driver.contact.as_ref()?.why_lost(&driver.cluster);
-        match tokio::task::spawn_blocking(check).await {
-            Ok(None) => tokio::time::sleep(contact.limit / CHECKS_PER_LIMIT).await,
-            Ok(Some(why)) => return why,
-            Err(error) => return error.into(),
-        }
     }
 }

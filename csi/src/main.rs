@@ -1,7 +1,7 @@
 //! `isthmus-csi`: the CSI driver, as controller, as node service, or both, on one Unix socket.
 //!
 //! Reading order: [`server`], [`identity`], [`controller`], [`node`], [`attach`]; what they share: [`cluster`] (the admin API),
-//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`log`].
+//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`mounts`], [`programs`], [`log`].
 
 mod attach;
 mod capabilities;
@@ -10,9 +10,11 @@ mod contact;
 mod controller;
 mod identity;
 mod log;
+mod mounts;
 mod names;
 mod node;
 mod parameters;
+mod programs;
 mod refusals;
 mod server;
 mod sizes;

@@ -1,14 +1,12 @@
 //! The node service: volumes on this machine. What it knows of them it asks of the kernel each time (mounts, loop devices), so that
 //! neither a restart nor a crash makes it wrong.
 //!
-//! Reading order: [`stage`], [`publish`], [`stats`], [`expand`], [`filesystem`], [`medium`], [`content`], [`mounts`], [`programs`].
+//! Reading order: [`stage`], [`publish`], [`stats`], [`expand`], [`filesystem`], [`medium`], [`content`].
 
 mod content;
 mod expand;
 pub mod filesystem;
 mod medium;
-pub mod mounts;
-pub mod programs;
 mod publish;
 mod stage;
 mod stats;

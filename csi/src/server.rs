@@ -4,7 +4,7 @@ mod authority;
 
 use crate::attach::{self, Attachments};
 use crate::cluster::Cluster;
-use crate::contact::{self, Contact};
+use crate::contact::Contact;
 use crate::controller::ControllerService;
 use crate::identity::{Driver, IdentityService};
 use crate::node::{Machine, NodeService, filesystem};
@@ -174,7 +174,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
     let mut served = pin!(router.serve_with_incoming_shutdown(connections, told));
     tokio::select! {
         result = &mut served => result?,
-        why = contact::lost(&driver) => return Err(why),
+        why = contact_lost(&driver) => return Err(why),
         () = end => {
             // The server is there to hear it.
             let _ = tell.send(());
@@ -186,6 +186,22 @@ async fn serve(options: Options) -> anyhow::Result<()> {
     }
     info!("ended; volumes stay attached");
     Ok(())
+}
+
+/// Waits until the driver has lost the cluster, and says why; for ever if it is not to make way.
+async fn contact_lost(driver: &Arc<Driver>) -> anyhow::Error {
+    let Some(contact) = &driver.contact else {
+        return std::future::pending().await;
+    };
+    loop {
+        let driver = Arc::clone(driver);
+        let check = move || driver.contact.as_ref()?.why_lost(&driver.cluster);
+        match tokio::task::spawn_blocking(check).await {
+            Ok(None) => tokio::time::sleep(contact.period()).await,
+            Ok(Some(why)) => return why,
+            Err(error) => return error.into(),
+        }
+    }
 }
 
 fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {

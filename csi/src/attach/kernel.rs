@@ -6,7 +6,7 @@
 
 use super::device::Device;
 use super::mark;
-use crate::node::programs;
+use crate::programs;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
 use std::fs::File;
 use std::io::{self, Read, Write};

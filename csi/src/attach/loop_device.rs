@@ -2,7 +2,7 @@
 
 use super::device::Device;
 use super::mark;
-use crate::node::mounts;
+use crate::mounts;
 use rustix::ioctl::{self, Getter, IntegerSetter, NoArg, Setter};
 use std::fs::File;
 use std::io;

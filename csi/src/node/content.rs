@@ -3,8 +3,8 @@
 
 mod traces;
 
-use super::programs;
 use crate::attach::nbd::allocation::{Allocation, Run};
+use crate::programs;
 use rustix::io::Errno;
 use std::fs::File;
 use std::io;

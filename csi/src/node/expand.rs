@@ -1,8 +1,9 @@
 //! Lets the device of a volume that was made larger, and its file system, grow while they are used.
 
 use super::stage::unlisted;
-use super::{Machine, filesystem, mounts, volume_id};
+use super::{Machine, filesystem, volume_id};
 use crate::capabilities;
+use crate::mounts;
 use crate::refusals::{needed, status};
 use crate::sizes::{Range, signed};
 use isthmus_csi_interface::v1::{NodeExpandVolumeRequest, NodeExpandVolumeResponse};

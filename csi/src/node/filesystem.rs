@@ -2,9 +2,9 @@
 
 use super::content::Content;
 use super::medium::Medium;
-use super::programs;
 use crate::capabilities::FileSystem;
 use crate::parameters::FILE_SYSTEMS;
+use crate::programs;
 use rustix::fs::{Gid, Mode};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

@@ -4,10 +4,11 @@
 //! the note goes before the file system is mounted. While the note is there, and the volume is published to this node since the same time,
 //! nobody but that `mkfs` has written to it: what it left is made zeroes again. A file system that is whole never is.
 
+use super::Machine;
 use super::content::{self, Content, Empty};
-use super::{Machine, programs};
 use crate::attach::device::Device;
 use crate::attach::nbd::allocation::Allocation;
+use crate::programs;
 use crate::refusals::status;
 use isthmus_api::{Published, Volume};
 use rustix::ioctl::{self, Setter};

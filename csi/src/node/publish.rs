@@ -1,10 +1,11 @@
 //! Shows a staged volume where its user looks for it.
 
 use super::stage::{hide, is_at, show_device, staged_device, unlisted, untold, users};
-use super::{Machine, filesystem, mounts, path, volume_id};
+use super::{Machine, filesystem, path, volume_id};
 use crate::attach::device::Device;
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
+use crate::mounts;
 use crate::refusals::{needed, status};
 use isthmus_csi_interface::v1::{
     NodePublishVolumeRequest, NodePublishVolumeResponse, NodeUnpublishVolumeRequest,

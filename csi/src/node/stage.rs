@@ -2,11 +2,12 @@
 //! there as the file `volume`: so the kernel's list of mounts says what is staged, and where.
 
 use super::medium::{self, Medium, Note, published_to};
-use super::{Machine, filesystem, mounts, path, volume_id};
+use super::{Machine, filesystem, path, volume_id};
 use crate::attach::Wanted;
 use crate::attach::device::Device;
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
+use crate::mounts;
 use crate::parameters::{self, FS_TYPE};
 use crate::refusals::status;
 use isthmus_csi_interface::v1::{

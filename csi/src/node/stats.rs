@@ -1,9 +1,10 @@
 //! How full a volume is, and whether it is well.
 
 use super::stage::{is_at, staged_device, unlisted, untold};
-use super::{Machine, mounts, volume_id};
+use super::{Machine, volume_id};
 use crate::attach::device::Device;
 use crate::controller::describe;
+use crate::mounts;
 use crate::refusals::needed;
 use crate::sizes::signed;
 use isthmus_csi_interface::v1::volume_usage::Unit;
