@@ -1,4 +1,4 @@
-//! The admin API's types, as JSON: what `isthmusd` answers and what `domain-ctl` (and any other client) sends.
+//! The admin API's types, as JSON: what `isthmusd` answers and what it is sent; and the one [`client`] that all our programs use.
 //!
 //! Times are milliseconds of wall-clock time since 1970 (`*_ms`), for people; sizes are bytes. Whatever can be old says in
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
@@ -8,6 +8,7 @@
 //! compare what is said with what is described.
 
 pub mod caller;
+pub mod client;
 pub mod comparison;
 pub mod description;
 pub mod domains;
@@ -28,6 +29,7 @@ pub mod upgrade;
 pub mod volumes;
 
 pub use caller::CALLER_HEADER;
+pub use client::REQUEST_ID_HEADER;
 pub use comparison::{ByteRange, Comparison, MendVolume};
 pub use domains::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
@@ -60,7 +62,3 @@ pub use volumes::{
     Published, Relocate, Relocating, Replica, ReplicaState, ServiceState, UnpublishVolume, Volume,
     VolumeCreated, VolumeDeleted, VolumeList,
 };
-
-/// The header in which a client names a change, so that a repeat of it (also at another node) is applied once:
-/// 16 hex digits of the client's random number, `-`, and a decimal count.
-pub const REQUEST_ID_HEADER: &str = "isthmus-request-id";

@@ -1,26 +1,20 @@
-//! The cluster, by the admin API: its nodes are tried in turn, so that a dead one costs seconds, not an answer.
+//! The cluster, by the admin API: the calls that the driver needs, and its words for what goes wrong.
 //!
-//! Everything here blocks, and ends within seconds. A change carries an id that stays the same for all tries, so that the cluster
-//! applies it once.
+//! Everything here blocks, and ends within seconds.
 
+use isthmus_api::client::{
+    Cause, Client, ClientError, Method, Miss, Options, Refusal, Route, is_confirmed, segment,
+};
 use isthmus_api::{
-    ApiError, CALLER_HEADER, ChangePolicy, ClusterDomainsStatus, CreateVolume, DomainRole,
-    ExpandVolume, Node, NodeList, NodeRuntime, PublishVolume, REQUEST_ID_HEADER, UnpublishVolume,
-    Volume, VolumeCreated, VolumeDeleted, VolumeList,
+    ChangePolicy, ClusterDomainsStatus, CreateVolume, DomainRole, ExpandVolume, Node, NodeList,
+    NodeRuntime, PublishVolume, UnpublishVolume, Volume, VolumeCreated, VolumeDeleted, VolumeList,
 };
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fmt;
-use std::hash::{BuildHasher, Hasher};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
-use ureq::http::{Method, Request};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const READ_TIMEOUT: Duration = Duration::from_secs(3);
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-const ANSWER_BYTES_MAX: u64 = 64 << 20;
-const ADDRESSES_MAX: usize = 32;
+const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// Why the cluster did not do what it was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,30 +58,7 @@ impl fmt::Display for Trouble {
 /// A client of one cluster. Shared by all calls.
 #[derive(Debug)]
 pub struct Cluster {
-    addresses: Vec<String>,
-    agent: ureq::Agent,
-    /// Names this client in request ids.
-    random: u64,
-    changes: AtomicU64,
-    /// The address that answered last: it is tried first next time.
-    good: AtomicUsize,
-}
-
-/// What one node made of a request.
-enum Try {
-    Answered(serde_json::Value),
-    /// No other node would say otherwise.
-    Refused(Trouble),
-    /// This node could not; another may.
-    NotHere(String),
-}
-
-struct Question<'a> {
-    method: Method,
-    path: &'a str,
-    timeout: Duration,
-    id: Option<&'a str>,
-    body: Option<&'a str>,
+    client: Client,
 }
 
 impl Cluster {
@@ -96,41 +67,17 @@ impl Cluster {
     /// # Errors
     /// When an address is not `http://HOST:PORT`, or there are none or too many.
     pub fn new(addresses: &[String]) -> Result<Cluster, String> {
-        let addresses: Vec<String> = addresses
-            .iter()
-            .map(|address| address.trim().trim_end_matches('/').to_owned())
-            .filter(|address| !address.is_empty())
-            .collect();
-        if addresses.is_empty() || addresses.len() > ADDRESSES_MAX {
-            return Err(format!(
-                "--api needs 1 to {ADDRESSES_MAX} addresses, e.g. --api http://127.0.0.1:9440"
-            ));
-        }
-        if let Some(wrong) = addresses.iter().find(|text| !text.starts_with("http://")) {
-            return Err(format!(
-                "--api: '{wrong}' is no address: write http://HOST:PORT"
-            ));
-        }
-        let agent = ureq::Agent::config_builder()
-            .timeout_connect(Some(CONNECT_TIMEOUT))
-            .http_status_as_error(false)
-            .proxy(None)
-            .max_redirects(0)
-            .user_agent(concat!("isthmus-csi/", env!("CARGO_PKG_VERSION")))
-            .build()
-            .into();
-        Ok(Cluster {
-            addresses,
-            agent,
-            random: std::hash::RandomState::new().build_hasher().finish(),
-            changes: AtomicU64::new(0),
-            good: AtomicUsize::new(0),
-        })
+        let options = Options {
+            program: "isthmus-csi",
+            caller: "isthmus-csi".to_owned(),
+            silence_max: SILENCE_MAX,
+        };
+        Client::new(addresses, options).map(|client| Cluster { client })
     }
 
     /// The addresses, for a process that asks the same cluster.
     pub fn addresses(&self) -> &[String] {
-        &self.addresses
+        self.client.addresses()
     }
 
     /// One volume.
@@ -183,18 +130,8 @@ impl Cluster {
 
     /// What the node of the first address says about itself: the one on this machine.
     pub fn own_node(&self) -> Result<NodeRuntime, Trouble> {
-        let question = Question {
-            method: Method::GET,
-            path: "/v1/node",
-            timeout: READ_TIMEOUT,
-            id: None,
-            body: None,
-        };
-        match self.ask(&self.addresses[0], &question) {
-            Try::Answered(value) => decode(value),
-            Try::Refused(trouble) => Err(trouble),
-            Try::NotHere(why) => Err(Trouble::Unavailable(why)),
-        }
+        let answer = self.client.read_at_first("/v1/node");
+        decode(answer.map_err(|error| trouble(error, |why| why))?)
     }
 
     /// Makes a volume.
@@ -247,30 +184,12 @@ impl Cluster {
 
     /// Reads: the first answer that a majority confirmed (then true), else the first unconfirmed one.
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<(T, bool), Trouble> {
-        let question = Question {
-            method: Method::GET,
-            path,
-            timeout: READ_TIMEOUT,
-            id: None,
-            body: None,
-        };
-        let mut unconfirmed = None;
-        let mut silent = Vec::new();
-        for (index, address) in self.in_turn() {
-            match self.ask(address, &question) {
-                Try::Answered(value) if is_confirmed(&value) => {
-                    self.good.store(index, Ordering::Relaxed);
-                    return Ok((decode(value)?, true));
-                }
-                Try::Answered(value) => _ = unconfirmed.get_or_insert(value),
-                Try::Refused(trouble) => return Err(trouble),
-                Try::NotHere(why) => silent.push(why),
-            }
-        }
-        match unconfirmed {
-            Some(value) => Ok((decode(value)?, false)),
-            None => Err(nobody(&silent)),
-        }
+        let answer = self
+            .client
+            .read(path)
+            .map_err(|error| trouble(error, nobody))?;
+        let confirmed = is_confirmed(&answer);
+        Ok((decode(answer)?, confirmed))
     }
 
     /// Changes something once, however often it has to be tried.
@@ -284,112 +203,45 @@ impl Cluster {
             .map(serde_json::to_string)
             .transpose()
             .map_err(|error| Trouble::Invalid(error.to_string()))?;
-        let number = self.changes.fetch_add(1, Ordering::Relaxed);
-        let id = format!("{:016x}-{number}", self.random);
-        let question = Question {
-            method,
-            path,
-            timeout: CHANGE_TIMEOUT,
-            id: Some(&id),
-            body: body.as_deref(),
-        };
-        let mut silent = Vec::new();
-        for (index, address) in self.in_turn() {
-            match self.ask(address, &question) {
-                Try::Answered(value) => {
-                    self.good.store(index, Ordering::Relaxed);
-                    return decode(value);
-                }
-                Try::Refused(trouble) => return Err(trouble),
-                Try::NotHere(why) => silent.push(why),
-            }
-        }
-        Err(nobody(&silent))
-    }
-
-    /// All addresses with their index, the last good one first.
-    fn in_turn(&self) -> impl Iterator<Item = (usize, &String)> {
-        let count = self.addresses.len();
-        let first = self.good.load(Ordering::Relaxed);
-        (0..count)
-            .map(move |step| (first + step) % count)
-            .map(|index| (index, &self.addresses[index]))
-    }
-
-    fn ask(&self, address: &str, question: &Question<'_>) -> Try {
-        let mut request = Request::builder()
-            .method(question.method.clone())
-            .uri(format!("{address}{}", question.path));
-        if let Some(id) = question.id {
-            request = request.header(REQUEST_ID_HEADER, id);
-            request = request.header(CALLER_HEADER, "isthmus-csi");
-        }
-        if question.body.is_some() {
-            request = request.header("content-type", "application/json");
-        }
-        let not_here = |why: &dyn fmt::Display| Try::NotHere(format!("{address}: {why}"));
-        let request = match request.body(question.body.unwrap_or_default().to_owned()) {
-            Ok(request) => request,
-            Err(error) => return not_here(&error),
-        };
-        let bounded = self
-            .agent
-            .configure_request(request)
-            .timeout_global(Some(question.timeout))
-            .build();
-        let mut response = match self.agent.run(bounded) {
-            Ok(response) => response,
-            Err(error) => return not_here(&error),
-        };
-        let status = response.status().as_u16();
-        let text = response
-            .body_mut()
-            .with_config()
-            .limit(ANSWER_BYTES_MAX)
-            .read_to_string();
-        match text {
-            Ok(text) => understand(address, status, &text),
-            Err(error) => not_here(&error),
-        }
+        let answer = self.client.change(Route::InTurn, method, path, body);
+        decode(answer.map_err(|error| trouble(error, nobody))?)
     }
 }
 
-/// What an answer means.
-fn understand(address: &str, status: u16, text: &str) -> Try {
-    if (200..300).contains(&status) {
-        return match serde_json::from_str(text) {
-            Ok(value) => Try::Answered(value),
-            Err(error) => Try::NotHere(format!("{address}: its answer is no JSON ({error})")),
-        };
-    }
-    let Ok(refusal) = serde_json::from_str::<ApiError>(text) else {
-        return Try::NotHere(format!(
-            "{address}: HTTP status {status}; is an isthmusd's admin API there?"
-        ));
+/// What an error means. `unavailable` makes the message from why each node could not.
+fn trouble(error: ClientError, unavailable: fn(String) -> String) -> Trouble {
+    let misses = match error {
+        ClientError::Refused(refusal) => return refused(&refusal),
+        ClientError::Nobody(misses) => misses,
     };
-    let reason = refusal.to_string();
-    match status {
-        404 if refusal.error.starts_with("there is no /") => {
-            Try::Refused(Trouble::Outdated(format!(
-                "{reason}; this isthmusd is older than isthmus-csi: update the cluster's nodes"
-            )))
-        }
-        404 => Try::Refused(Trouble::Unknown(reason)),
-        409 => Try::Refused(Trouble::Conflict {
-            reason,
-            retry_after_seconds: refusal.retry_after_seconds,
-        }),
-        400..500 => Try::Refused(Trouble::Invalid(reason)),
-        _ => Try::NotHere(format!("{address}: {reason}")),
+    let mut each = Vec::new();
+    for miss @ Miss { address, cause } in &misses {
+        each.push(match cause {
+            Cause::UnknownPath(Refusal { error, .. }) => {
+                return Trouble::Outdated(format!(
+                    "{error}; this isthmusd is older than isthmus-csi: update the cluster's nodes"
+                ));
+            }
+            Cause::Foreign(status) => format!(
+                "{address}: HTTP status {}; is an isthmusd's admin API there?",
+                status.as_u16()
+            ),
+            Cause::NoAnswer(_) | Cause::Unable(_) => miss.to_string(),
+        });
     }
+    Trouble::Unavailable(unavailable(each.join(", ")))
 }
 
-/// Answers that do not say have nothing that could be old.
-fn is_confirmed(value: &serde_json::Value) -> bool {
-    value
-        .pointer("/observed/confirmed")
-        .and_then(serde_json::Value::as_bool)
-        .unwrap_or(true)
+fn refused(refusal: &Refusal) -> Trouble {
+    let reason = refusal.error.to_string();
+    match refusal.status.as_u16() {
+        404 => Trouble::Unknown(reason),
+        409 => Trouble::Conflict {
+            reason,
+            retry_after_seconds: refusal.error.retry_after_seconds,
+        },
+        _ => Trouble::Invalid(reason),
+    }
 }
 
 fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Trouble> {
@@ -400,48 +252,31 @@ fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Trouble> {
     })
 }
 
-fn nobody(silent: &[String]) -> Trouble {
-    Trouble::Unavailable(format!(
-        "no node of the cluster could do it: {}; start a node, or name the nodes' admin API addresses with --api",
-        silent.join(", ")
-    ))
+fn nobody(why: String) -> String {
+    format!(
+        "no node of the cluster could do it: {why}; start a node, or name the nodes' admin API addresses with --api"
+    )
 }
 
 fn below(name: &str, what: &str) -> String {
     format!("/v1/volumes/{}/{what}", segment(name))
 }
 
-/// A name as one segment of a path.
-fn segment(name: &str) -> String {
-    let mut text = String::new();
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => {
-                text.push(char::from(byte));
-            }
-            b'.' if name.len() > 2 => text.push('.'),
-            _ => text.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn refused(status: u16, text: &str) -> Trouble {
-        match understand("http://127.0.0.1:1", status, text) {
-            Try::Refused(trouble) => trouble,
-            Try::Answered(value) => panic!("answered {value}"),
-            Try::NotHere(why) => panic!("not here: {why}"),
+    fn refusal(status: u16, text: &str) -> Refusal {
+        Refusal {
+            status: status.try_into().unwrap(),
+            error: serde_json::from_str(text).unwrap(),
         }
     }
 
     #[test]
     fn a_conflict_says_how_many_seconds_are_left() {
         let text = r#"{"error":"volume x is published to a1","reason":"a1 may still serve it","next":"wait","retry_after_seconds":4}"#;
-        let trouble = refused(409, text);
+        let trouble = refused(&refusal(409, text));
         assert_eq!(
             trouble.to_string(),
             "volume x is published to a1: a1 may still serve it; wait (4 s left until then)"
@@ -451,15 +286,12 @@ mod tests {
     #[test]
     fn a_path_that_the_cluster_does_not_have_is_no_missing_volume() {
         let text = r#"{"error":"there is no /v1/volumes/x/publish in this API"}"#;
-        assert!(matches!(refused(404, text), Trouble::Outdated(_)));
+        let older = ClientError::Nobody(vec![Miss {
+            address: String::new(),
+            cause: Cause::UnknownPath(refusal(404, text)),
+        }]);
+        assert!(matches!(trouble(older, nobody), Trouble::Outdated(_)));
         let text = r#"{"error":"volume x not found"}"#;
-        assert!(matches!(refused(404, text), Trouble::Unknown(_)));
-    }
-
-    #[test]
-    fn a_name_stays_one_segment_of_a_path() {
-        assert_eq!(segment("pvc-1.a_b"), "pvc-1.a_b");
-        assert_eq!(segment("../x?y#z"), "..%2Fx%3Fy%23z");
-        assert_eq!(segment(".."), "%2E%2E");
+        assert!(matches!(refused(&refusal(404, text)), Trouble::Unknown(_)));
     }
 }

@@ -380,6 +380,19 @@ fn a_confirmed_answer_is_preferred_and_an_unconfirmed_one_is_marked() {
 }
 
 #[test]
+fn an_error_from_a_node_does_not_steer_the_terminal() {
+    for code in [409, 503] {
+        let api = stand_in(&[(DOMAINS, code, json!({"error": "a\u{1b}[2J\nb"}))]);
+        expect(
+            &run(&api.address, &["get", "cds"]),
+            1,
+            "",
+            "error: a\\u{1b}[2J\\nb\n",
+        );
+    }
+}
+
+#[test]
 fn nobody_there_is_an_error_that_names_who_was_tried() {
     let address = nobody();
     let output = run(&address, &["get", "volumes"]);

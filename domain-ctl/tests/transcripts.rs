@@ -9,6 +9,7 @@
 #[path = "support/stand_in.rs"]
 mod support;
 
+use isthmus_api::client::CHECK_PATH;
 use isthmus_api::description::Description;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -150,7 +151,9 @@ fn check_json(line: &str, output: &Output, api: &StandIn, description: &Descript
     }
     let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
     let seen = api.seen.lock().unwrap();
-    let (request, ..) = seen.last().unwrap();
+    // On a slow machine the client checks on the stand-in in between.
+    let is_meant = |request: &str| line.contains(" link") || !request.ends_with(CHECK_PATH);
+    let (request, ..) = seen.iter().rfind(|it| is_meant(&it.0)).unwrap();
     let (method, path) = request.split_once(' ').unwrap();
     let status = answers()
         .into_iter()

@@ -6,12 +6,12 @@ use crate::commands::NOTHING_FOUND;
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, timestamp};
+use isthmus_api::client::Method;
 use isthmus_api::{
     ApiError, ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
     DomainChange, DomainChanged, DomainRole, DomainState, SyncStatus, UpdateAction, UpdateStatus,
 };
 use std::time::{Duration, Instant};
-use ureq::http::Method;
 
 /// Where the domains are.
 const DOMAINS_PATH: &str = "/v1/clusterdomains";

@@ -5,9 +5,9 @@ use crate::client::{Client, segment, with_reason};
 use crate::commands::volumes::Described;
 use crate::failure::Failure;
 use crate::output;
+use isthmus_api::client::Method;
 use isthmus_api::{ApiError, NodeRemoved, ReplicaState, size};
 use std::time::{Duration, Instant};
-use ureq::http::Method;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 

@@ -5,8 +5,8 @@ use crate::client::{Client, segment};
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, timestamp};
+use isthmus_api::client::Method;
 use isthmus_api::{ApiError, FenceNode, Node, NodeFenced, NodeList};
-use ureq::http::Method;
 
 const NODES: Kind<Node> = Kind {
     headers: &[

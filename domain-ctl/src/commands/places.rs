@@ -5,11 +5,11 @@ use crate::client::{Client, segment};
 use crate::commands::volumes::Described;
 use crate::failure::Failure;
 use crate::output;
+use isthmus_api::client::Method;
 use isthmus_api::{
     ApiError, DomainRelocate, DomainRelocated, PublishVolume, Relocate, UnpublishVolume, Volume,
 };
 use std::time::{Duration, Instant};
-use ureq::http::Method;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 

@@ -5,6 +5,7 @@ use crate::client::{Client, segment};
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
+use isthmus_api::client::Method;
 use isthmus_api::{
     ApiError, KvdbSnapshot, KvdbStatus, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence,
     Status, VolumeList, VolumeRecovery,
@@ -14,7 +15,6 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use ureq::http::Method;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// Bytes of a file that can hold a copy of kvdb, at most.

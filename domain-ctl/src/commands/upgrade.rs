@@ -4,8 +4,8 @@ use crate::arguments::Upgrade as What;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
+use isthmus_api::client::Method;
 use isthmus_api::{FinishUpgrade, Upgrade};
-use ureq::http::Method;
 
 /// `upgrade status|finish`.
 pub fn run(client: &Client, what: &What) -> Result<(), Failure> {

@@ -6,12 +6,12 @@ use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
+use isthmus_api::client::Method;
 use isthmus_api::size;
 use isthmus_api::{
     ApiError, ChangePolicy, CreateVolume, ExpandVolume, MendVolume, Replica, ReplicaState, Volume,
     VolumeCreated, VolumeDeleted, VolumeList,
 };
-use ureq::http::Method;
 
 const VOLUMES: Kind<Volume> = Kind {
     headers: &[

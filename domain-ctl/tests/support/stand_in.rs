@@ -57,6 +57,10 @@ pub fn answer(
         }
         lines.push(line.trim_end().to_owned());
     }
+    if lines.is_empty() {
+        // The program ended while it began a check.
+        return;
+    }
     let header = |name: &str| {
         let found = lines.iter().find_map(|line| {
             let (key, value) = line.split_once(": ")?;
@@ -89,7 +93,11 @@ pub fn answer(
         }
     };
     let length = text.len();
-    write!(stream, "HTTP/1.1 {status} X\r\ncontent-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{text}").unwrap();
+    // Who has asked may have gone.
+    let _ = write!(
+        stream,
+        "HTTP/1.1 {status} X\r\ncontent-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{text}"
+    );
 }
 
 pub fn run(api: &str, arguments: &[&str]) -> Output {

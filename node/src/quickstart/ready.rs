@@ -2,28 +2,21 @@
 
 use crate::quickstart::Volume;
 use anyhow::{Context, bail};
-use isthmus_api::{
-    ApiError, CALLER_HEADER, CreateVolume, DomainState, Durability, OnPeerLoss, Status, VolumeList,
-};
+use isthmus_api::client::{Client, Method, Options, Route};
+use isthmus_api::{CreateVolume, DomainState, Durability, OnPeerLoss, Status, VolumeList};
 use std::time::{Duration, Instant};
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+const SILENCE_MAX: Duration = Duration::from_secs(6);
 
 /// Waits until the cluster at these API addresses is ready, and makes the volumes that are missing.
 ///
 /// # Errors
 /// One line: what is not ready after `within`, or why a volume can't be made.
 pub fn make(addresses: &[String], volumes: &[Volume], within: Duration) -> anyhow::Result<()> {
-    let agent: ureq::Agent = ureq::Agent::config_builder()
-        .timeout_global(Some(REQUEST_TIMEOUT))
-        .http_status_as_error(false)
-        .proxy(None)
-        .build()
-        .into();
     let end = Instant::now() + within;
     for address in addresses {
-        while let Err(missing) = is_ready(&agent, address) {
+        while let Err(missing) = is_ready(address) {
             if Instant::now() >= end {
                 bail!(
                     "the cluster is not ready after {} s: {missing:#}",
@@ -34,18 +27,18 @@ pub fn make(addresses: &[String], volumes: &[Volume], within: Duration) -> anyho
         }
     }
     let address = addresses.first().context("there is no node")?;
-    let there: VolumeList = read(&agent, &format!("{address}/v1/volumes"))?;
+    let there: VolumeList = read(address, "/v1/volumes")?;
     for volume in volumes
         .iter()
         .filter(|volume| !there.items.iter().any(|item| item.name == volume.name))
     {
-        create(&agent, address, volume)?;
+        create(address, volume)?;
     }
     Ok(())
 }
 
-fn is_ready(agent: &ureq::Agent, address: &str) -> anyhow::Result<()> {
-    let status: Status = read(agent, &format!("{address}/v1/status"))?;
+fn is_ready(address: &str) -> anyhow::Result<()> {
+    let status: Status = read(address, "/v1/status")?;
     if !status.observed.confirmed {
         bail!("kvdb has no majority yet");
     }
@@ -65,17 +58,27 @@ fn is_ready(agent: &ureq::Agent, address: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn read<T: serde::de::DeserializeOwned>(agent: &ureq::Agent, url: &str) -> anyhow::Result<T> {
-    let mut response = agent.get(url).call()?;
-    if !response.status().is_success() {
-        bail!("{url}: HTTP status {}", response.status());
-    }
-    // `read_json` asks for each byte by itself: too slow for a list of thousands of volumes.
-    let body = std::io::BufReader::new(response.body_mut().as_reader());
-    Ok(serde_json::from_reader(body)?)
+/// A client of this node alone: each has to be ready.
+fn client(address: &str) -> anyhow::Result<Client> {
+    let options = Options {
+        program: "isthmusd",
+        caller: "quickstart".to_owned(),
+        silence_max: SILENCE_MAX,
+    };
+    Client::new(&[address.to_owned()], options).map_err(anyhow::Error::msg)
 }
 
-fn create(agent: &ureq::Agent, address: &str, volume: &Volume) -> anyhow::Result<()> {
+fn read<T: serde::de::DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
+    match client(address)?.read(path) {
+        Ok(answer) => Ok(serde_json::from_value(answer)?),
+        Err(error) => match error.refusal() {
+            Some(refusal) => bail!("{address}{path}: HTTP status {}", refusal.status),
+            None => Err(error.into()),
+        },
+    }
+}
+
+fn create(address: &str, volume: &Volume) -> anyhow::Result<()> {
     let wanted = CreateVolume {
         name: volume.name.clone(),
         bytes: volume.bytes,
@@ -86,16 +89,13 @@ fn create(agent: &ureq::Agent, address: &str, volume: &Volume) -> anyhow::Result
         replicas_per_domain: 1,
         reason: String::new(),
     };
-    let mut response = agent
-        .post(&format!("{address}/v1/volumes"))
-        .header(CALLER_HEADER, "quickstart")
-        .send_json(&wanted)?;
-    if response.status().is_success() {
+    let body = Some(serde_json::to_string(&wanted)?);
+    let Err(error) = client(address)?.change(Route::InTurn, Method::POST, "/v1/volumes", body)
+    else {
         return Ok(());
+    };
+    match error.refusal() {
+        Some(refusal) => bail!("can't make volume {}: {}", volume.name, refusal.error),
+        None => Err(error.into()),
     }
-    let error: ApiError = response
-        .body_mut()
-        .read_json()
-        .unwrap_or_else(|_| ApiError::new(format!("HTTP status {}", response.status())));
-    bail!("can't make volume {}: {error}", volume.name)
 }

@@ -46,14 +46,10 @@ pub fn make(cluster: &Cluster, numbers: std::ops::Range<usize>, bytes: u64) -> a
         // A new volume's files hold a node's data thread up, and many of them its votes: then kvdb says so, and is asked again.
         for tried in 1.. {
             let made = http::post::<VolumeCreated>(at, "/v1/volumes", &volume);
-            let why = made
-                .as_ref()
-                .err()
-                .map(ToString::to_string)
-                .unwrap_or_default();
+            let status = made.as_ref().err().and_then(http::status);
             match made {
-                Err(_) if tried > 1 && why.contains(" 409 ") => break,
-                Err(_) if tried < TRIES && why.contains(" 503 ") => {}
+                Err(_) if tried > 1 && status == Some(409) => break,
+                Err(_) if tried < TRIES && status == Some(503) => {}
                 Err(error) => return Err(error),
                 Ok(_) => break,
             }

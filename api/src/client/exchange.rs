@@ -1,0 +1,118 @@
+//! One request to one node, on a connection of its own.
+
+use super::outcome::{Cause, ClientError, Outcome, Refusal};
+use crate::caller::CALLER_HEADER;
+use crate::error::ApiError;
+use std::time::Duration;
+use ureq::http::{Method, Request, StatusCode};
+
+/// The header in which a client names a change, so that a repeat of it (also at another node) is applied once:
+/// 16 hex digits of the client's random number, `-`, and a decimal count.
+pub const REQUEST_ID_HEADER: &str = "isthmus-request-id";
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const ANSWER_BYTES_MAX: u64 = 64 << 20;
+
+/// A name as one segment of a path.
+#[must_use]
+pub fn segment(name: &str) -> String {
+    let mut text = String::new();
+    for byte in name.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => {
+                text.push(char::from(byte));
+            }
+            b'.' if name.len() > 2 => text.push('.'),
+            _ => text.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    text
+}
+
+/// A request that is the same for each node.
+#[derive(Clone)]
+pub(super) struct Question {
+    pub program: &'static str,
+    pub path: String,
+    pub timeout: Duration,
+    /// None for a read.
+    pub change: Option<Change>,
+}
+
+#[derive(Clone)]
+pub(super) struct Change {
+    pub method: Method,
+    pub id: String,
+    pub caller: String,
+    pub body: Option<String>,
+}
+
+impl Question {
+    pub fn within(&self, timeout: Duration) -> Question {
+        Question {
+            timeout,
+            ..self.clone()
+        }
+    }
+
+    pub fn json(&self, address: &str) -> Outcome {
+        serde_json::from_str(&self.text(address)?).map_err(|error| {
+            ClientError::no_answer(address, format!("its answer is no JSON ({error})"))
+        })
+    }
+
+    pub fn text(&self, address: &str) -> Result<String, ClientError> {
+        let (status, text) = self.send(address).map_err(|error| match error {
+            ureq::Error::Http(malformed) => ClientError::no_answer(address, malformed),
+            error => ClientError::no_answer(address, error),
+        })?;
+        if status.is_success() {
+            return Ok(text);
+        }
+        let Ok(error) = serde_json::from_str::<ApiError>(&text) else {
+            return Err(ClientError::missed(address, Cause::Foreign(status)));
+        };
+        // All versions say so of a path that they do not have.
+        let is_unknown =
+            status == StatusCode::NOT_FOUND && error.error.starts_with("there is no /");
+        let refusal = Refusal { status, error };
+        Err(if is_unknown {
+            ClientError::missed(address, Cause::UnknownPath(refusal))
+        } else if status.is_client_error() {
+            ClientError::Refused(refusal)
+        } else {
+            ClientError::missed(address, Cause::Unable(refusal))
+        })
+    }
+
+    fn send(&self, address: &str) -> Result<(StatusCode, String), ureq::Error> {
+        let agent: ureq::Agent = ureq::Agent::config_builder()
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_global(Some(self.timeout))
+            .http_status_as_error(false)
+            .proxy(None)
+            .max_redirects(0)
+            .user_agent(format!("{}/{}", self.program, env!("CARGO_PKG_VERSION")))
+            .build()
+            .into();
+        let mut request = Request::builder().uri(format!("{address}{}", self.path));
+        if let Some(change) = &self.change {
+            request = request
+                .method(change.method.clone())
+                .header(REQUEST_ID_HEADER, &change.id)
+                .header(CALLER_HEADER, &change.caller);
+        }
+        let body = self.change.as_ref().and_then(|it| it.body.as_deref());
+        let mut response = match body {
+            Some(body) => agent.run(
+                request
+                    .header("content-type", "application/json")
+                    .body(body)?,
+            )?,
+            None => agent.run(request.body(())?)?,
+        };
+        let status = response.status();
+        let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX);
+        Ok((status, body.read_to_string()?))
+    }
+}

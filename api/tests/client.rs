@@ -1,0 +1,116 @@
+//! The client over real sockets, against stand-ins for nodes.
+#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
+
+use isthmus_api::client::{CHECK_PATH, Client, ClientError, Method, Options, Route, segment};
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+fn client(addresses: &[String]) -> Client {
+    let options = Options {
+        program: "test",
+        caller: "test".to_owned(),
+        silence_max: Duration::from_secs(2),
+    };
+    Client::new(addresses, options).unwrap()
+}
+
+/// Like the socket of a stopped process: the kernel takes requests, and nobody reads them.
+fn stopped() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    (listener, address)
+}
+
+/// Hands the head of each request to `serve`. Its address.
+fn node(mut serve: impl FnMut(String, TcpStream) + Send + 'static) -> String {
+    let (listener, address) = stopped();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().map(Result::unwrap) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            serve(head.join("\n"), stream);
+        }
+    });
+    address
+}
+
+fn reply(mut stream: TcpStream, status: u16, body: &Value) {
+    let text = body.to_string();
+    let length = text.len();
+    // Who has asked may have gone.
+    let _ = write!(
+        stream,
+        "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{text}"
+    );
+}
+
+fn saying(status: u16, body: Value) -> String {
+    node(move |_, stream| reply(stream, status, &body))
+}
+
+#[test]
+fn a_long_answer_is_waited_for_while_its_node_answers_checks() {
+    let (mut waiting, mut checks) = (None, 0);
+    let busy = node(move |head, stream| {
+        if !head.contains(CHECK_PATH) {
+            waiting = Some(stream);
+            return;
+        }
+        reply(stream, 200, &json!({}));
+        checks += 1;
+        // The pauses between so many are longer than the silence that is allowed.
+        if checks == 10 {
+            reply(waiting.take().unwrap(), 200, &json!("long"));
+        }
+    });
+    assert_eq!(client(&[busy]).read("/v1/volumes"), Ok(json!("long")));
+}
+
+#[test]
+fn a_hung_node_is_passed_over_and_named_when_nobody_else_is_asked() {
+    let (_listener, hung) = stopped();
+    let client = client(&[hung.clone(), saying(200, json!(2))]);
+    assert_eq!(client.read("/v1/status"), Ok(json!(2)));
+    assert_eq!(client.read_at_last("/v1/status"), Ok(json!(2)));
+    let error = client.read_at_first("/v1/status").unwrap_err();
+    assert_eq!(error.to_string(), format!("{hung}: timeout: global"));
+}
+
+#[test]
+fn a_change_goes_past_an_older_node_but_not_past_a_refusal() {
+    let delete = |route, said: &str| {
+        let nodes = [saying(404, json!({"error": said})), saying(200, json!(2))];
+        client(&nodes).change(route, Method::DELETE, "/v1/x", None)
+    };
+    let older = "there is no /v1/x in this API";
+    assert_eq!(delete(Route::InTurn, older), Ok(json!(2)));
+    assert!(matches!(
+        delete(Route::LastOnly, older),
+        Err(ClientError::Nobody(_))
+    ));
+    assert!(matches!(
+        delete(Route::InTurn, "x not found"),
+        Err(ClientError::Refused(_))
+    ));
+}
+
+#[test]
+fn each_change_has_an_id_of_its_own() {
+    let client = client(&[node(|head, stream| {
+        let id = head
+            .lines()
+            .find(|line| line.starts_with(isthmus_api::REQUEST_ID_HEADER));
+        reply(stream, 200, &json!(id));
+    })]);
+    let id = || client.change(Route::InTurn, Method::DELETE, "/v1/x", None);
+    assert_ne!(id().unwrap(), id().unwrap());
+}
+
+#[test]
+fn a_name_stays_one_segment_of_a_path() {
+    assert_eq!(segment("pvc-1.a_b"), "pvc-1.a_b");
+    assert_eq!(segment("../x?y#z"), "..%2Fx%3Fy%23z");
+    assert_eq!(segment(".."), "%2E%2E");
+}
