@@ -1,4 +1,4 @@
-//! The host: the volumes of one node, their journal, and the loop that lets them go on. How they are found at a start: `opening`.
+//! The host: the volumes of one node, their journal, and the loop that lets them go on. How they are found at a start: `opening`; how they come and go: `replicas`.
 
 mod chores;
 mod closed;
@@ -6,13 +6,14 @@ mod marks;
 mod measured;
 mod news;
 mod opening;
+mod replicas;
 mod schedule;
 mod scrub;
 mod tags;
 mod views;
 
 use crate::lives::{Lives, owner_of};
-use crate::mirror::{Context, Mirror, Recovering};
+use crate::mirror::Mirror;
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
@@ -22,18 +23,16 @@ use crate::wire::Malformed;
 use bytes::Bytes;
 use chores::Chores;
 use closed::{answer_for_closed, say_unable};
-use isthmus_catalog::{Catalog, VolumeRecord};
-use isthmus_engine::{Epoch, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
-use isthmus_journal::{Disk, Journal, JournalError, Lsn, OpId, Shape};
+use isthmus_catalog::Catalog;
+use isthmus_engine::{Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
+use isthmus_journal::{Disk, Journal, JournalError, Lsn, OpId};
 use marks::Marking;
-use opening::{Folders, give_journal_up};
 use schedule::Schedule;
-pub use scrub::ScrubPace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
-use tags::FIRST_VOLUME_TAG;
-use views::{course, view};
+
+pub use scrub::ScrubPace;
 
 const JOURNAL_FOLDER: &str = "journal";
 const JOURNAL_TAG: u16 = 1;
@@ -107,13 +106,9 @@ pub struct Host<D: Disk, R> {
     scrubbed: VolumeId,
 }
 
-pub(crate) fn folder(volume: VolumeId) -> String {
-    format!("volumes/{}", volume.0)
-}
-
 macro_rules! context {
     ($host:ident, $now:ident, $outputs:ident) => {
-        &mut Context {
+        &mut $crate::mirror::Context {
             now: $now,
             journal: &mut $host.journal,
             unsettled: &mut $host.unsettled,
@@ -128,94 +123,9 @@ macro_rules! context {
     };
 }
 
-impl<D: Disk, R> Host<D, R> {
-    /// Opens the data directory: formats a new one, recovers an old one.
-    ///
-    /// # Errors
-    /// When the journal or the directory can't be opened. A single volume that can't is left closed, and says so in its status.
-    pub fn open(
-        mut disk: D,
-        identity: Identity,
-        settings: Settings,
-        shape: Shape,
-        now: Time,
-    ) -> Result<Host<D, R>, HostError> {
-        let me = ReplicaId {
-            node: identity.node,
-            incarnation: identity.incarnation,
-        };
-        if disk.list(JOURNAL_FOLDER)?.is_empty() {
-            Journal::format(&mut disk, JOURNAL_FOLDER, shape, identity.incarnation.0)?;
-        }
-        let mut announced = Vec::new();
-        let mut folders = Folders::open(&mut disk, me, settings, FIRST_VOLUME_TAG)?;
-        let mut journal = match folders.replay(&mut disk) {
-            Err(
-                error @ (JournalError::Damaged { .. }
-                | JournalError::BadDescription { .. }
-                | JournalError::NotFormatted { .. }),
-            ) => {
-                give_journal_up(&mut disk, &error, &mut announced)?;
-                Journal::format(&mut disk, JOURNAL_FOLDER, shape, identity.incarnation.0)?;
-                // A part of it was replayed already: from the beginning, and without.
-                folders = Folders::open(&mut disk, me, settings, folders.next_tag)?;
-                folders.replay(&mut disk)?
-            }
-            opened => opened?,
-        };
-        let Folders {
-            recovering,
-            closed,
-            damaged,
-            tags,
-            next_tag,
-            lives,
-        } = folders;
-        let mirrors: BTreeMap<VolumeId, Mirror<R>> = recovering
-            .into_iter()
-            .map(|(number, mirror)| {
-                let mirror = mirror.finish(me, settings, now, &mut announced);
-                (VolumeId(number), mirror)
-            })
-            .collect();
-        journal.set_groups_in_flight(JOURNAL_GROUPS_IN_FLIGHT);
-        let journal_reserve = journal.capacity_bytes() / 4;
-        let mut schedule = Schedule::default();
-        schedule.wake_all(mirrors.keys().copied());
-        Ok(Host {
-            me,
-            settings,
-            disk,
-            journal,
-            journal_reserve,
-            unsettled: VecDeque::new(),
-            unwritten: VecDeque::new(),
-            mirrors,
-            schedule,
-            closed,
-            unmade: BTreeSet::new(),
-            next_making: now,
-            chores: Chores::new(),
-            tags,
-            next_tag,
-            lives,
-            catalog: Arc::default(),
-            sessions: BTreeSet::new(),
-            slow: BTreeSet::new(),
-            completions: Vec::new(),
-            pace: Pace::default(),
-            questions: QuestionNumbers::default(),
-            turns: Turns::default(),
-            marking: Marking::default(),
-            journal_failed: false,
-            damaged,
-            announced,
-            scrub: ScrubPace::default(),
-            next_scrub: now,
-            scrubbed: VolumeId(0),
-        })
-    }
+use context;
 
+impl<D: Disk, R> Host<D, R> {
     /// The replica that this host keeps of each volume, by its identity.
     #[must_use]
     pub fn me(&self) -> ReplicaId {
@@ -243,138 +153,6 @@ impl<D: Disk, R> Host<D, R> {
     #[must_use]
     pub fn into_disk(self) -> D {
         self.disk
-    }
-
-    /// kvdb has committed something: makes, removes and informs replicas. To be called only from when kvdb has noted this start of
-    /// the node (`NodeStarted`) on.
-    pub fn on_catalog(&mut self, now: Time, catalog: Arc<Catalog>, outputs: &mut Outputs<R>) {
-        let concerned = self.concerned_by(&catalog);
-        if let Some(volume) = self.behind_its_mark(&catalog, &concerned) {
-            outputs.went_back = Some(volume);
-            return;
-        }
-        self.catalog = Arc::clone(&catalog);
-        let unseen = self.schedule.unseen();
-        unseen.by_catalog.clear();
-        unseen.by_marks.extend(&concerned);
-        let gone: Vec<VolumeId> = concerned
-            .iter()
-            .filter(|volume| self.mirrors.contains_key(volume))
-            .chain(self.closed.keys())
-            .filter(|volume| catalog.was_deleted(**volume) || self.was_removed(&catalog, **volume))
-            .copied()
-            .collect();
-        for volume in gone {
-            self.remove(volume, outputs);
-        }
-        for (volume, record) in concerned
-            .iter()
-            .filter_map(|id| catalog.volumes.get_key_value(id))
-        {
-            self.follow(now, &catalog, *volume, record, outputs);
-        }
-    }
-
-    /// Tells a replica that was made aside what kvdb has committed by now.
-    fn catch_up(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
-        let catalog = Arc::clone(&self.catalog);
-        if catalog.was_deleted(volume) || self.was_removed(&catalog, volume) {
-            self.remove(volume, outputs);
-        } else if let Some(record) = catalog.volumes.get(&volume) {
-            self.follow(now, &catalog, volume, record, outputs);
-        }
-    }
-
-    /// Makes and informs the replica of one volume.
-    fn follow(
-        &mut self,
-        now: Time,
-        catalog: &Catalog,
-        volume: VolumeId,
-        record: &VolumeRecord,
-        outputs: &mut Outputs<R>,
-    ) {
-        if !record.replicas.contains(&self.me.node) {
-            return;
-        }
-        if self.damaged.contains(&volume) && !self.may_be_counted_on(volume) {
-            self.remove_damaged(volume, outputs);
-        }
-        // While no set counts, it is not known what was here.
-        let counts = !catalog.unproven.contains(&volume);
-        if counts && !self.mirrors.contains_key(&volume) && !self.closed.contains_key(&volume) {
-            self.make_folder(now, volume, outputs);
-        }
-        let course = course(catalog, volume, self.me);
-        if let Some(mirror) = self.mirrors.get_mut(&volume) {
-            mirror.on_size(record.bytes);
-            if mirror.on_comparison_terms(catalog) || mirror.course() != course {
-                self.schedule.wake(volume);
-            }
-            mirror.on_course(context!(self, now, outputs), course);
-        }
-        let view = view(catalog, volume, record);
-        if let Some(mirror) = self.mirrors.get_mut(&volume)
-            && mirror.engine().view().is_none_or(|old| *old != view)
-            && mirror
-                .engine()
-                .view()
-                .is_none_or(|old| old.configuration.epoch <= view.configuration.epoch)
-        {
-            self.schedule.wake(volume);
-            // Where no set counts, nothing is known of what was served.
-            let never_served = !record.served && !catalog.unproven.contains(&volume);
-            mirror.on_view(context!(self, now, outputs), view, never_served);
-        }
-    }
-
-    /// Whether the replica here was removed from its volume.
-    fn was_removed(&self, catalog: &Catalog, volume: VolumeId) -> bool {
-        let mirror = self.mirrors.get(&volume);
-        // One that can't be opened takes part in nothing.
-        let taken = mirror.map_or(Epoch::ZERO, |mirror| mirror.engine().configuration().epoch);
-        catalog.is_removed_from(volume, self.me.node, taken)
-    }
-
-    /// A replica that was just made takes part from now on.
-    fn admit(
-        &mut self,
-        now: Time,
-        volume: VolumeId,
-        made: Recovering<R>,
-        outputs: &mut Outputs<R>,
-    ) {
-        let mut mirror = made.finish(self.me, self.settings, now, &mut outputs.events);
-        for peer in self.sessions.clone() {
-            mirror.on_session_up(context!(self, now, outputs), peer);
-        }
-        mirror.on_slow_peers(context!(self, now, outputs), &self.slow);
-        self.mirrors.insert(volume, mirror);
-        self.schedule.wake(volume);
-    }
-
-    /// The set is without a replica whose extents are damaged: it is made anew, and copied.
-    fn remove_damaged(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
-        let reason = self.closed.get(&volume).cloned().unwrap_or_default();
-        outputs
-            .events
-            .push((volume, format!("the replica is made anew: {reason}")));
-        self.remove(volume, outputs);
-    }
-
-    fn remove(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
-        self.damaged.remove(&volume);
-        self.unmade.remove(&volume);
-        if let Some(mirror) = self.mirrors.remove(&volume) {
-            // Whoever still waits for an answer hears that it is gone, and connections to it are closed.
-            let gone = |reply| (reply, Outcome::Failed(ClientError::NoReplica));
-            outputs.replies.extend(mirror.into_unanswered().map(gone));
-            outputs.demoted.push(volume);
-        }
-        self.schedule.forget(volume);
-        self.closed.remove(&volume);
-        self.tags.retain(|_, owner| *owner != volume);
-        self.remove_folder(volume, outputs);
     }
 
     fn wake_all(&mut self) {

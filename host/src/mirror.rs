@@ -1,69 +1,49 @@
 //! One volume's replica on this node: its engine, its extents, the bytes of records that are still in doubt, its clients.
 //!
-//! Modules in reading order: `effects` (what the engine asks for is done), `messages` (frames in), `clients` and `pieces` (requests in,
-//! blocks and bytes), `attachment` (who may come), `copying` (resync, the joiner's side), `answering` (the primary's), `survey` (of empty space), `checkpoint`,
-//! `recovery`; `comparing` (with the primary: what was committed), `diverging` (what it never had); `flushing` (what is answered and not committed yet); `measuring` (what is counted and timed); and for disks that are not what
-//! they should be: `fault` (full, failing, lost), `space` (reserved before it is needed), `mending` (bad blocks), `scrub`, `comparison` (of what the members hold).
+//! Modules in reading order: `effects` (what the engine asks for is done), `clients` (requests in, replies out), `records` (journalled, sent, applied),
+//! `store_work` (what the extents are asked for), `maps` (where replicas may differ), `resync`, `checkpoint`, `recovery`, `health` (disks that are not what
+//! they should be), `growing`, `measuring` (what is counted and timed), `telling` (the log).
 
-mod answering;
-mod attachment;
 mod checkpoint;
 mod clients;
-mod comparing;
-mod comparison;
-mod copying;
-mod diverging;
 mod effects;
-mod fault;
-mod flushing;
 mod growing;
+mod health;
+mod maps;
 mod measuring;
-mod mending;
-mod messages;
-mod pieces;
+mod records;
 mod recovery;
-mod scrub;
-mod space;
-mod survey;
+mod resync;
+mod store_work;
 mod telling;
-mod unapplied;
 
-pub(crate) use fault::mark_of;
 pub(crate) use recovery::Stored;
 pub use recovery::{MirrorError, Recovering};
 
-use crate::lives::stream_of;
-use bytes::Bytes;
-use isthmus_catalog::Catalog;
-use isthmus_engine::{
-    ClientOp, Effects, Entry, NodeId, Replica, ReplicaId, Seq, Time, Token, VolumeId,
-};
-use isthmus_journal::{Disk, Journal, Lsn, OpId, StreamId};
-use isthmus_mutation::Mutation;
-use isthmus_volume::{RegionMap, StoreEvent, StoreOp, VolumeStore};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
-
 use crate::digest::Digest;
+use crate::lives::stream_of;
 use crate::output::{OutgoingFrame, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
 use crate::status::{CopyProgress, Overwritten, ReplicaFault, VolumeStatus};
 use crate::turns::Turns;
-use crate::wire::Payload;
-use answering::{Answering, Joining, SourceRead};
-use attachment::Waiter;
 use checkpoint::Checkpoint;
-use clients::{Merge, Operation, Request};
-use comparison::{Comparison, ComparisonRead};
-use copying::Target;
-use fault::{Applying, Backoff, Fault};
+use clients::{Merge, Operation, Request, Waiter};
+use health::{Backoff, Comparison, Fault, Mending, Scrub, ShortMark, Space};
+use isthmus_catalog::Catalog;
+use isthmus_engine::{
+    ClientOp, Effects, NodeId, Replica, ReplicaId, Seq, Time, Token, View, VolumeId,
+};
+use isthmus_journal::{Journal, Lsn, StreamId};
+use isthmus_mutation::Mutation;
+use isthmus_volume::{RegionMap, StoreOp, VolumeStore};
+use maps::AbsentMap;
 use measuring::Measures;
-use mending::{Mending, MendingRead, Reader};
-use messages::Arrival;
-use scrub::Scrub;
-use space::Space;
-use survey::Survey;
+use records::{Applying, Arrival, Doubtful, Staged};
+use resync::{Answering, Joining, Survey, Target};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use store_work::StoreWork;
 
 /// What a mirror works with for the length of one call.
 pub struct Context<'a, R> {
@@ -96,67 +76,6 @@ impl<R> Context<'_, R> {
             .capacity_bytes()
             .saturating_sub(self.journal.used_bytes())
     }
-}
-
-/// A dirty map of a replica that is out of the set: everything that changed after `from`.
-#[derive(Clone, Debug)]
-pub(crate) struct AbsentMap {
-    /// The map is complete for records after this one; the replica held everything up to it.
-    from: Seq,
-    regions: RegionMap,
-}
-
-/// A record in doubt, with its bytes.
-#[derive(Clone, Debug)]
-struct Doubtful {
-    entry: Entry,
-    payload: Payload,
-    /// Its head, as made or received.
-    head: Bytes,
-    /// Whether it need not be durable before its holder says that it has it.
-    held_is_enough: bool,
-    /// When this replica ordered it; none for what it was given.
-    ordered: Option<Time>,
-}
-
-impl Doubtful {
-    fn bytes(&self) -> u64 {
-        (self.head.len() + self.payload.data.len()) as u64
-    }
-}
-
-/// A record that is being handed to the engine.
-#[derive(Debug)]
-struct Staged {
-    payload: Payload,
-    head: Bytes,
-    held_is_enough: bool,
-}
-
-/// What a store operation is for.
-#[derive(Debug)]
-enum StoreWork {
-    /// A client's read; `again` after bad blocks in it were mended, or could not be.
-    ClientRead {
-        op: ClientOp,
-        again: bool,
-    },
-    MergeRead {
-        id: u64,
-        again: bool,
-    },
-    Source(SourceRead),
-    TargetRead(u64),
-    TargetWrite(u64),
-    /// A read for a member whose blocks are bad.
-    Mending(MendingRead),
-    /// A good copy of a block, for a question.
-    Mend(u64, u64),
-    Scrub,
-    Comparison(ComparisonRead),
-    /// A block that a comparison has found wrong here.
-    Repair,
-    Checkpoint,
 }
 
 /// Whether the volume's primary is being moved, as this replica sees it.
@@ -232,7 +151,7 @@ pub struct Mirror<R> {
     fault: Option<Fault>,
     /// Whether it lacks records that the set may count on: they could not be replayed, or were gone.
     is_unread: bool,
-    short_mark: fault::ShortMark,
+    short_mark: ShortMark,
     /// Since when its requests wait, once that was said.
     told_frozen: Option<Time>,
     /// Whose replicas were said to be too slow.
@@ -374,165 +293,6 @@ impl<R> Mirror<R> {
         });
     }
 
-    /// The journal is durable up to `durable`.
-    pub fn on_durable(&mut self, context: &mut Context<'_, R>, durable: Lsn) {
-        let before = self.persisted;
-        while let Some((lsn, token, since)) = self.journalled.front().copied() {
-            if lsn > durable {
-                break;
-            }
-            self.measures.note_durable(context.now.since(since));
-            self.persisted = token;
-            self.journalled.pop_front();
-        }
-        let persisted = self.persisted;
-        if persisted > before {
-            // What waited goes out before what the engine says next.
-            self.release_held(context);
-            self.with_engine(context, |engine, now, effects| {
-                engine.on_persisted(now, persisted, effects)
-            });
-            self.look_at_survey(context);
-        }
-        self.checkpoint_if_carried(context, durable);
-    }
-
-    /// Lets the store go on, and takes what it finished. Returns whether there was something.
-    pub fn step_store<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) -> bool {
-        self.look_at_fault(context, disk);
-        self.look_at_short_mark(disk);
-        self.look_at_space(context, disk);
-        if !std::mem::take(&mut self.store_busy) {
-            return false;
-        }
-        let mut events = Vec::new();
-        self.step_store_in_its_space(disk, &mut events);
-        let any = !events.is_empty();
-        for event in events {
-            self.on_store(context, event);
-        }
-        self.look_at_survey(context);
-        self.look_at_trimmed_space(context.now);
-        any || self.store_busy
-    }
-
-    /// One of the store's disk operations has completed.
-    pub fn on_disk(&mut self, id: OpId, result: std::io::Result<isthmus_journal::Done>) {
-        self.store_busy = true;
-        self.store.on_completed(id, result);
-    }
-
-    /// The disk has completed something, and so may take what it refused before.
-    pub fn disk_may_take_more(&mut self) {
-        self.store_busy |= self.store.is_waiting_for_disk();
-    }
-
-    fn on_store(&mut self, context: &mut Context<'_, R>, event: StoreEvent) {
-        match event {
-            StoreEvent::Applied { op } => match self.store_works.remove(&op) {
-                Some(StoreWork::TargetWrite(id)) => self.copy_written(context, id),
-                Some(StoreWork::Mend(id, block)) => self.mend_written(context, id, block),
-                _ => {
-                    self.record_applied(op);
-                }
-            },
-            StoreEvent::Read {
-                op,
-                data,
-                checksums,
-                bad,
-            } => match self.store_works.remove(&op) {
-                Some(StoreWork::ClientRead { op, again }) => {
-                    self.client_read_done(context, op, data, &bad, again)
-                }
-                Some(StoreWork::MergeRead { id, again }) => {
-                    self.merge_read_done(context, id, &data, &bad, again)
-                }
-                Some(StoreWork::Mending(read)) => {
-                    self.mending_read_done(context, &read, &data, &checksums, &bad)
-                }
-                Some(StoreWork::Scrub) => self.scrub_done(context, &bad),
-                Some(StoreWork::Comparison(read)) => {
-                    self.piece_read_done(context, &read, &data, &bad)
-                }
-                Some(StoreWork::Source(source)) => {
-                    self.source_read_done(context, &source, &data, &checksums, &bad)
-                }
-                Some(StoreWork::TargetRead(id)) => {
-                    self.target_read_done(context, id, &data, checksums, &bad)
-                }
-                _ => {}
-            },
-            StoreEvent::Status { op, runs } => {
-                if let Some(StoreWork::ClientRead { op, .. }) = self.store_works.remove(&op) {
-                    self.status_done(context, op, &runs);
-                }
-            }
-            StoreEvent::Checkpointed { op } => {
-                self.store_works.remove(&op);
-                self.checkpointed(context);
-            }
-            StoreEvent::Failed { op, error } => {
-                if !self.record_failed(context, op, &error) {
-                    let work = self.store_works.remove(&op);
-                    self.store_failed(context, work, &error);
-                }
-            }
-        }
-    }
-
-    /// A store operation that is no record has failed.
-    fn store_failed(
-        &mut self,
-        context: &mut Context<'_, R>,
-        work: Option<StoreWork>,
-        error: &std::io::Error,
-    ) {
-        match work {
-            Some(StoreWork::ClientRead { op: client, .. }) => {
-                let error = format!("the disk of this node can't be read: {error}");
-                self.fail_operation(
-                    context,
-                    client,
-                    &crate::output::ClientError::Unreadable(error),
-                );
-            }
-            Some(StoreWork::Checkpoint) => {
-                self.checkpoint.failed(context.now);
-                context.outputs.events.push((
-                    self.volume,
-                    format!("checkpoint failed, will be tried again: {error}"),
-                ));
-                // A lack of space passes; after anything else no later checkpoint can be relied on.
-                match fault::kind_of(error) {
-                    crate::status::FaultKind::Full => self.checkpoint.note_full(),
-                    _ => self.disk_failed(context, "a checkpoint can't be made", error),
-                }
-            }
-            Some(
-                StoreWork::Source(_)
-                | StoreWork::Mending(_)
-                | StoreWork::Scrub
-                | StoreWork::Comparison(_)
-                | StoreWork::TargetRead(_),
-            )
-            | None => {}
-            Some(StoreWork::MergeRead { .. }) => {
-                self.disk_failed(context, "a block can't be read", error);
-            }
-            Some(StoreWork::TargetWrite(_)) => {
-                self.disk_failed(context, "a copied block can't be written", error);
-            }
-            Some(StoreWork::Mend(..) | StoreWork::Repair) => {
-                self.disk_failed(
-                    context,
-                    "a good copy of a bad block can't be written",
-                    error,
-                );
-            }
-        }
-    }
-
     /// Names a question to another node.
     fn question_number(&mut self, context: &mut Context<'_, R>) -> u64 {
         if Mutation::SettleNewerQuestions.is_on() {
@@ -636,5 +396,29 @@ impl<R> Mirror<R> {
             overwritten: self.overwritten,
             used_bytes: u64::from(self.store.slots_used()) << 20,
         }
+    }
+
+    /// kvdb has committed something about the volume. `never_served`: no primary has ever opened it, so every replica is empty
+    /// and whole.
+    pub fn on_view(&mut self, context: &mut Context<'_, R>, view: View, never_served: bool) {
+        // A replica that came to a later epoch by its primary's word may be copied over by now: what an older view says is over (seed 910139).
+        if never_served
+            && !self.engine.is_whole()
+            && self.engine.log().end() == Seq::ZERO
+            && view.configuration.epoch >= self.engine.configuration().epoch
+            && view.configuration.in_sync.contains(&self.engine.me())
+        {
+            self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
+        }
+        self.measure_view(&view);
+        self.tell_of_set(context, &view);
+        // What is kept of absent replicas is for their return; those that were removed do not come back to it.
+        self.absent
+            .retain(|replica, _| view.domains.contains_key(&replica.node));
+        self.with_engine(context, |engine, now, effects| {
+            engine.on_view(now, view, effects)
+        });
+        self.look_at_attachment(context);
+        self.tell_wanted(context);
     }
 }

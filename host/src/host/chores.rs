@@ -4,10 +4,11 @@
 //! * The journal keeps a replica's records until its folder is durably gone: no crash brings it back without them.
 //! * Removals go first: the journal waits for them, and so does a replica that is to be made in the same folder.
 
+use super::Host;
 use super::tags::tag_after;
-use super::{Host, folder};
 use crate::mirror::{MirrorError, Recovering, Stored};
 use crate::output::{Lane, Outputs};
+use crate::paths::folder;
 use bytes::Bytes;
 use isthmus_engine::{NodeId, Time, VolumeId};
 use isthmus_journal::Disk;

@@ -1,8 +1,8 @@
 //! Replicas that can't be opened or made: their peers hear of it, and nobody else has to wait for them.
 
-use super::{Host, folder};
-use crate::mirror::mark_of;
+use super::Host;
 use crate::output::{Lane, OutgoingFrame, Outputs};
+use crate::paths::{folder, mark_of};
 use crate::wire::{self, Malformed};
 use bytes::Bytes;
 use isthmus_engine::{Message, NodeId, Time, VolumeId};

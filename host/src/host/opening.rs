@@ -1,14 +1,114 @@
 //! The replicas in a data directory, from their folders to the end of the journal; and what becomes of them when the journal can't be
 //! trusted.
 
-use super::{HostError, JOURNAL_FOLDER, JOURNAL_TAG, folder};
+use super::chores::Chores;
+use super::marks::Marking;
+use super::schedule::Schedule;
+use super::tags::FIRST_VOLUME_TAG;
+use super::{
+    Host, HostError, Identity, JOURNAL_FOLDER, JOURNAL_GROUPS_IN_FLIGHT, JOURNAL_TAG, ScrubPace,
+};
 use crate::lives::{Lives, owner_of, stream_of};
-use crate::mirror::{MirrorError, Recovering, mark_of};
-use isthmus_engine::{ReplicaId, Settings, VolumeId};
-use isthmus_journal::{Disk, Journal, JournalError, StreamId};
+use crate::mirror::{Mirror, MirrorError, Recovering};
+use crate::pace::Pace;
+use crate::paths::{folder, mark_of};
+use crate::questions::QuestionNumbers;
+use crate::turns::Turns;
+use isthmus_engine::{ReplicaId, Settings, Time, VolumeId};
+use isthmus_journal::{Disk, Journal, JournalError, Shape, StreamId};
 use isthmus_volume::StoreError;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+use std::sync::Arc;
+
+impl<D: Disk, R> Host<D, R> {
+    /// Opens the data directory: formats a new one, recovers an old one.
+    ///
+    /// # Errors
+    /// When the journal or the directory can't be opened. A single volume that can't is left closed, and says so in its status.
+    pub fn open(
+        mut disk: D,
+        identity: Identity,
+        settings: Settings,
+        shape: Shape,
+        now: Time,
+    ) -> Result<Host<D, R>, HostError> {
+        let me = ReplicaId {
+            node: identity.node,
+            incarnation: identity.incarnation,
+        };
+        if disk.list(JOURNAL_FOLDER)?.is_empty() {
+            Journal::format(&mut disk, JOURNAL_FOLDER, shape, identity.incarnation.0)?;
+        }
+        let mut announced = Vec::new();
+        let mut folders = Folders::open(&mut disk, me, settings, FIRST_VOLUME_TAG)?;
+        let mut journal = match folders.replay(&mut disk) {
+            Err(
+                error @ (JournalError::Damaged { .. }
+                | JournalError::BadDescription { .. }
+                | JournalError::NotFormatted { .. }),
+            ) => {
+                give_journal_up(&mut disk, &error, &mut announced)?;
+                Journal::format(&mut disk, JOURNAL_FOLDER, shape, identity.incarnation.0)?;
+                // A part of it was replayed already: from the beginning, and without.
+                folders = Folders::open(&mut disk, me, settings, folders.next_tag)?;
+                folders.replay(&mut disk)?
+            }
+            opened => opened?,
+        };
+        let Folders {
+            recovering,
+            closed,
+            damaged,
+            tags,
+            next_tag,
+            lives,
+        } = folders;
+        let mirrors: BTreeMap<VolumeId, Mirror<R>> = recovering
+            .into_iter()
+            .map(|(number, mirror)| {
+                let mirror = mirror.finish(me, settings, now, &mut announced);
+                (VolumeId(number), mirror)
+            })
+            .collect();
+        journal.set_groups_in_flight(JOURNAL_GROUPS_IN_FLIGHT);
+        let journal_reserve = journal.capacity_bytes() / 4;
+        let mut schedule = Schedule::default();
+        schedule.wake_all(mirrors.keys().copied());
+        Ok(Host {
+            me,
+            settings,
+            disk,
+            journal,
+            journal_reserve,
+            unsettled: VecDeque::new(),
+            unwritten: VecDeque::new(),
+            mirrors,
+            schedule,
+            closed,
+            unmade: BTreeSet::new(),
+            next_making: now,
+            chores: Chores::new(),
+            tags,
+            next_tag,
+            lives,
+            catalog: Arc::default(),
+            sessions: BTreeSet::new(),
+            slow: BTreeSet::new(),
+            completions: Vec::new(),
+            pace: Pace::default(),
+            questions: QuestionNumbers::default(),
+            turns: Turns::default(),
+            marking: Marking::default(),
+            journal_failed: false,
+            damaged,
+            announced,
+            scrub: ScrubPace::default(),
+            next_scrub: now,
+            scrubbed: VolumeId(0),
+        })
+    }
+}
 
 /// The replicas in the data directory, between opening their extents and the end of the journal.
 pub(super) struct Folders<R> {

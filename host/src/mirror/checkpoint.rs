@@ -3,9 +3,10 @@
 //! What the log holds beyond the committed position has to survive in the journal, so it is journalled again first ("carried
 //! forward"); the checkpoint is begun once that is durable, and replay starts there.
 
-use super::comparison::StoredFindings;
-use super::fault::ShortMark;
-use super::{AbsentMap, Context, Mirror, StoreWork};
+use super::health::{ShortMark, StoredFindings};
+use super::maps::AbsentMap;
+use super::store_work::StoreWork;
+use super::{Context, Mirror};
 use crate::digest::Digest;
 use crate::wire::{Malformed, decode_state, encode_state};
 use isthmus_engine::{Durable, ReplicaId, Seq, Time};

@@ -1,21 +1,18 @@
 //! Coming back: the last checkpoint, then the journal behind it.
 
-use super::answering::Answering;
-use super::checkpoint::{Behind, STATE_VERSION, State, first_state};
-use super::comparison::{Comparison, Findings};
-use super::effects::JournalledChange;
-use super::fault::{Backoff, ShortMark, mark_of, short_mark_of};
+use super::checkpoint::{Behind, Checkpoint, STATE_VERSION, State, first_state};
+use super::health::{Backoff, Comparison, Findings, Mending, Scrub, ShortMark, Space};
+use super::maps::AbsentMap;
 use super::measuring::Measures;
-use super::mending::Mending;
-use super::scrub::Scrub;
-use super::space::Space;
-use super::{AbsentMap, Checkpoint, Context, Course, Doubtful, Mirror};
+use super::records::{Doubtful, JournalledChange};
+use super::resync::Answering;
+use super::{Course, Mirror};
 use crate::digest::Digest;
+use crate::paths::{folder, mark_of, short_mark_of};
 use crate::wire::{self, TAG_CHANGE, decode_record, decode_value};
 use bytes::Bytes;
 use isthmus_engine::{
-    BLOCK_BYTES, Change, Durable, Effects, Replica, ReplicaId, Seq, Settings, Time, Token, View,
-    VolumeId,
+    BLOCK_BYTES, Change, Durable, Effects, Replica, ReplicaId, Seq, Settings, Time, Token, VolumeId,
 };
 use isthmus_journal::{Disk, Lsn};
 use isthmus_mutation::Mutation;
@@ -380,7 +377,7 @@ impl<R> Recovering<R> {
             mirror.begin_lost(now, events);
             return mirror;
         }
-        let folder = crate::host::folder(mirror.volume);
+        let folder = folder(mirror.volume);
         let reason = match self.broken {
             Some(reason) => Some(format!("the journal of this replica makes no sense: {reason}")),
             None => self.short.then(|| format!(
@@ -420,31 +417,5 @@ fn blocks_spoken_of(change: &Change) -> Result<u64, String> {
             .map(|range| range.end())
             .max()
             .unwrap_or_default()),
-    }
-}
-
-impl<R> Mirror<R> {
-    /// kvdb has committed something about the volume. `never_served`: no primary has ever opened it, so every replica is empty
-    /// and whole.
-    pub fn on_view(&mut self, context: &mut Context<'_, R>, view: View, never_served: bool) {
-        // A replica that came to a later epoch by its primary's word may be copied over by now: what an older view says is over (seed 910139).
-        if never_served
-            && !self.engine.is_whole()
-            && self.engine.log().end() == Seq::ZERO
-            && view.configuration.epoch >= self.engine.configuration().epoch
-            && view.configuration.in_sync.contains(&self.engine.me())
-        {
-            self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
-        }
-        self.measure_view(&view);
-        self.tell_of_set(context, &view);
-        // What is kept of absent replicas is for their return; those that were removed do not come back to it.
-        self.absent
-            .retain(|replica, _| view.domains.contains_key(&replica.node));
-        self.with_engine(context, |engine, now, effects| {
-            engine.on_view(now, view, effects)
-        });
-        self.look_at_attachment(context);
-        self.tell_wanted(context);
     }
 }

@@ -8,8 +8,9 @@
 //!
 //! Reads that met a bad block wait, and read again.
 
-use super::answering::Asker;
-use super::{Context, Mirror, StoreWork};
+use crate::mirror::resync::Asker;
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use crate::wire::{BLOCKS_MENDED_MAX, Copying, Malformed, Payload};
 use bytes::{Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Epoch, NodeId, Seq, Time};
@@ -33,7 +34,7 @@ const RETRY: Duration = Duration::from_secs(30);
 
 /// What this replica knows of its bad blocks.
 #[derive(Debug, Default)]
-pub(super) struct Mending {
+pub(in crate::mirror) struct Mending {
     /// Found bad, and not mended or written since.
     bad: BTreeSet<u64>,
     /// Blocks that became bad, in all.
@@ -69,14 +70,14 @@ struct Question {
 
 /// Who waits for blocks to be mended.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Reader {
+pub(in crate::mirror) enum Reader {
     Client(ClientOp),
     Merge(u64),
 }
 
 /// The other side: a read for an answer.
 #[derive(Debug)]
-pub(super) struct MendingRead {
+pub(in crate::mirror) struct MendingRead {
     /// None once nobody waits for it any more.
     pub asker: Option<Asker>,
     range: BlockRange,
@@ -86,7 +87,7 @@ pub(super) struct MendingRead {
 
 impl Mending {
     /// Blocks are written with something else.
-    pub(super) fn touch(&mut self, range: BlockRange) {
+    pub fn touch(&mut self, range: BlockRange) {
         if !self.bad.is_empty() {
             let healed: Vec<u64> = self.bad.range(range.start..range.end()).copied().collect();
             healed.iter().for_each(|block| {
@@ -103,12 +104,12 @@ impl Mending {
     }
 
     /// Whether the block was found bad before, and was not written since.
-    pub(super) fn is_known(&self, block: u64) -> bool {
+    pub fn is_known(&self, block: u64) -> bool {
         self.bad.contains(&block)
     }
 
     /// Blocks known as bad.
-    pub(super) fn bad_count(&self) -> u64 {
+    pub fn bad_count(&self) -> u64 {
         self.bad.len() as u64
     }
 
@@ -126,7 +127,7 @@ impl Mending {
                 .any(|question| holds(&question.range, question.blocks))
     }
 
-    pub(super) fn next_look(&self) -> Option<Time> {
+    pub fn next_look(&self) -> Option<Time> {
         let asked = self
             .questions
             .values()
@@ -139,7 +140,7 @@ impl Mending {
 impl<R> Mirror<R> {
     /// Blocks (ascending) were found bad: they are counted, and asked for where someone has good ones. The others of their extents
     /// are looked at, too.
-    pub(super) fn found_bad(&mut self, context: &mut Context<'_, R>, blocks: &[u64]) {
+    pub(in crate::mirror) fn found_bad(&mut self, context: &mut Context<'_, R>, blocks: &[u64]) {
         for block in blocks {
             if !self.mending.bad.contains(block) {
                 self.scrub.look_at(block / EXTENT_BLOCKS);
@@ -150,7 +151,7 @@ impl<R> Mirror<R> {
     }
 
     /// As [`Mirror::found_bad`], where all of the extent was read.
-    pub(super) fn note_bad(&mut self, context: &mut Context<'_, R>, blocks: &[u64]) {
+    pub(in crate::mirror) fn note_bad(&mut self, context: &mut Context<'_, R>, blocks: &[u64]) {
         let mut new = 0u64;
         for block in blocks {
             if self.mending.bad.len() < BAD_MAX && self.mending.bad.insert(*block) {
@@ -197,7 +198,7 @@ impl<R> Mirror<R> {
     }
 
     /// A read met bad blocks. Returns whether it waits for them to be mended.
-    pub(super) fn wait_for_mending(&mut self, reader: Reader, bad: &[u64]) -> bool {
+    pub(in crate::mirror) fn wait_for_mending(&mut self, reader: Reader, bad: &[u64]) -> bool {
         let under_way = |block: &&u64| self.mending.is_under_way(**block);
         let blocks: BTreeSet<u64> = bad.iter().filter(under_way).copied().collect();
         if blocks.is_empty() {
@@ -261,7 +262,7 @@ impl<R> Mirror<R> {
     }
 
     /// Questions without an answer are asked again, and what could not be mended is tried again now and then.
-    pub(super) fn remind_mending(&mut self, context: &mut Context<'_, R>) {
+    pub(in crate::mirror) fn remind_mending(&mut self, context: &mut Context<'_, R>) {
         let now = context.now;
         let overdue: Vec<u64> = self
             .mending
@@ -292,7 +293,7 @@ impl<R> Mirror<R> {
     }
 
     /// Another member asks for blocks.
-    pub(super) fn mending_asked(
+    pub(in crate::mirror) fn mending_asked(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,
@@ -334,7 +335,7 @@ impl<R> Mirror<R> {
         Ok(())
     }
 
-    pub(super) fn mending_read_done(
+    pub(in crate::mirror) fn mending_read_done(
         &mut self,
         context: &mut Context<'_, R>,
         read: &MendingRead,
@@ -375,7 +376,7 @@ impl<R> Mirror<R> {
     }
 
     /// Good copies have come.
-    pub(super) fn on_mended(
+    pub(in crate::mirror) fn on_mended(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,
@@ -448,7 +449,12 @@ impl<R> Mirror<R> {
     }
 
     /// A good copy is in the extents.
-    pub(super) fn mend_written(&mut self, context: &mut Context<'_, R>, id: u64, block: u64) {
+    pub(in crate::mirror) fn mend_written(
+        &mut self,
+        context: &mut Context<'_, R>,
+        id: u64,
+        block: u64,
+    ) {
         self.mending.bad.remove(&block);
         self.mending.mended += 1;
         if let Some(question) = self.mending.questions.get_mut(&id) {
@@ -504,7 +510,7 @@ impl<R> Mirror<R> {
     }
 
     /// This replica is no member any more, or can't take part: nothing becomes of any question now.
-    pub(super) fn stop_mending(&mut self) {
+    pub(in crate::mirror) fn stop_mending(&mut self) {
         self.mending.questions.clear();
         self.mending.waiting.clear();
         let readers = std::mem::take(&mut self.mending.readers);

@@ -1,7 +1,7 @@
 //! Who may come: clients that open the volume here make this replica primary where the rules allow it, or hear why not.
 
-use super::clients::Request;
-use super::{Context, Course, Mirror};
+use super::requests::Request;
+use crate::mirror::{Context, Course, Mirror};
 use crate::output::{ClientError, Outcome};
 use crate::wire::Copying;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ const YIELD: Duration = Duration::from_secs(3);
 
 /// A client that wants to come.
 #[derive(Debug)]
-pub(super) struct Waiter<R> {
+pub(in crate::mirror) struct Waiter<R> {
     reply: R,
     /// The node that it came to: this one, or one without a store that forwards it.
     came_to: NodeId,
@@ -30,11 +30,11 @@ pub(super) struct Waiter<R> {
 }
 
 impl<R> Waiter<R> {
-    pub(super) fn into_reply(self) -> R {
+    pub fn into_reply(self) -> R {
         self.reply
     }
 
-    pub(super) fn next_look(&self) -> Time {
+    pub fn next_look(&self) -> Time {
         self.next_look
     }
 }
@@ -105,7 +105,11 @@ impl<R> Mirror<R> {
 
     /// A client waits for the volume at another member. Whoever is primary only to bring a replica back gives the volume up for that: the other one
     /// goes on with it.
-    pub(super) fn on_wanted_elsewhere(&mut self, context: &mut Context<'_, R>, from: NodeId) {
+    pub(in crate::mirror) fn on_wanted_elsewhere(
+        &mut self,
+        context: &mut Context<'_, R>,
+        from: NodeId,
+    ) {
         let mut members = self.engine.configuration().in_sync.iter();
         let is_idle = self.clients == 0 && self.waiters.is_empty() && self.course == Course::Stays;
         if is_idle && members.any(|member| member.node == from) {
@@ -114,7 +118,7 @@ impl<R> Mirror<R> {
         }
     }
 
-    pub(super) fn end_yielding(&mut self, context: &mut Context<'_, R>) {
+    pub(in crate::mirror) fn end_yielding(&mut self, context: &mut Context<'_, R>) {
         if self.yields_until.is_some_and(|until| until <= context.now) {
             self.yields_until = None;
             self.tell_wanted(context);
@@ -144,7 +148,7 @@ impl<R> Mirror<R> {
     }
 
     /// Answers clients that wait, where there is an answer now.
-    pub(super) fn look_at_attachment(&mut self, context: &mut Context<'_, R>) {
+    pub(in crate::mirror) fn look_at_attachment(&mut self, context: &mut Context<'_, R>) {
         if self.waiters.is_empty() {
             return;
         }

@@ -2,7 +2,8 @@
 //!
 //! While all members of the set can compare, the `comparison` takes its turns and does the reading.
 
-use super::{Context, Mirror, StoreWork};
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use isthmus_engine::{BlockRange, Time};
 use isthmus_volume::EXTENT_BLOCKS;
 use std::collections::BTreeSet;
@@ -13,7 +14,7 @@ const SOON_MAX: usize = 1024;
 
 /// Where a replica's scrub is.
 #[derive(Debug, Default)]
-pub(super) struct Scrub {
+pub(in crate::mirror) struct Scrub {
     /// Everything before this block was read in this pass.
     at: u64,
     /// One extent is read at a time.
@@ -28,24 +29,24 @@ pub(super) struct Scrub {
 
 impl Scrub {
     /// One that goes on at a block.
-    pub(super) fn from(at: u64) -> Scrub {
+    pub fn from(at: u64) -> Scrub {
         Scrub {
             at,
             ..Scrub::default()
         }
     }
 
-    pub(super) fn position(&self) -> u64 {
+    pub fn position(&self) -> u64 {
         self.at
     }
 
-    pub(super) fn end_pass(&mut self, next_pass: Time) {
+    pub fn end_pass(&mut self, next_pass: Time) {
         self.at = 0;
         self.next_pass = next_pass;
     }
 
     /// A bad block was met in this extent.
-    pub(super) fn look_at(&mut self, extent: u64) {
+    pub fn look_at(&mut self, extent: u64) {
         if self.soon.len() < SOON_MAX {
             self.soon.insert(extent);
         }
@@ -114,7 +115,7 @@ impl<R> Mirror<R> {
         self.store.read(op, range);
     }
 
-    pub(super) fn scrub_done(&mut self, context: &mut Context<'_, R>, bad: &[u64]) {
+    pub(in crate::mirror) fn scrub_done(&mut self, context: &mut Context<'_, R>, bad: &[u64]) {
         self.scrub.reading = false;
         let doubtful = std::mem::take(&mut self.scrub.doubtful);
         let is_doubtful = |block| {

@@ -1,11 +1,12 @@
 //! Space before it is needed: a write that needs slots is let in only when these are reserved beyond what writes under way may need
 //! (fault row 14). So a committed record finds its space, here and at every member that acknowledged it.
 
-use super::unapplied::Unapplied;
-use super::{Context, Mirror, fault};
-use crate::output::{ClientError, Lane, OutgoingFrame};
+use super::fault::{AGAIN, SLOTS_AGAIN, kind_of};
+use crate::mirror::records::{Unapplied, extents};
+use crate::mirror::{Context, Mirror};
+use crate::output::ClientError;
 use crate::status::FaultKind;
-use crate::wire::{Copying, TAG_COPY, encode_value};
+use crate::wire::Copying;
 use bytes::Bytes;
 use isthmus_engine::{BlockRange, NodeId, Position, Seq, Time};
 use isthmus_journal::Disk;
@@ -26,7 +27,7 @@ const RECOUNTED_MAX: usize = 8;
 
 /// What is known of this replica's space.
 #[derive(Debug, Default)]
-pub(super) struct Space {
+pub(in crate::mirror) struct Space {
     pub unapplied: Unapplied,
     /// Slots to be reserved, with those for what is under way.
     wanted: u32,
@@ -49,23 +50,23 @@ pub(super) struct Space {
 
 impl Space {
     /// There is room.
-    pub(super) fn found(&mut self) {
+    pub fn found(&mut self) {
         self.short_since = None;
         self.asked = None;
     }
 
     /// Whether space is to be looked for once more, for this record: true once.
-    pub(super) fn looks_again_for(&mut self, record: Position) -> bool {
+    pub fn looks_again_for(&mut self, record: Position) -> bool {
         self.looked_for.replace(record) != Some(record)
     }
 
-    pub(super) fn note_answer(&mut self, from: NodeId, short: bool) {
+    pub fn note_answer(&mut self, from: NodeId, short: bool) {
         if let Some((_, answers)) = &mut self.asked {
             answers.insert(from, short);
         }
     }
 
-    pub(super) fn next_look(&self) -> Option<Time> {
+    pub fn next_look(&self) -> Option<Time> {
         self.short_since.map(|_| self.next_try)
     }
 }
@@ -78,13 +79,9 @@ enum Verdict {
     StepDown,
 }
 
-pub(super) fn extents(range: BlockRange) -> impl Iterator<Item = u64> {
-    range.start / EXTENT_BLOCKS..=(range.end() - 1) / EXTENT_BLOCKS
-}
-
 impl<R> Mirror<R> {
     /// Slots that records under way and writes of `more` may still need, at most.
-    pub(super) fn slots_needed(&self, more: &[BlockRange]) -> u32 {
+    pub(in crate::mirror) fn slots_needed(&self, more: &[BlockRange]) -> u32 {
         let unapplied = &self.space.unapplied;
         debug_assert!(
             self.window.len() + self.applying.len() > RECOUNTED_MAX
@@ -106,7 +103,7 @@ impl<R> Mirror<R> {
     }
 
     /// What the records under way write, counted anew.
-    pub(super) fn count_unapplied(&self) -> Unapplied {
+    pub(in crate::mirror) fn count_unapplied(&self) -> Unapplied {
         let mut unapplied = Unapplied::default();
         let doubtful = self.window.iter().map(|doubtful| doubtful.entry);
         for entry in doubtful.chain(self.applying.iter().map(|applying| applying.entry)) {
@@ -127,7 +124,7 @@ impl<R> Mirror<R> {
     }
 
     /// Whether writes of these blocks are sure to find their space. What writes none needs none.
-    pub(super) fn has_space_for(&self, ranges: &[BlockRange]) -> bool {
+    pub(in crate::mirror) fn has_space_for(&self, ranges: &[BlockRange]) -> bool {
         if ranges.is_empty() {
             return true;
         }
@@ -140,7 +137,7 @@ impl<R> Mirror<R> {
     }
 
     /// Wants space for these blocks to be reserved.
-    pub(super) fn want_space_for(&mut self, ranges: &[BlockRange]) {
+    pub(in crate::mirror) fn want_space_for(&mut self, ranges: &[BlockRange]) {
         let mut lacking = ranges
             .iter()
             .filter(|range| !self.store.has_steps_for(**range))
@@ -156,7 +153,7 @@ impl<R> Mirror<R> {
     }
 
     /// Whether headers are being read that may show that these blocks have their space.
-    pub(super) fn looks_up_space_for(&mut self, ranges: &[BlockRange]) -> bool {
+    pub(in crate::mirror) fn looks_up_space_for(&mut self, ranges: &[BlockRange]) -> bool {
         let waits = ranges
             .iter()
             .any(|range| self.store.look_up_steps_for(*range));
@@ -165,7 +162,7 @@ impl<R> Mirror<R> {
     }
 
     /// Lets the store go on. An extent that gets its slot now gets the space of all writes that were let in.
-    pub(super) fn step_store_in_its_space<D: Disk>(
+    pub(in crate::mirror) fn step_store_in_its_space<D: Disk>(
         &mut self,
         disk: &mut D,
         events: &mut Vec<StoreEvent>,
@@ -189,7 +186,7 @@ impl<R> Mirror<R> {
             .try_for_each(|range| self.store.reserve_steps_for(range, disk));
         self.space.waits_for_own = result
             .as_ref()
-            .is_err_and(|error| fault::kind_of(error) == FaultKind::Full)
+            .is_err_and(|error| kind_of(error) == FaultKind::Full)
             && self.store.give_one_slot_back(self.slots_needed(&[]));
         self.store_busy |= self.space.waits_for_own;
         if self.space.waits_for_own {
@@ -200,16 +197,16 @@ impl<R> Mirror<R> {
     }
 
     /// A member's primary wants to know whether there is room here.
-    pub(super) fn space_asked(&mut self, from: NodeId, theirs: u32) {
+    pub(in crate::mirror) fn space_asked(&mut self, from: NodeId, theirs: u32) {
         self.space.askers.insert(from);
         // Some records are counted on both sides: what matters is that none is on neither.
-        let slots = self.slots_needed(&[]) + theirs.min(SLOTS_ASKED_MAX) + fault::SLOTS_AGAIN;
+        let slots = self.slots_needed(&[]) + theirs.min(SLOTS_ASKED_MAX) + SLOTS_AGAIN;
         self.space.wanted = self.space.wanted.max(slots);
         self.store_busy = true;
     }
 
     /// Whether space may soon be given back that is missing now, by the next checkpoint or what follows one: worth a moment.
-    pub(super) fn space_may_come(&self, context: &Context<'_, R>) -> bool {
+    pub(in crate::mirror) fn space_may_come(&self, context: &Context<'_, R>) -> bool {
         let since = self.space.short_since.unwrap_or(context.now);
         context.now.since(since) < ANSWER_WITHIN
             && (self.store.wants_checkpoint()
@@ -219,7 +216,7 @@ impl<R> Mirror<R> {
     }
 
     /// Gives trimmed space back to the file system in time, though nothing else may call for a checkpoint.
-    pub(super) fn look_at_trimmed_space(&mut self, now: Time) {
+    pub(in crate::mirror) fn look_at_trimmed_space(&mut self, now: Time) {
         if !self.store.holds_trimmed_space() || self.fault.is_some() {
             self.space.give_back_at = None;
         } else if now >= *self.space.give_back_at.get_or_insert(now + TRIMMED_KEPT) {
@@ -240,10 +237,7 @@ impl<R> Mirror<R> {
     pub fn look_at_space<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) {
         let again = self.space.short_since.is_some() && context.now >= self.space.next_try;
         if again {
-            self.space.wanted = self
-                .space
-                .wanted
-                .max(self.slots_needed(&[]) + fault::SLOTS_AGAIN);
+            self.space.wanted = self.space.wanted.max(self.slots_needed(&[]) + SLOTS_AGAIN);
         }
         if !self.wants_space() {
             return;
@@ -262,8 +256,8 @@ impl<R> Mirror<R> {
                 }
             }
             Ok(()) => {}
-            Err(error) if fault::kind_of(&error) == FaultKind::Full => {
-                self.space.next_try = context.now + fault::AGAIN;
+            Err(error) if kind_of(&error) == FaultKind::Full => {
+                self.space.next_try = context.now + AGAIN;
                 if self.space.short_since.is_none() {
                     self.space.short_since = Some(context.now);
                     context.outputs.events.push((
@@ -285,23 +279,8 @@ impl<R> Mirror<R> {
         }
     }
 
-    pub(super) fn copying_frame(
-        &self,
-        to: NodeId,
-        copying: &Copying,
-        body: Bytes,
-    ) -> OutgoingFrame {
-        OutgoingFrame {
-            to,
-            volume: self.volume,
-            lane: Lane::Resync,
-            head: encode_value(TAG_COPY, copying),
-            body,
-        }
-    }
-
     /// A client's write has no reserved space. Returns whether it has to wait, or what it fails with.
-    pub(super) fn without_space(
+    pub(in crate::mirror) fn without_space(
         &mut self,
         context: &mut Context<'_, R>,
         ranges: &[BlockRange],

@@ -5,8 +5,8 @@
 //! some rule was broken: which of the two replicas is right can't be told, so the member stops, and the primary goes on without it as
 //! without any that is silent.
 
-use super::{Context, Mirror};
 use crate::digest::Digest;
+use crate::mirror::{Context, Mirror};
 use crate::status::FaultKind;
 use isthmus_catalog::Committed;
 use isthmus_engine::{Epoch, Message, NodeId, Position, Seq};

@@ -1,21 +1,34 @@
 //! Frames from other replicas.
 
-use super::comparing::told_digest;
-use super::{Context, Mirror};
+use super::digests::told_digest;
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use crate::output::Lane;
 use crate::status::FaultKind;
-use crate::wire::{self, Copying, Record, TAG_COPY, TAG_MESSAGE, decode_record, decode_value};
+use crate::wire::{
+    self, COPY_BLOCKS_MAX, Copying, Malformed, Payload, Record, TAG_COPY, TAG_MESSAGE, TAKES_LOST,
+    decode_record, decode_value,
+};
 use bytes::Bytes;
 use isthmus_engine::{Entry, Message, NodeId, RecordKind};
 use isthmus_mutation::Mutation;
+use isthmus_volume::BLOCKS_MAX;
 
 /// What came on the write lane, decoded.
 #[derive(Debug)]
-pub(super) enum Arrival {
+pub(in crate::mirror) enum Arrival {
     /// A record, and its head as it came.
     Record(Box<(Record, Bytes)>),
     /// Anything else.
     Message(Message),
+}
+
+/// A record that is being handed to the engine.
+#[derive(Debug)]
+pub(in crate::mirror) struct Staged {
+    pub payload: Payload,
+    pub head: Bytes,
+    pub held_is_enough: bool,
 }
 
 impl<R> Mirror<R> {
@@ -124,11 +137,11 @@ impl<R> Mirror<R> {
             Arrival::Record(record) => {
                 let (record, head) = *record;
                 if Mutation::TrimOutOfOrder.is_on() && record.entry.kind == RecordKind::Clear {
-                    let op = self.store_op(super::StoreWork::Checkpoint);
+                    let op = self.store_op(StoreWork::Checkpoint);
                     self.store_works.remove(&op);
                     self.store.clear(op, record.entry.range);
                 }
-                self.staged = Some(super::Staged {
+                self.staged = Some(Staged {
                     payload: record.payload,
                     head,
                     held_is_enough: record.held_is_enough,
@@ -160,5 +173,101 @@ impl<R> Mirror<R> {
     /// A follower takes what its primary let in, so it goes on a little longer than a primary does.
     fn has_room_to_follow(&self, context: &Context<'_, R>) -> bool {
         context.journal_room() >= context.journal_reserve / 2
+    }
+
+    fn on_copying(
+        &mut self,
+        context: &mut Context<'_, R>,
+        from: NodeId,
+        copying: Copying,
+        body: &Bytes,
+    ) -> Result<(), Malformed> {
+        match copying {
+            Copying::Want {
+                id,
+                range,
+                hashes,
+                left_bytes,
+                total_bytes,
+            } => {
+                if range.count == 0
+                    || range.count > COPY_BLOCKS_MAX
+                    || !range.fits(BLOCKS_MAX)
+                    || hashes.len() as u64 != range.count
+                {
+                    return Err(Malformed(format!(
+                        "a question about {range:?} with {} hashes",
+                        hashes.len()
+                    )));
+                }
+                // It may have heard earlier that the volume has grown.
+                self.grow_to(range.end());
+                self.note_joining(context.now, from, left_bytes, total_bytes);
+                let takes_lost = body.first() == Some(&TAKES_LOST);
+                self.questioned(context, from, id, range, hashes, takes_lost);
+                Ok(())
+            }
+            Copying::Have {
+                id,
+                as_of,
+                same,
+                holes,
+                bad,
+                checksums,
+            } => self.on_have(
+                context,
+                from,
+                (id, as_of),
+                (same, holes, bad),
+                &checksums,
+                body,
+            ),
+            Copying::Mend {
+                id,
+                epoch,
+                committed,
+                range,
+                blocks,
+            } => self.mending_asked(context, from, (id, epoch, committed), range, blocks),
+            Copying::Mended {
+                id,
+                as_of,
+                holes,
+                bad,
+                checksums,
+            } => self.on_mended(context, from, (id, as_of), (holes, bad), &checksums, body),
+            Copying::Compare(inquiry) => self.on_inquiry(context, from, &inquiry),
+            Copying::Compared { id, content } => self.on_compared(context, from, id, content, body),
+            Copying::Hint { start } => {
+                self.on_hint(start);
+                Ok(())
+            }
+            Copying::Survey { id, range, settles } => {
+                self.on_survey(context, from, id, range, settles)
+            }
+            Copying::Surveyed { id, end, extents } => {
+                self.on_surveyed(context, from, id, end, extents)
+            }
+            Copying::AskUsed => {
+                self.tell_used(context, from);
+                Ok(())
+            }
+            Copying::Used { slots } => {
+                self.on_used(context.now, slots);
+                Ok(())
+            }
+            Copying::Wanted => {
+                self.on_wanted_elsewhere(context, from);
+                Ok(())
+            }
+            Copying::AskSpace { slots } => {
+                self.space_asked(from, slots);
+                Ok(())
+            }
+            Copying::Space { short } => {
+                self.space.note_answer(from, short);
+                Ok(())
+            }
+        }
     }
 }

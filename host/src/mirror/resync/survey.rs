@@ -1,16 +1,17 @@
 //! The survey before a resync: the joiner asks which extents the primary has in use, so that empty space is neither read nor asked for.
 //!
 //! ```text
-//! Waiting ──▶ Shedding ──▶ Freeing ──▶ Skipping ──▶ the questions of `copying`
+//! Waiting ──▶ Shedding ──▶ Freeing ──▶ Skipping ──▶ the questions of `target`
 //! ```
 //!
 //! Shedding clears what only the joiner has, so that its space serves what is copied. All of that stays on the to-do map, where a block may hold
 //! anything: so these answers need no order with records, and reach a joiner whose records wait for space.
 //!
 //! Skipping takes off the map what is empty at both. Its questions are asked after the last clear, and its answers wait for their records as all
-//! others do (`answering::ahead`). Between the two looks only records change a block, and the joiner applies each of them.
+//! others do (`source::ahead`). Between the two looks only records change a block, and the joiner applies each of them.
 
-use super::{Context, Mirror, StoreWork};
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use crate::wire::{Copying, Malformed, SURVEY_EXTENTS_MAX};
 use bytes::Bytes;
 use isthmus_catalog::Level;
@@ -31,12 +32,12 @@ const FREEING_MAX: Duration = Duration::from_secs(2);
 
 /// The joiner's side.
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(in crate::mirror) struct Survey {
     from: NodeId,
     stage: Stage,
     /// The question that is out.
     question: Option<(u64, BlockRange)>,
-    pub(super) next_look: Time,
+    pub(in crate::mirror) next_look: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +55,7 @@ enum Stage {
 
 impl<R> Mirror<R> {
     /// Whether the replicas of this volume tell each other what they have in use.
-    pub(super) fn has_surveys(&self, context: &Context<'_, R>) -> bool {
+    pub(in crate::mirror) fn has_surveys(&self, context: &Context<'_, R>) -> bool {
         context.catalog.level >= LEVEL && self.blocks > SMALL_BLOCKS_MAX
     }
 
@@ -118,7 +119,7 @@ impl<R> Mirror<R> {
     }
 
     /// Time has passed, or the disk has done something.
-    pub(super) fn look_at_survey(&mut self, context: &mut Context<'_, R>) {
+    pub(in crate::mirror) fn look_at_survey(&mut self, context: &mut Context<'_, R>) {
         let Some(survey) = &mut self.survey else {
             return;
         };
@@ -144,7 +145,7 @@ impl<R> Mirror<R> {
     }
 
     /// The primary's side.
-    pub(super) fn on_survey(
+    pub(in crate::mirror) fn on_survey(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,
@@ -170,7 +171,7 @@ impl<R> Mirror<R> {
         Ok(())
     }
 
-    pub(super) fn on_surveyed(
+    pub(in crate::mirror) fn on_surveyed(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,

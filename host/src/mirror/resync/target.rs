@@ -1,4 +1,4 @@
-//! Resync: the joiner asks for what is on its to-do map and differs; the primary answers from its extents (`answering`).
+//! Resync: the joiner asks for what is on its to-do map and differs; the primary answers from its extents (`source`).
 //!
 //! The joiner names each block's hash, so equal blocks don't travel. Mirrored writes go on meanwhile: an answer reflects all records
 //! up to `as_of` and none after; blocks that a newer record has touched here since the question keep what the record brought. Older
@@ -7,7 +7,8 @@
 
 mod lost;
 
-use super::{Context, Mirror, StoreWork};
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use crate::output::{Lane, OutgoingFrame};
 use crate::wire::{
     BlockHash, COPY_BLOCKS_MAX, Copying, Malformed, Payload, TAG_COPY, TAKES_LOST, block_hash,
@@ -16,7 +17,7 @@ use crate::wire::{
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, RecordKind, Seq, Time};
 use isthmus_mutation::Mutation;
-use isthmus_volume::{BLOCKS_MAX, RegionMap};
+use isthmus_volume::RegionMap;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ const LOOK_EVERY: u64 = 8;
 
 /// The joiner's side.
 #[derive(Debug)]
-pub(super) struct Target {
+pub(in crate::mirror) struct Target {
     from: NodeId,
     /// Up to where the to-do map has been asked for in this round.
     cursor: u64,
@@ -43,11 +44,11 @@ pub(super) struct Target {
     unlike: u32,
     /// Questions so far.
     asked: u64,
-    pub(super) total_bytes: u64,
+    pub(in crate::mirror) total_bytes: u64,
     next_look: Time,
     /// Whether the newest checkpoint was begun after everything was copied: its end makes this replica whole. One that is older than this copying vouches for
     /// nothing that it brings, which no journal holds.
-    pub(super) is_closing: bool,
+    pub(in crate::mirror) is_closing: bool,
 }
 
 #[derive(Debug)]
@@ -65,7 +66,7 @@ struct Question {
 }
 
 impl Target {
-    pub(super) fn note_newer(&mut self, range: BlockRange, seq: Seq) {
+    pub fn note_newer(&mut self, range: BlockRange, seq: Seq) {
         for question in self.questions.values_mut() {
             if let Some(shared) = question.range.intersection(range) {
                 let first = (shared.start - question.range.start) as usize;
@@ -75,17 +76,17 @@ impl Target {
     }
 
     /// Nothing is asked any more.
-    pub(super) fn is_finished(&self) -> bool {
+    pub fn is_finished(&self) -> bool {
         self.questions.is_empty()
     }
 
-    pub(super) fn next_look(&self) -> Time {
+    pub fn next_look(&self) -> Time {
         self.next_look
     }
 }
 
 impl<R> Mirror<R> {
-    pub(super) fn start_copying(&mut self, context: &mut Context<'_, R>, from: NodeId) {
+    pub(in crate::mirror) fn start_copying(&mut self, context: &mut Context<'_, R>, from: NodeId) {
         let total_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
         // A good copy that was asked for as a member may be older than what is found to be equal now.
         self.stop_mending();
@@ -126,7 +127,7 @@ impl<R> Mirror<R> {
         self.checkpoint_if_due(context);
     }
 
-    pub(super) fn stop_copying(&mut self) {
+    pub(in crate::mirror) fn stop_copying(&mut self) {
         self.target = None;
         self.survey = None;
     }
@@ -182,7 +183,7 @@ impl<R> Mirror<R> {
         }
     }
 
-    pub(super) fn target_read_done(
+    pub(in crate::mirror) fn target_read_done(
         &mut self,
         context: &mut Context<'_, R>,
         id: u64,
@@ -241,7 +242,7 @@ impl<R> Mirror<R> {
     }
 
     /// Questions without an answer are asked again.
-    pub(super) fn remind_copying(&mut self, context: &mut Context<'_, R>) {
+    pub(in crate::mirror) fn remind_copying(&mut self, context: &mut Context<'_, R>) {
         let now = context.now;
         let Some(target) = &mut self.target else {
             return;
@@ -261,103 +262,7 @@ impl<R> Mirror<R> {
         self.ask(context);
     }
 
-    pub(super) fn on_copying(
-        &mut self,
-        context: &mut Context<'_, R>,
-        from: NodeId,
-        copying: Copying,
-        body: &Bytes,
-    ) -> Result<(), Malformed> {
-        match copying {
-            Copying::Want {
-                id,
-                range,
-                hashes,
-                left_bytes,
-                total_bytes,
-            } => {
-                if range.count == 0
-                    || range.count > COPY_BLOCKS_MAX
-                    || !range.fits(BLOCKS_MAX)
-                    || hashes.len() as u64 != range.count
-                {
-                    return Err(Malformed(format!(
-                        "a question about {range:?} with {} hashes",
-                        hashes.len()
-                    )));
-                }
-                // It may have heard earlier that the volume has grown.
-                self.grow_to(range.end());
-                self.note_joining(context.now, from, left_bytes, total_bytes);
-                let takes_lost = body.first() == Some(&TAKES_LOST);
-                self.questioned(context, from, id, range, hashes, takes_lost);
-                Ok(())
-            }
-            Copying::Have {
-                id,
-                as_of,
-                same,
-                holes,
-                bad,
-                checksums,
-            } => self.on_have(
-                context,
-                from,
-                (id, as_of),
-                (same, holes, bad),
-                &checksums,
-                body,
-            ),
-            Copying::Mend {
-                id,
-                epoch,
-                committed,
-                range,
-                blocks,
-            } => self.mending_asked(context, from, (id, epoch, committed), range, blocks),
-            Copying::Mended {
-                id,
-                as_of,
-                holes,
-                bad,
-                checksums,
-            } => self.on_mended(context, from, (id, as_of), (holes, bad), &checksums, body),
-            Copying::Compare(inquiry) => self.on_inquiry(context, from, &inquiry),
-            Copying::Compared { id, content } => self.on_compared(context, from, id, content, body),
-            Copying::Hint { start } => {
-                self.on_hint(start);
-                Ok(())
-            }
-            Copying::Survey { id, range, settles } => {
-                self.on_survey(context, from, id, range, settles)
-            }
-            Copying::Surveyed { id, end, extents } => {
-                self.on_surveyed(context, from, id, end, extents)
-            }
-            Copying::AskUsed => {
-                self.tell_used(context, from);
-                Ok(())
-            }
-            Copying::Used { slots } => {
-                self.on_used(context.now, slots);
-                Ok(())
-            }
-            Copying::Wanted => {
-                self.on_wanted_elsewhere(context, from);
-                Ok(())
-            }
-            Copying::AskSpace { slots } => {
-                self.space_asked(from, slots);
-                Ok(())
-            }
-            Copying::Space { short } => {
-                self.space.note_answer(from, short);
-                Ok(())
-            }
-        }
-    }
-
-    fn on_have(
+    pub(in crate::mirror) fn on_have(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,
@@ -475,7 +380,7 @@ impl<R> Mirror<R> {
         Ok(())
     }
 
-    pub(super) fn copy_written(&mut self, context: &mut Context<'_, R>, id: u64) {
+    pub(in crate::mirror) fn copy_written(&mut self, context: &mut Context<'_, R>, id: u64) {
         if let Some(question) = self
             .target
             .as_mut()

@@ -23,6 +23,6 @@ mod repair;
 mod round;
 mod verdict;
 
-pub(super) use findings::{Findings, StoredFindings};
-pub(super) use pass::Comparison;
-pub(super) use round::ComparisonRead;
+pub(in crate::mirror) use findings::{Findings, StoredFindings};
+pub(in crate::mirror) use pass::Comparison;
+pub(in crate::mirror) use round::ComparisonRead;

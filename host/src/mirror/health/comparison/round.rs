@@ -7,8 +7,9 @@
 use super::findings::Origin;
 use super::pass::{Comparison, Occasion};
 use super::verdict::{indexes, mask_of};
-use crate::mirror::answering::Asker;
-use crate::mirror::{Context, Mirror, StoreWork};
+use crate::mirror::resync::Asker;
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use crate::wire::{Content, Copying, HOLE, Inquiry, Malformed, PIECE_BLOCKS, block_hash};
 use bytes::{Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, Epoch, NodeId, Position, Seq};

@@ -1,16 +1,11 @@
-//! Volumes that answer what is held (durability `flush`): what the journal tells, what reads see of records that are answered and
-//! not committed, and how much of that there may be.
+//! Volumes that answer what is held (durability `flush`): what reads see of records that are answered and not committed.
 //!
 //! Extents hold committed records only. What was answered beyond that is in the window, and is laid over what the extents say: as it
 //! was when the read was handed to the store, which reads behind all records that were handed to it before.
 
-use super::{Context, Mirror};
+use crate::mirror::Mirror;
 use bytes::{Bytes, BytesMut};
-use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind, Time, Token};
-use isthmus_journal::Lsn;
-
-/// Bytes in doubt from which on the members are asked to make them durable; an eighth of the journal's reserve where that is less.
-const IN_DOUBT_BYTES: u64 = 4 << 20;
+use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind};
 
 /// Records that are answered and not in the extents yet, as far as they are about some blocks, in order.
 #[derive(Debug, Default)]
@@ -20,7 +15,7 @@ pub(super) struct Over {
 
 impl Over {
     /// What the blocks of `range` hold, where the extents hold `data`.
-    pub(super) fn lay_over(&self, range: BlockRange, data: Bytes) -> Bytes {
+    pub fn lay_over(&self, range: BlockRange, data: Bytes) -> Bytes {
         if self.records.is_empty() {
             return data;
         }
@@ -42,7 +37,7 @@ impl Over {
     }
 
     /// Which of the blocks of `range` were written, counted from its first. What was written and cleared again is among them.
-    pub(super) fn written(&self, range: BlockRange) -> Vec<BlockRange> {
+    pub fn written(&self, range: BlockRange) -> Vec<BlockRange> {
         let writes = self
             .records
             .iter()
@@ -74,21 +69,6 @@ pub(super) fn with_written(runs: &[(u64, bool)], written: &[BlockRange]) -> Vec<
 }
 
 impl<R> Mirror<R> {
-    /// The kernel has the journal up to `written`.
-    pub fn on_written(&mut self, context: &mut Context<'_, R>, written: Lsn) {
-        let count = self.journalled.partition_point(|(lsn, ..)| *lsn <= written);
-        let last: Option<(Token, Time)> = count
-            .checked_sub(1)
-            .and_then(|last| self.journalled.get(last))
-            .map(|(_, token, since)| (*token, *since));
-        if let Some((token, since)) = last {
-            self.measures.took = context.now.since(since);
-            self.with_engine(context, |engine, now, effects| {
-                engine.on_held(now, token, effects)
-            });
-        }
-    }
-
     /// What is answered of these blocks now, and is not in the extents.
     pub(super) fn over(&self, range: BlockRange) -> Over {
         let answered = self.engine.answered();
@@ -105,16 +85,6 @@ impl<R> Mirror<R> {
             });
         Over {
             records: records.collect(),
-        }
-    }
-
-    /// Much is in doubt: the members are to make it durable.
-    pub(super) fn doubt_less(&mut self, context: &mut Context<'_, R>) {
-        let bound = IN_DOUBT_BYTES.min(context.journal_reserve / 8);
-        if self.window_bytes >= bound && self.engine.answers_held() {
-            self.with_engine(context, |engine, now, effects| {
-                engine.doubt_less(now, effects)
-            });
         }
     }
 }

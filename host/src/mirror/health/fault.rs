@@ -6,17 +6,17 @@
 //!            records lost (marked) ──▶ Lost ──── outside of the set ──▶ forgotten ──▶ checkpoint ──▶ mark removed ──▶ able
 //! ```
 //!
-//! A committed record is kept until it and all before it are in the extents. What failed is tried again from the first failure on, in order, so
-//! that nothing older lands on something newer; and no checkpoint is made while something is missing, or a restart would count it as applied.
+//! No checkpoint is made while a committed record is missing, or a restart would count it as applied.
 
-use super::{Context, Mirror};
+use crate::mirror::records::{Applying, Progress};
+use crate::mirror::{Context, Mirror};
+use crate::paths::{folder, mark_of};
 use crate::status::FaultKind;
-use crate::wire::{Copying, Payload};
+use crate::wire::Copying;
 use bytes::Bytes;
-use isthmus_engine::{Effects, Entry, NodeId, RecordKind, Time, VolumeId};
+use isthmus_engine::{Effects, NodeId, Time, VolumeId};
 use isthmus_journal::Disk;
-use isthmus_mutation::Mutation;
-use isthmus_volume::{RegionMap, StoreOp};
+use isthmus_volume::RegionMap;
 use std::io;
 use std::time::Duration;
 
@@ -28,28 +28,9 @@ const SOON: Duration = Duration::from_secs(60);
 /// Slots that a replica must get to be able again, beyond what it needs: so that it is not full again at once.
 pub(super) const SLOTS_AGAIN: u32 = 4;
 
-/// The file that says: records of this replica were lost.
-pub(crate) fn mark_of(folder: &str) -> String {
-    format!("{folder}/lost")
-}
-
-/// The file that says: this replica lacks records that it had confirmed.
-pub(super) fn short_mark_of(folder: &str) -> String {
-    format!("{folder}/short")
-}
-
-/// What is to be done about that file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum ShortMark {
-    #[default]
-    Stays,
-    ToMake,
-    ToRemove,
-}
-
 /// Why the replica can't take part.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(in crate::mirror) struct Fault {
     pub kind: FaultKind,
     pub reason: String,
     pub since: Time,
@@ -61,7 +42,7 @@ pub(super) struct Fault {
 
 /// How long to wait before trying again.
 #[derive(Debug, Default)]
-pub(super) struct Backoff {
+pub(in crate::mirror) struct Backoff {
     able_since: Option<Time>,
     wait: Duration,
 }
@@ -89,24 +70,8 @@ enum WayBack {
     Durable,
 }
 
-/// A committed record on its way into the extents.
-#[derive(Debug)]
-pub(super) struct Applying {
-    op: StoreOp,
-    pub entry: Entry,
-    payload: Payload,
-    progress: Progress,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Progress {
-    Submitted,
-    Applied,
-    Failed,
-}
-
 /// What kind of fault an error of the disk is.
-pub(super) fn kind_of(error: &io::Error) -> FaultKind {
+pub(in crate::mirror) fn kind_of(error: &io::Error) -> FaultKind {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FaultKind::Full,
         _ => FaultKind::Failing,
@@ -150,7 +115,11 @@ impl<R> Mirror<R> {
     }
 
     /// This replica was opened with the mark that records of it were lost.
-    pub(super) fn begin_lost(&mut self, now: Time, events: &mut Vec<(VolumeId, String)>) {
+    pub(in crate::mirror) fn begin_lost(
+        &mut self,
+        now: Time,
+        events: &mut Vec<(VolumeId, String)>,
+    ) {
         let reason = "records of this replica were lost with the journal: it comes back by itself, compared whole, once the in-sync set is without it; if it is the only one in the set, what it lost can't be made good";
         events.push((self.volume, format!("UNABLE: {reason}")));
         self.fault = Some(Fault {
@@ -170,13 +139,17 @@ impl<R> Mirror<R> {
     }
 
     /// When to look at the fault next.
-    pub(super) fn next_look_at_fault(&self) -> Option<Time> {
+    pub(in crate::mirror) fn next_look_at_fault(&self) -> Option<Time> {
         let fault = self.fault.as_ref()?;
         (fault.kind != FaultKind::Failing).then_some(fault.next_try)
     }
 
     /// Tries to be able again. To be called with the disk, when [`Mirror::next_look_at_fault`] is over.
-    pub(super) fn look_at_fault<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) {
+    pub(in crate::mirror) fn look_at_fault<D: Disk>(
+        &mut self,
+        context: &mut Context<'_, R>,
+        disk: &mut D,
+    ) {
         let due = self
             .next_look_at_fault()
             .is_some_and(|due| due <= context.now);
@@ -219,7 +192,7 @@ impl<R> Mirror<R> {
         }
     }
 
-    pub(super) fn tell_used(&self, context: &mut Context<'_, R>, to: NodeId) {
+    pub(in crate::mirror) fn tell_used(&self, context: &mut Context<'_, R>, to: NodeId) {
         let slots = self.store.slots_used();
         let frame = self.copying_frame(to, &Copying::Used { slots }, Bytes::new());
         context.outputs.frames.push(frame);
@@ -227,7 +200,7 @@ impl<R> Mirror<R> {
 
     /// If the volume fits into what this replica holds, a resync makes its own room (`survey`). If not, none is begun: it would spoil an older,
     /// whole copy for nothing.
-    pub(super) fn on_used(&mut self, now: Time, slots: u32) {
+    pub(in crate::mirror) fn on_used(&mut self, now: Time, slots: u32) {
         if let Some(fault) = &mut self.fault
             && fault.kind == FaultKind::Full
             && slots.saturating_add(SLOTS_AGAIN) <= self.store.slots_used()
@@ -269,7 +242,7 @@ impl<R> Mirror<R> {
             }
             WayBack::Forgotten => self.want_checkpoint(),
             WayBack::Durable => {
-                let mark = mark_of(&crate::host::folder(self.volume));
+                let mark = mark_of(&folder(self.volume));
                 if disk.remove(&mark).is_ok() {
                     self.become_able(context);
                 }
@@ -292,7 +265,7 @@ impl<R> Mirror<R> {
     }
 
     /// A checkpoint is durable: with it, that this replica has everything to compare.
-    pub(super) fn forgotten_durably(&mut self) {
+    pub(in crate::mirror) fn forgotten_durably(&mut self) {
         if let Some(fault) = &mut self.fault
             && fault.way_back == WayBack::Forgotten
         {
@@ -301,29 +274,13 @@ impl<R> Mirror<R> {
     }
 
     /// Whether a checkpoint may be made of this replica as it is.
-    pub(super) fn may_checkpoint(&self) -> bool {
+    pub(in crate::mirror) fn may_checkpoint(&self) -> bool {
         let lost = self.fault.as_ref().is_some_and(|fault| {
             fault.kind == FaultKind::Lost && fault.way_back == WayBack::Waiting
         });
         // A checkpoint would forget what could not be read, and the next start take the rest for all there was: not while a set may count on it.
         let is_needed = self.is_unread && !self.engine.is_outside();
         !lost && !is_needed && !self.misses_records()
-    }
-
-    /// Remembers that this replica lacks records, or that this does not matter any more. Tried again until the disk does it.
-    pub(super) fn look_at_short_mark<D: Disk>(&mut self, disk: &mut D) {
-        let mark = short_mark_of(&crate::host::folder(self.volume));
-        let done = match self.short_mark {
-            ShortMark::Stays => return,
-            ShortMark::ToMake => match disk.create(&mark, 0, false) {
-                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-                _ => Ok(()),
-            },
-            ShortMark::ToRemove => disk.remove(&mark),
-        };
-        if done.is_ok() {
-            self.short_mark = ShortMark::Stays;
-        }
     }
 
     /// An unable replica outside of the set keeps the journal from recycling, or itself from a resync: its records are given up, durably marked.
@@ -335,7 +292,7 @@ impl<R> Mirror<R> {
         if fault.kind == FaultKind::Lost {
             return;
         }
-        let folder = crate::host::folder(self.volume);
+        let folder = folder(self.volume);
         if let Err(error) = disk.create(&mark_of(&folder), 0, false)
             && error.kind() != io::ErrorKind::AlreadyExists
         {
@@ -352,86 +309,8 @@ impl<R> Mirror<R> {
         }
     }
 
-    /// Hands a committed record to the extents.
-    pub(super) fn apply_one(&mut self, entry: Entry, payload: Payload) {
-        self.store_busy = true;
-        self.checkpoint.note(payload.data.len());
-        if let Some(digest) = &mut self.digest {
-            digest.note(&entry, &payload.checksums);
-        }
-        if let Some(target) = &mut self.target {
-            target.note_newer(entry.range, entry.position.seq);
-        }
-        self.mending.touch(entry.range);
-        self.comparison.touch(entry.range);
-        if Mutation::TrimOutOfOrder.is_on()
-            && entry.kind == RecordKind::Clear
-            && !self.engine.is_serving()
-        {
-            return;
-        }
-        let op = StoreOp(self.number());
-        self.submit_change(op, entry, payload.clone());
-        self.applying.push_back(Applying {
-            op,
-            entry,
-            payload,
-            progress: Progress::Submitted,
-        });
-    }
-
-    fn submit_change(&mut self, op: StoreOp, entry: Entry, payload: Payload) {
-        match entry.kind {
-            RecordKind::Write => self
-                .store
-                .write(op, entry.range, payload.data, payload.checksums),
-            RecordKind::Clear => self.store.clear(op, entry.range),
-        }
-    }
-
-    fn applying_mut(&mut self, op: StoreOp) -> Option<&mut Applying> {
-        let at = self
-            .applying
-            .binary_search_by_key(&op, |applying| applying.op)
-            .ok()?;
-        self.applying.get_mut(at)
-    }
-
-    /// A store operation has ended well. Returns whether it was a record.
-    pub(super) fn record_applied(&mut self, op: StoreOp) -> bool {
-        let Some(applying) = self.applying_mut(op) else {
-            return false;
-        };
-        applying.progress = Progress::Applied;
-        while self
-            .applying
-            .front()
-            .is_some_and(|applying| applying.progress == Progress::Applied)
-        {
-            if let Some(applied) = self.applying.pop_front() {
-                self.space.unapplied.remove(applied.entry);
-            }
-        }
-        true
-    }
-
-    /// A store operation has failed. Returns whether it was a record.
-    pub(super) fn record_failed(
-        &mut self,
-        context: &mut Context<'_, R>,
-        op: StoreOp,
-        error: &io::Error,
-    ) -> bool {
-        let Some(applying) = self.applying_mut(op) else {
-            return false;
-        };
-        applying.progress = Progress::Failed;
-        self.disk_failed(context, "a committed record can't be applied", error);
-        true
-    }
-
     /// Something that this replica can't do without has failed.
-    pub(super) fn disk_failed(
+    pub(in crate::mirror) fn disk_failed(
         &mut self,
         context: &mut Context<'_, R>,
         what: &str,
@@ -450,20 +329,5 @@ impl<R> Mirror<R> {
         let failed = |applying: &Applying| applying.progress == Progress::Failed;
         // Only then there is more than a few to look at.
         self.fault.is_some() && self.applying.iter().any(failed)
-    }
-
-    /// From the first one that failed on, all are applied again, in order: also those that succeeded, which may be newer.
-    fn apply_again(&mut self) {
-        let submitted = |applying: &Applying| applying.progress == Progress::Submitted;
-        if self.applying.iter().any(submitted) {
-            return;
-        }
-        for mut applying in std::mem::take(&mut self.applying) {
-            applying.op = StoreOp(self.number());
-            applying.progress = Progress::Submitted;
-            self.submit_change(applying.op, applying.entry, applying.payload.clone());
-            self.applying.push_back(applying);
-        }
-        self.store_busy = true;
     }
 }

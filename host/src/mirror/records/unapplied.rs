@@ -1,14 +1,13 @@
 //! The extents that records write which are not applied yet. They are counted as records come and go: a replica that is behind would never
 //! catch up if each new record had to walk all that wait.
 
-use super::space::extents;
-use isthmus_engine::{Entry, RecordKind};
-use isthmus_volume::Steps;
+use isthmus_engine::{BlockRange, Entry, RecordKind};
+use isthmus_volume::{EXTENT_BLOCKS, Steps};
 use std::collections::BTreeMap;
 
 /// By extent: how many records of the window, or on their way into the extents, write it; and at least the steps that they write.
 #[derive(Debug, Default)]
-pub(super) struct Unapplied(BTreeMap<u64, (u32, Steps)>);
+pub(in crate::mirror) struct Unapplied(BTreeMap<u64, (u32, Steps)>);
 
 impl Unapplied {
     pub fn add(&mut self, entry: Entry) {
@@ -52,4 +51,8 @@ impl Unapplied {
 fn written(entry: Entry) -> impl Iterator<Item = u64> {
     let range = (entry.kind == RecordKind::Write).then_some(entry.range);
     range.into_iter().flat_map(extents)
+}
+
+pub(in crate::mirror) fn extents(range: BlockRange) -> impl Iterator<Item = u64> {
+    range.start / EXTENT_BLOCKS..=(range.end() - 1) / EXTENT_BLOCKS
 }

@@ -1,12 +1,12 @@
 //! What a returning replica wrote that its new primary never had (fault table row 16): it is overwritten, and said to be.
 
-use super::{Context, Mirror};
+use crate::mirror::{Context, Mirror};
 use crate::status::Overwritten;
 use isthmus_engine::{BLOCK_BYTES, Change, Seq, Time};
 
 impl<R> Mirror<R> {
     /// To be called before the change is made: then its records are still here.
-    pub(super) fn tell_what_is_overwritten(
+    pub(in crate::mirror) fn tell_what_is_overwritten(
         &mut self,
         context: &mut Context<'_, R>,
         change: &Change,

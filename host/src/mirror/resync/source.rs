@@ -2,8 +2,9 @@
 
 mod ahead;
 
-use super::copying::UNKNOWN;
-use super::{Context, Mirror, StoreWork};
+use super::target::UNKNOWN;
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
 use crate::status::CopyProgress;
 use crate::wire::{BlockHash, Copying, block_hash};
 use ahead::Ahead;
@@ -18,7 +19,7 @@ const ANSWERS_MAX: usize = 64;
 
 /// Questions that wait until they may be answered.
 #[derive(Debug, Default)]
-pub(super) struct Answering {
+pub(in crate::mirror) struct Answering {
     questions: VecDeque<Question>,
     /// Answers that are ready, and wait for their joiner.
     ahead: Vec<Ahead>,
@@ -36,7 +37,7 @@ struct Question {
 
 /// Whom an answer is for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asker {
+pub(in crate::mirror) struct Asker {
     pub node: NodeId,
     /// By which number it asked.
     pub id: u64,
@@ -44,7 +45,7 @@ pub(super) struct Asker {
 
 /// A read for an answer.
 #[derive(Debug)]
-pub(super) struct SourceRead {
+pub(in crate::mirror) struct SourceRead {
     /// None once nobody waits for it any more.
     pub asker: Option<Asker>,
     range: BlockRange,
@@ -54,14 +55,14 @@ pub(super) struct SourceRead {
 }
 
 impl Answering {
-    pub(super) fn next_look(&self) -> Option<Time> {
+    pub fn next_look(&self) -> Option<Time> {
         self.next_look.filter(|_| !self.questions.is_empty())
     }
 }
 
 /// How far a joiner says that it is.
 #[derive(Debug)]
-pub(super) struct Joining {
+pub(in crate::mirror) struct Joining {
     total_bytes: u64,
     left_bytes: u64,
     /// When it was first heard, and what was left then.
@@ -71,7 +72,7 @@ pub(super) struct Joining {
 
 impl<R> Mirror<R> {
     /// What these peers have asked is not answered any more, nor what is being read for them: whoever is there now has asked something else.
-    pub(super) fn forget_questions(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+    pub(in crate::mirror) fn forget_questions(&mut self, are_gone: impl Fn(NodeId) -> bool) {
         (self.answering.questions).retain(|question| !are_gone(question.from));
         if Mutation::SettleNewerQuestions.is_on() {
             return;
@@ -89,7 +90,7 @@ impl<R> Mirror<R> {
     }
 
     /// Replicas that copy from here, as far as they are still joining.
-    pub(super) fn joiners(&self, now: Time) -> Vec<(NodeId, CopyProgress)> {
+    pub(in crate::mirror) fn joiners(&self, now: Time) -> Vec<(NodeId, CopyProgress)> {
         let joining = self.engine.joiners();
         let known = self
             .joiners
@@ -112,7 +113,7 @@ impl<R> Mirror<R> {
         progress.collect()
     }
 
-    pub(super) fn note_joining(
+    pub(in crate::mirror) fn note_joining(
         &mut self,
         now: Time,
         from: NodeId,
@@ -138,7 +139,7 @@ impl<R> Mirror<R> {
 
     /// A joiner has a question; one that it asks again takes the place of the first. Unless that has its answer: a newer one would show newer records, and
     /// wait for these, so that a joiner that is always behind would never get any.
-    pub(super) fn questioned(
+    pub(in crate::mirror) fn questioned(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,
@@ -166,7 +167,7 @@ impl<R> Mirror<R> {
     }
 
     /// Begins with the answers whose time has come.
-    pub(super) fn answer_questions(&mut self, context: &mut Context<'_, R>) {
+    pub(in crate::mirror) fn answer_questions(&mut self, context: &mut Context<'_, R>) {
         // Only a primary's committed position says how new the blocks are.
         if !self.engine.is_serving() {
             self.answering.questions.clear();
@@ -221,7 +222,7 @@ impl<R> Mirror<R> {
             .fold(0, |mask, at| mask | (1 << at))
     }
 
-    pub(super) fn source_read_done(
+    pub(in crate::mirror) fn source_read_done(
         &mut self,
         context: &mut Context<'_, R>,
         source: &SourceRead,

@@ -1,0 +1,144 @@
+//! Replicas are made, informed and removed as the catalog says.
+
+use super::views::{course, view};
+use super::{Host, context};
+use crate::mirror::Recovering;
+use crate::output::{ClientError, Outcome, Outputs};
+use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_engine::{Epoch, Time, VolumeId};
+use isthmus_journal::Disk;
+use std::sync::Arc;
+
+impl<D: Disk, R> Host<D, R> {
+    /// kvdb has committed something: makes, removes and informs replicas. To be called only from when kvdb has noted this start of
+    /// the node (`NodeStarted`) on.
+    pub fn on_catalog(&mut self, now: Time, catalog: Arc<Catalog>, outputs: &mut Outputs<R>) {
+        let concerned = self.concerned_by(&catalog);
+        if let Some(volume) = self.behind_its_mark(&catalog, &concerned) {
+            outputs.went_back = Some(volume);
+            return;
+        }
+        self.catalog = Arc::clone(&catalog);
+        let unseen = self.schedule.unseen();
+        unseen.by_catalog.clear();
+        unseen.by_marks.extend(&concerned);
+        let gone: Vec<VolumeId> = concerned
+            .iter()
+            .filter(|volume| self.mirrors.contains_key(volume))
+            .chain(self.closed.keys())
+            .filter(|volume| catalog.was_deleted(**volume) || self.was_removed(&catalog, **volume))
+            .copied()
+            .collect();
+        for volume in gone {
+            self.remove(volume, outputs);
+        }
+        for (volume, record) in concerned
+            .iter()
+            .filter_map(|id| catalog.volumes.get_key_value(id))
+        {
+            self.follow(now, &catalog, *volume, record, outputs);
+        }
+    }
+
+    /// Tells a replica that was made aside what kvdb has committed by now.
+    pub(super) fn catch_up(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
+        let catalog = Arc::clone(&self.catalog);
+        if catalog.was_deleted(volume) || self.was_removed(&catalog, volume) {
+            self.remove(volume, outputs);
+        } else if let Some(record) = catalog.volumes.get(&volume) {
+            self.follow(now, &catalog, volume, record, outputs);
+        }
+    }
+
+    /// Makes and informs the replica of one volume.
+    fn follow(
+        &mut self,
+        now: Time,
+        catalog: &Catalog,
+        volume: VolumeId,
+        record: &VolumeRecord,
+        outputs: &mut Outputs<R>,
+    ) {
+        if !record.replicas.contains(&self.me.node) {
+            return;
+        }
+        if self.damaged.contains(&volume) && !self.may_be_counted_on(volume) {
+            self.remove_damaged(volume, outputs);
+        }
+        // While no set counts, it is not known what was here.
+        let counts = !catalog.unproven.contains(&volume);
+        if counts && !self.mirrors.contains_key(&volume) && !self.closed.contains_key(&volume) {
+            self.make_folder(now, volume, outputs);
+        }
+        let course = course(catalog, volume, self.me);
+        if let Some(mirror) = self.mirrors.get_mut(&volume) {
+            mirror.on_size(record.bytes);
+            if mirror.on_comparison_terms(catalog) || mirror.course() != course {
+                self.schedule.wake(volume);
+            }
+            mirror.on_course(context!(self, now, outputs), course);
+        }
+        let view = view(catalog, volume, record);
+        if let Some(mirror) = self.mirrors.get_mut(&volume)
+            && mirror.engine().view().is_none_or(|old| *old != view)
+            && mirror
+                .engine()
+                .view()
+                .is_none_or(|old| old.configuration.epoch <= view.configuration.epoch)
+        {
+            self.schedule.wake(volume);
+            // Where no set counts, nothing is known of what was served.
+            let never_served = !record.served && !catalog.unproven.contains(&volume);
+            mirror.on_view(context!(self, now, outputs), view, never_served);
+        }
+    }
+
+    /// Whether the replica here was removed from its volume.
+    fn was_removed(&self, catalog: &Catalog, volume: VolumeId) -> bool {
+        let mirror = self.mirrors.get(&volume);
+        // One that can't be opened takes part in nothing.
+        let taken = mirror.map_or(Epoch::ZERO, |mirror| mirror.engine().configuration().epoch);
+        catalog.is_removed_from(volume, self.me.node, taken)
+    }
+
+    /// A replica that was just made takes part from now on.
+    pub(super) fn admit(
+        &mut self,
+        now: Time,
+        volume: VolumeId,
+        made: Recovering<R>,
+        outputs: &mut Outputs<R>,
+    ) {
+        let mut mirror = made.finish(self.me, self.settings, now, &mut outputs.events);
+        for peer in self.sessions.clone() {
+            mirror.on_session_up(context!(self, now, outputs), peer);
+        }
+        mirror.on_slow_peers(context!(self, now, outputs), &self.slow);
+        self.mirrors.insert(volume, mirror);
+        self.schedule.wake(volume);
+    }
+
+    /// The set is without a replica whose extents are damaged: it is made anew, and copied.
+    fn remove_damaged(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
+        let reason = self.closed.get(&volume).cloned().unwrap_or_default();
+        outputs
+            .events
+            .push((volume, format!("the replica is made anew: {reason}")));
+        self.remove(volume, outputs);
+    }
+
+    fn remove(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
+        self.damaged.remove(&volume);
+        self.unmade.remove(&volume);
+        if let Some(mirror) = self.mirrors.remove(&volume) {
+            // Whoever still waits for an answer hears that it is gone, and connections to it are closed.
+            let gone = |reply| (reply, Outcome::Failed(ClientError::NoReplica));
+            outputs.replies.extend(mirror.into_unanswered().map(gone));
+            outputs.demoted.push(volume);
+        }
+        self.schedule.forget(volume);
+        self.closed.remove(&volume);
+        self.tags.retain(|_, owner| *owner != volume);
+        self.remove_folder(volume, outputs);
+    }
+}

@@ -1,0 +1,154 @@
+//! Reads of bytes and of allocation: fetched from the extents, delivered when the engine allows it.
+
+use super::overlay::{Over, with_written};
+use crate::mirror::health::Reader;
+use crate::mirror::store_work::StoreWork;
+use crate::mirror::{Context, Mirror};
+use crate::output::{ClientError, Outcome, Run};
+use bytes::Bytes;
+use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Effects};
+
+#[derive(Debug)]
+pub(super) struct ReadOperation {
+    pub range: BlockRange,
+    pub about: About,
+    /// What was answered when it was fetched, and is not in the extents.
+    pub over: Over,
+    pub fetched: Option<Outcome>,
+}
+
+/// What a client reads of some blocks. That nothing is there is a statement about them as much as their bytes are: it needs the same right (I11).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum About {
+    /// Their bytes: where the client's begin in the blocks, and how many they are.
+    Bytes { skip: usize, length: usize },
+    /// Which of them are allocated.
+    Allocation,
+}
+
+impl<R> Mirror<R> {
+    pub(super) fn begin_read(
+        &mut self,
+        context: &mut Context<'_, R>,
+        number: u64,
+        offset: u64,
+        length: u64,
+        about: About,
+    ) {
+        let start = offset / BLOCK_BYTES;
+        let read = ReadOperation {
+            range: BlockRange::new(start, (offset + length).div_ceil(BLOCK_BYTES) - start),
+            about,
+            over: Over::default(),
+            fetched: None,
+        };
+        let op = self.operation(number, Some(read));
+        let mut effects = Effects::new();
+        let taken = self.engine.on_read(context.now, op, &mut effects);
+        self.taken_or_failed(context, op, taken, effects);
+    }
+
+    pub(in crate::mirror) fn fetch(&mut self, op: ClientOp) {
+        let Some(read) = self
+            .operations
+            .get(&op)
+            .and_then(|operation| operation.read.as_ref())
+        else {
+            return;
+        };
+        let range = read.range;
+        self.read_for_client(op, range, false);
+    }
+
+    /// What the read sees is settled now: the extents behind all that is on its way into them, and over them what else was answered.
+    fn read_for_client(&mut self, op: ClientOp, range: BlockRange, again: bool) {
+        let over = self.over(range);
+        let operation = self.operations.get_mut(&op);
+        let Some(read) = operation.and_then(|operation| operation.read.as_mut()) else {
+            return;
+        };
+        read.over = over;
+        let about = read.about;
+        let store_op = self.store_op(StoreWork::ClientRead { op, again });
+        match about {
+            About::Bytes { .. } => self.store.read(store_op, range),
+            About::Allocation => self.store.status(store_op, range),
+        }
+    }
+
+    /// What was bad in a read is mended, or can't be.
+    pub(in crate::mirror) fn fetch_again(&mut self, op: ClientOp) {
+        if let Some(read) = self
+            .operations
+            .get(&op)
+            .and_then(|operation| operation.read.as_ref())
+        {
+            let range = read.range;
+            self.read_for_client(op, range, true);
+        }
+    }
+
+    pub(in crate::mirror) fn client_read_done(
+        &mut self,
+        context: &mut Context<'_, R>,
+        op: ClientOp,
+        data: Bytes,
+        bad: &[u64],
+        again: bool,
+    ) {
+        if let Some(block) = bad.first() {
+            if !again {
+                self.found_bad(context, bad);
+                if self.wait_for_mending(Reader::Client(op), bad) {
+                    return;
+                }
+            }
+            let error = self.bad_block(*block);
+            self.fail_operation(context, op, &error);
+            return;
+        }
+        if let Some(read) = self
+            .operations
+            .get_mut(&op)
+            .and_then(|operation| operation.read.as_mut())
+            && let About::Bytes { skip, length } = read.about
+        {
+            let data = read.over.lay_over(read.range, data);
+            read.fetched = Some(Outcome::Data(vec![data.slice(skip..skip + length)]));
+        }
+        self.with_engine(context, |engine, now, effects| {
+            engine.on_fetched(now, op, effects)
+        });
+    }
+
+    /// As `client_read_done`, for an allocation: runs of blocks, and whether they are allocated.
+    pub(in crate::mirror) fn status_done(
+        &mut self,
+        context: &mut Context<'_, R>,
+        op: ClientOp,
+        runs: &[(u64, bool)],
+    ) {
+        if let Some(read) = self
+            .operations
+            .get_mut(&op)
+            .and_then(|operation| operation.read.as_mut())
+        {
+            let written = read.over.written(read.range);
+            let runs = with_written(runs, &written);
+            let run = |(blocks, allocated): &(u64, bool)| Run {
+                length: blocks * BLOCK_BYTES,
+                allocated: *allocated,
+            };
+            read.fetched = Some(Outcome::Status(runs.iter().map(run).collect()));
+        }
+        self.with_engine(context, |engine, now, effects| {
+            engine.on_fetched(now, op, effects)
+        });
+    }
+
+    pub(super) fn bad_block(&self, block: u64) -> ClientError {
+        ClientError::Unreadable(format!(
+            "block {block} of this node's replica does not match its checksum, and no other in-sync replica has answered with a good copy"
+        ))
+    }
+}

@@ -1,0 +1,172 @@
+//! What the store is asked for, and who gets each result.
+
+use super::health::{ComparisonRead, MendingRead, kind_of};
+use super::resync::SourceRead;
+use super::{Context, Mirror};
+use isthmus_engine::ClientOp;
+use isthmus_journal::{Disk, OpId};
+use isthmus_volume::StoreEvent;
+
+/// What a store operation is for.
+#[derive(Debug)]
+pub(super) enum StoreWork {
+    /// A client's read; `again` after bad blocks in it were mended, or could not be.
+    ClientRead {
+        op: ClientOp,
+        again: bool,
+    },
+    MergeRead {
+        id: u64,
+        again: bool,
+    },
+    Source(SourceRead),
+    TargetRead(u64),
+    TargetWrite(u64),
+    /// A read for a member whose blocks are bad.
+    Mending(MendingRead),
+    /// A good copy of a block, for a question.
+    Mend(u64, u64),
+    Scrub,
+    Comparison(ComparisonRead),
+    /// A block that a comparison has found wrong here.
+    Repair,
+    Checkpoint,
+}
+
+impl<R> Mirror<R> {
+    /// Lets the store go on, and takes what it finished. Returns whether there was something.
+    pub fn step_store<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) -> bool {
+        self.look_at_fault(context, disk);
+        self.look_at_short_mark(disk);
+        self.look_at_space(context, disk);
+        if !std::mem::take(&mut self.store_busy) {
+            return false;
+        }
+        let mut events = Vec::new();
+        self.step_store_in_its_space(disk, &mut events);
+        let any = !events.is_empty();
+        for event in events {
+            self.on_store(context, event);
+        }
+        self.look_at_survey(context);
+        self.look_at_trimmed_space(context.now);
+        any || self.store_busy
+    }
+
+    /// One of the store's disk operations has completed.
+    pub fn on_disk(&mut self, id: OpId, result: std::io::Result<isthmus_journal::Done>) {
+        self.store_busy = true;
+        self.store.on_completed(id, result);
+    }
+
+    /// The disk has completed something, and so may take what it refused before.
+    pub fn disk_may_take_more(&mut self) {
+        self.store_busy |= self.store.is_waiting_for_disk();
+    }
+
+    fn on_store(&mut self, context: &mut Context<'_, R>, event: StoreEvent) {
+        match event {
+            StoreEvent::Applied { op } => match self.store_works.remove(&op) {
+                Some(StoreWork::TargetWrite(id)) => self.copy_written(context, id),
+                Some(StoreWork::Mend(id, block)) => self.mend_written(context, id, block),
+                _ => {
+                    self.record_applied(op);
+                }
+            },
+            StoreEvent::Read {
+                op,
+                data,
+                checksums,
+                bad,
+            } => match self.store_works.remove(&op) {
+                Some(StoreWork::ClientRead { op, again }) => {
+                    self.client_read_done(context, op, data, &bad, again)
+                }
+                Some(StoreWork::MergeRead { id, again }) => {
+                    self.merge_read_done(context, id, &data, &bad, again)
+                }
+                Some(StoreWork::Mending(read)) => {
+                    self.mending_read_done(context, &read, &data, &checksums, &bad)
+                }
+                Some(StoreWork::Scrub) => self.scrub_done(context, &bad),
+                Some(StoreWork::Comparison(read)) => {
+                    self.piece_read_done(context, &read, &data, &bad)
+                }
+                Some(StoreWork::Source(source)) => {
+                    self.source_read_done(context, &source, &data, &checksums, &bad)
+                }
+                Some(StoreWork::TargetRead(id)) => {
+                    self.target_read_done(context, id, &data, checksums, &bad)
+                }
+                _ => {}
+            },
+            StoreEvent::Status { op, runs } => {
+                if let Some(StoreWork::ClientRead { op, .. }) = self.store_works.remove(&op) {
+                    self.status_done(context, op, &runs);
+                }
+            }
+            StoreEvent::Checkpointed { op } => {
+                self.store_works.remove(&op);
+                self.checkpointed(context);
+            }
+            StoreEvent::Failed { op, error } => {
+                if !self.record_failed(context, op, &error) {
+                    let work = self.store_works.remove(&op);
+                    self.store_failed(context, work, &error);
+                }
+            }
+        }
+    }
+
+    /// A store operation that is no record has failed.
+    fn store_failed(
+        &mut self,
+        context: &mut Context<'_, R>,
+        work: Option<StoreWork>,
+        error: &std::io::Error,
+    ) {
+        match work {
+            Some(StoreWork::ClientRead { op: client, .. }) => {
+                let error = format!("the disk of this node can't be read: {error}");
+                self.fail_operation(
+                    context,
+                    client,
+                    &crate::output::ClientError::Unreadable(error),
+                );
+            }
+            Some(StoreWork::Checkpoint) => {
+                self.checkpoint.failed(context.now);
+                context.outputs.events.push((
+                    self.volume,
+                    format!("checkpoint failed, will be tried again: {error}"),
+                ));
+                // A lack of space passes; after anything else no later checkpoint can be relied on.
+                match kind_of(error) {
+                    crate::status::FaultKind::Full => self.checkpoint.note_full(),
+                    _ => self.disk_failed(context, "a checkpoint can't be made", error),
+                }
+            }
+            Some(
+                StoreWork::Source(_)
+                | StoreWork::Mending(_)
+                | StoreWork::Scrub
+                | StoreWork::Comparison(_)
+                | StoreWork::TargetRead(_),
+            )
+            | None => {}
+            Some(StoreWork::MergeRead { .. }) => {
+                self.disk_failed(context, "a block can't be read", error);
+            }
+            Some(StoreWork::TargetWrite(_)) => {
+                self.disk_failed(context, "a copied block can't be written", error);
+            }
+            Some(StoreWork::Mend(..) | StoreWork::Repair) => {
+                self.disk_failed(
+                    context,
+                    "a good copy of a bad block can't be written",
+                    error,
+                );
+            }
+        }
+    }
+}

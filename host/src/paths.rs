@@ -1,0 +1,17 @@
+//! Where a replica's files are in the data directory.
+
+use isthmus_engine::VolumeId;
+
+pub(crate) fn folder(volume: VolumeId) -> String {
+    format!("volumes/{}", volume.0)
+}
+
+/// The file that says: records of this replica were lost.
+pub(crate) fn mark_of(folder: &str) -> String {
+    format!("{folder}/lost")
+}
+
+/// The file that says: this replica lacks records that it had confirmed.
+pub(crate) fn short_mark_of(folder: &str) -> String {
+    format!("{folder}/short")
+}
