@@ -138,7 +138,7 @@ impl<D: Disk, R> Host<D, R> {
         self.settings.lease
     }
 
-    /// The mirrors, to look at.
+    /// The replicas, to look at.
     #[must_use]
     pub fn mirrors(&self) -> &BTreeMap<VolumeId, Mirror<R>> {
         &self.mirrors

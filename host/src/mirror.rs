@@ -1,5 +1,8 @@
 //! One volume's replica on this node: its engine, its extents, the bytes of records that are still in doubt, its clients.
 //!
+//! A [`Mirror`] is made of parts. Each keeps its fields to its own module, beside the handlers that change them; all others call its methods.
+//! What each request calls of them is `#[inline]`: the handlers are generic, and so compiled in the crate that uses them.
+//!
 //! Modules in reading order: `effects` (what the engine asks for is done), `clients` (requests in, replies out), `records` (journalled, sent, applied),
 //! `store_work` (what the extents are asked for), `maps` (where replicas may differ), `resync`, `checkpoint`, `recovery`, `health` (disks that are not what
 //! they should be), `growing`, `measuring` (what is counted and timed), `telling` (the log).
@@ -22,30 +25,29 @@ pub use recovery::{MirrorError, Recovering};
 
 use crate::digest::Digest;
 use crate::lives::stream_of;
-use crate::output::{OutgoingFrame, Outputs};
+use crate::output::Outputs;
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
-use crate::status::{CopyProgress, Overwritten, ReplicaFault, VolumeStatus};
+use crate::status::VolumeStatus;
 use crate::turns::Turns;
 use checkpoint::Checkpoint;
-use clients::{Merge, Operation, Request, Waiter};
-use health::{Backoff, Comparison, Fault, Mending, Scrub, ShortMark, Space};
+use clients::{Attachment, Merges, Requests};
+use health::{Comparison, Health, Mending, Scrub, Shortfall, Space};
 use isthmus_catalog::Catalog;
-use isthmus_engine::{
-    ClientOp, Effects, NodeId, Replica, ReplicaId, Seq, Time, Token, View, VolumeId,
-};
+use isthmus_engine::{Effects, NodeId, Replica, Seq, Time, View, VolumeId};
 use isthmus_journal::{Journal, Lsn, StreamId};
 use isthmus_mutation::Mutation;
-use isthmus_volume::{RegionMap, StoreOp, VolumeStore};
-use maps::AbsentMap;
+use isthmus_volume::VolumeStore;
+use maps::Maps;
 use measuring::Measures;
-use records::{Applying, Arrival, Doubtful, Staged};
-use resync::{Answering, Joining, Survey, Target};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use records::{Inbox, Outbox, Window};
+use resync::Resync;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use store_work::StoreWork;
+use store_work::StoreWorks;
+use telling::Told;
 
-/// What a mirror works with for the length of one call.
+/// What a replica works with for the length of one call.
 pub struct Context<'a, R> {
     /// The time.
     pub now: Time,
@@ -98,72 +100,28 @@ pub struct Mirror<R> {
     life: u16,
     /// What clients may ask for, as kvdb said last.
     bytes: u64,
-    /// What the replica has room for: never less than any record that it holds or was given.
-    blocks: u64,
     engine: Replica,
     store: VolumeStore,
-    /// Entries after the committed position, in order, with their bytes.
-    window: VecDeque<Doubtful>,
-    /// Bytes in the window.
-    window_bytes: u64,
-    /// Of all records before the window (I10), as far as it is known.
+    works: StoreWorks,
+    attachment: Attachment<R>,
+    requests: Requests<R>,
+    merges: Merges,
+    inbox: Inbox,
+    window: Window,
+    outbox: Outbox,
+    maps: Maps,
+    resync: Resync,
+    /// Of all records that were handed to the store (I10), as far as it is known.
     digest: Option<Digest>,
-    /// What came on the write lane and waits for room in the journal, in order. Bounded by what its primary lets in.
-    deferred: VecDeque<(NodeId, Arrival)>,
-    /// The bytes of the record that is being handed to the engine.
-    staged: Option<Staged>,
-    /// What was journalled, and when, and isn't durable yet.
-    journalled: VecDeque<(Lsn, Token, Time)>,
-    persisted: Token,
-    /// Frames that wait for something to be durable, in order.
-    held: VecDeque<(Token, OutgoingFrame)>,
-    absent: BTreeMap<ReplicaId, AbsentMap>,
-    /// What this replica has to compare or copy before it is whole.
-    todo: Option<RegionMap>,
-    target: Option<Target>,
-    /// While there is one, the target asks for no blocks.
-    survey: Option<Survey>,
-    moved_bytes: u64,
-    joiners: BTreeMap<NodeId, Joining>,
-    answering: Answering,
-    store_works: BTreeMap<StoreOp, StoreWork>,
-    next_number: u64,
-    requests: BTreeMap<u64, Request<R>>,
-    operations: BTreeMap<ClientOp, Operation>,
-    merges: BTreeMap<u64, Merge>,
-    locked: BTreeSet<u64>,
-    /// Requests that wait for a locked block, or for room in the journal, in order.
-    waiting: VecDeque<u64>,
-    waiters: Vec<Waiter<R>>,
-    clients: usize,
-    course: Course,
-    /// Until when this replica is not primary for the sake of bringing another one back: clients want the volume elsewhere.
-    yields_until: Option<Time>,
-    /// When the primary was last asked to give the volume back to a client here.
-    asked_for_it: Option<Time>,
-    /// Whether a client has come since the volume is being moved here.
-    welcomed: bool,
     checkpoint: Checkpoint,
-    /// Committed records on their way into the extents, in order.
-    applying: VecDeque<Applying>,
-    /// The last record that gives blocks back.
-    last_clear: Seq,
-    fault: Option<Fault>,
-    /// Whether it lacks records that the set may count on: they could not be replayed, or were gone.
-    is_unread: bool,
-    short_mark: ShortMark,
-    /// Since when its requests wait, once that was said.
-    told_frozen: Option<Time>,
-    /// Whose replicas were said to be too slow.
-    told_slow: BTreeSet<NodeId>,
-    backoff: Backoff,
+    health: Health,
+    shortfall: Shortfall,
     space: Space,
     mending: Mending,
     scrub: Scrub,
     comparison: Comparison,
     measures: Measures,
-    overwritten: Option<Overwritten>,
-    store_busy: bool,
+    told: Told,
 }
 
 impl<R> Mirror<R> {
@@ -188,7 +146,7 @@ impl<R> Mirror<R> {
     /// Whether its primary is being moved.
     #[must_use]
     pub fn course(&self) -> Course {
-        self.course
+        self.attachment.course()
     }
 
     /// What clients may ask for, in bytes from the first.
@@ -200,33 +158,30 @@ impl<R> Mirror<R> {
     /// Its size in blocks.
     #[must_use]
     pub fn blocks(&self) -> u64 {
-        self.blocks
+        self.maps.blocks()
     }
 
     /// Bytes of records that are not known to be committed.
     #[must_use]
     pub fn in_doubt_bytes(&self) -> u64 {
-        self.window_bytes
+        self.window.in_doubt_bytes()
     }
 
     /// When to call [`Mirror::on_tick`] next, if time matters.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
-        let attachment = self.waiters.iter().map(Waiter::next_look).min();
-        let copying = self.target.as_ref().map(|target| target.next_look());
-        let space = self.space.next_look().filter(|_| self.fault.is_none());
+        let space = self.space.next_look().filter(|_| self.health.is_able());
         [
             self.engine.deadline(),
-            attachment,
-            copying,
+            self.attachment.next_look(),
+            self.resync.next_reminder(),
             space,
-            self.space.give_back_at,
-            self.survey.as_ref().map(|survey| survey.next_look),
-            self.next_look_at_fault(),
-            self.answering.next_look(),
+            self.space.give_back_at(),
+            self.resync.next_look_at_survey(),
+            self.health.next_look(),
+            self.resync.next_answer(),
             self.mending.next_look(),
             self.next_look_at_comparison(),
-            self.yields_until,
         ]
         .into_iter()
         .flatten()
@@ -251,10 +206,8 @@ impl<R> Mirror<R> {
 
     /// A session with a peer is up.
     pub fn on_session_up(&mut self, context: &mut Context<'_, R>, peer: NodeId) {
-        self.comparison.sessions.insert(peer);
-        self.held.retain(|(_, frame)| frame.to != peer);
-        self.deferred.retain(|(from, _)| *from != peer);
-        self.forget_questions(|from| from == peer);
+        self.comparison.on_session_up(peer);
+        self.forget_frames(|node| node == peer);
         self.with_engine(context, |engine, now, effects| {
             engine.on_session_up(now, peer, effects)
         });
@@ -263,14 +216,19 @@ impl<R> Mirror<R> {
 
     /// The session with a peer is gone.
     pub fn on_session_down(&mut self, context: &mut Context<'_, R>, peer: NodeId) {
-        self.comparison.sessions.remove(&peer);
-        self.held.retain(|(_, frame)| frame.to != peer);
-        self.deferred.retain(|(from, _)| *from != peer);
-        self.forget_questions(|from| from == peer);
+        self.comparison.on_session_down(peer);
+        self.forget_frames(|node| node == peer);
         self.with_engine(context, |engine, now, effects| {
             engine.on_session_down(now, peer, effects)
         });
         self.tell_wanted(context);
+    }
+
+    /// Nothing that waits is taken from these peers, or sent to them.
+    fn forget_frames(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        self.outbox.forget(&are_gone);
+        self.inbox.forget(&are_gone);
+        self.forget_questions(are_gone);
     }
 
     /// The links to these peers are too slow for replicas behind them to stay in sync.
@@ -296,22 +254,9 @@ impl<R> Mirror<R> {
     /// Names a question to another node.
     fn question_number(&mut self, context: &mut Context<'_, R>) -> u64 {
         if Mutation::SettleNewerQuestions.is_on() {
-            return self.number();
+            return self.works.number();
         }
         context.questions.next(context.catalog, self.engine.me())
-    }
-
-    /// Names something within this process.
-    fn number(&mut self) -> u64 {
-        self.next_number += 1;
-        self.next_number
-    }
-
-    fn store_op(&mut self, work: StoreWork) -> StoreOp {
-        let op = StoreOp(self.number());
-        self.store_works.insert(op, work);
-        self.store_busy = true;
-        op
     }
 
     fn stream(&self) -> StreamId {
@@ -321,10 +266,10 @@ impl<R> Mirror<R> {
     /// Whether it is to be looked at in the next round, too: it waits for what nobody announces, such as room in the journal.
     #[must_use]
     pub fn is_awake(&self) -> bool {
-        self.store_busy
+        self.works.is_busy()
             || self.store.is_waiting_for_disk()
-            || !self.waiting.is_empty()
-            || !self.deferred.is_empty()
+            || self.requests.has_waiting()
+            || self.inbox.has_deferred()
             || self.wants_space()
             || self.wants_rounds_for_checkpoint()
     }
@@ -343,11 +288,11 @@ impl<R> Mirror<R> {
     /// Whether everything handed in is done: for the simulator.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        self.requests.is_empty()
-            && self.journalled.is_empty()
-            && self.store_works.is_empty()
-            && self.applying.is_empty()
-            && !self.store_busy
+        self.requests.count() == 0
+            && self.outbox.is_all_durable()
+            && self.works.under_way().next().is_none()
+            && self.window.is_applied()
+            && !self.works.is_busy()
     }
 
     /// What is known of this replica.
@@ -365,35 +310,24 @@ impl<R> Mirror<R> {
             end_epoch: self.engine.end_epoch(),
             committed: self.engine.log().committed(),
             whole: self.engine.is_whole(),
-            clients: self.clients,
-            welcomed: self.welcomed,
-            copying: self.todo.as_ref().map(|todo| CopyProgress {
-                total_bytes: self
-                    .target
-                    .as_ref()
-                    .map_or(todo.dirty_bytes(), |target| target.total_bytes),
-                left_bytes: todo.dirty_bytes(),
-                bytes_per_second: 0,
-            }),
-            joiners: self.joiners(now),
+            clients: self.attachment.clients(),
+            welcomed: self.attachment.welcomed(),
+            copying: self.resync.progress(&self.maps),
+            joiners: self.resync.joiners(now, &self.engine),
             slow: self.engine.slow_replicas(now),
-            moved_bytes: self.moved_bytes,
+            moved_bytes: self.resync.moved_bytes(),
             dirty: self
-                .absent
-                .iter()
-                .map(|(replica, map)| (*replica, map.regions.dirty_bytes()))
+                .maps
+                .absent()
+                .map(|(replica, _, regions)| (replica, regions.dirty_bytes()))
                 .collect(),
             bad_blocks: self.mending.bad_count(),
-            checksum_errors: self.mending.found,
-            repaired_blocks: self.mending.mended,
+            checksum_errors: self.mending.found(),
+            repaired_blocks: self.mending.mended(),
             compared: self.comparison.status(),
-            fault: self.fault.as_ref().map(|fault| ReplicaFault {
-                kind: fault.kind,
-                reason: fault.reason.clone(),
-                since: fault.since,
-            }),
-            short_of_space_since: self.space.short_since,
-            overwritten: self.overwritten,
+            fault: self.health.status(),
+            short_of_space_since: self.space.short_since(),
+            overwritten: self.resync.overwritten(),
             used_bytes: u64::from(self.store.slots_used()) << 20,
         }
     }
@@ -413,8 +347,8 @@ impl<R> Mirror<R> {
         self.measure_view(&view);
         self.tell_of_set(context, &view);
         // What is kept of absent replicas is for their return; those that were removed do not come back to it.
-        self.absent
-            .retain(|replica, _| view.domains.contains_key(&replica.node));
+        self.maps
+            .retain_absent(|replica| view.domains.contains_key(&replica.node));
         self.with_engine(context, |engine, now, effects| {
             engine.on_view(now, view, effects)
         });

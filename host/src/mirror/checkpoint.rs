@@ -3,8 +3,7 @@
 //! What the log holds beyond the committed position has to survive in the journal, so it is journalled again first ("carried
 //! forward"); the checkpoint is begun once that is durable, and replay starts there.
 
-use super::health::{ShortMark, StoredFindings};
-use super::maps::AbsentMap;
+use super::health::StoredFindings;
 use super::store_work::StoreWork;
 use super::{Context, Mirror};
 use crate::digest::Digest;
@@ -23,7 +22,7 @@ const RECORD_BYTES: u64 = 512;
 /// How long a failed checkpoint is left alone.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// A mirror's checkpoints.
+/// A replica's checkpoints.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoint {
     running: Option<Running>,
@@ -175,19 +174,11 @@ impl<R> Mirror<R> {
         }
     }
 
-    /// Whether all that was to be copied is.
-    fn is_copied(&self) -> bool {
-        self.target
-            .as_ref()
-            .is_some_and(|target| target.is_finished())
-            && self.todo.as_ref().is_some_and(RegionMap::is_empty)
-    }
-
     fn is_checkpoint_due(&self) -> bool {
         self.checkpoint.wanted
             || self.checkpoint.applied_bytes >= WORTH_BYTES
             || self.store.wants_checkpoint()
-            || self.is_copied()
+            || self.resync.is_copied(&self.maps)
     }
 
     /// Whether a checkpoint waits to be begun, or for what is carried forward to be durable.
@@ -208,7 +199,7 @@ impl<R> Mirror<R> {
             return;
         }
         // What is in doubt is journalled again only if that leaves room for what was let in already; else once less is in doubt.
-        let carries = self.window_bytes + self.window_bytes / 4;
+        let carries = self.window.in_doubt_bytes() + self.window.in_doubt_bytes() / 4;
         if carries > 0 && context.journal_room() < carries + context.journal_reserve / 4 {
             // Less is in doubt only once it is durable. Some may only be held, and who asks for more may wait behind records without room.
             context.journal.sync();
@@ -216,7 +207,7 @@ impl<R> Mirror<R> {
         }
         let from = context.journal.next();
         let mut carried = context.journal.durable();
-        for doubtful in &self.window {
+        for doubtful in self.window.in_doubt() {
             let parts = [doubtful.head.clone(), doubtful.payload.data.clone()];
             // The reserve is for this, too: it is what makes room.
             match context.journal.append_reserved(self.stream(), &parts) {
@@ -232,20 +223,23 @@ impl<R> Mirror<R> {
             durable: self.engine.durable(),
             replay_from: from.0,
             absent: self
-                .absent
-                .iter()
-                .map(|(replica, AbsentMap { from, regions })| {
-                    (*replica, *from, self.checkpoint.encode_map(regions))
+                .maps
+                .absent()
+                .map(|(replica, from, regions)| {
+                    (replica, from, self.checkpoint.encode_map(regions))
                 })
                 .collect(),
-            todo: (self.todo.as_ref()).map(|todo| self.checkpoint.encode_map(todo)),
+            todo: self
+                .maps
+                .todo()
+                .map(|todo| self.checkpoint.encode_map(todo)),
         };
         let mut state = encode_state(&state);
         let behind = Behind {
             scrub_at: self.scrub.position(),
             life: self.life,
             digest: self.digest,
-            findings: self.comparison.findings.stored(self.checkpoint.was_full),
+            findings: self.comparison.stored(self.checkpoint.was_full),
         };
         behind.encode_to(&mut state);
         self.checkpoint = Checkpoint {
@@ -253,14 +247,11 @@ impl<R> Mirror<R> {
                 from,
                 carried,
                 state: Some(state),
-                settles_lack: self.is_unread,
+                settles_lack: self.shortfall.is_unread(),
             }),
             ..Checkpoint::default()
         };
-        let is_copied = self.is_copied();
-        if let Some(target) = &mut self.target {
-            target.is_closing = is_copied;
-        }
+        self.resync.note_checkpoint_begun(&self.maps);
         if Mutation::ReleaseJournalEarly.is_on() {
             context.journal.release(self.stream(), from);
         }
@@ -286,7 +277,7 @@ impl<R> Mirror<R> {
                 self.checkpoint.failed(context.now);
                 return;
             }
-            let op = self.store_op(StoreWork::Checkpoint);
+            let op = self.works.begin(StoreWork::Checkpoint);
             self.store.checkpoint(op, state);
         }
     }
@@ -296,24 +287,22 @@ impl<R> Mirror<R> {
             return;
         };
         context.journal.release(self.stream(), running.from);
-        self.forgotten_durably();
+        self.health.forgotten_durably();
         // What is in doubt since before a restart may count on what was reserved for it then.
         if self.slots_needed(&[]) <= self.store.slots_ready() {
             self.store.give_kept_space_back();
-            self.store_busy = true;
+            self.works.wake();
         }
         if running.settles_lack {
-            self.is_unread = false;
-            self.short_mark = ShortMark::ToRemove;
+            self.shortfall.settle();
         }
-        let is_closing = self.target.as_ref().is_some_and(|target| target.is_closing);
-        if is_closing || Mutation::TrustOlderCheckpoint.is_on() && self.is_copied() {
-            let left_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
+        if self.resync.ends_with_checkpoint(&self.maps) {
+            let left_bytes = self.maps.todo_bytes();
             assert!(
                 left_bytes == 0,
                 "a replica becomes whole with {left_bytes} bytes left to copy"
             );
-            self.stop_copying();
+            self.resync.stop();
             self.with_engine(context, |engine, _, effects| engine.on_copied(effects));
         }
     }

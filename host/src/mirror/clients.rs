@@ -20,6 +20,6 @@ mod reads;
 mod requests;
 mod writes;
 
-pub(super) use attachment::Waiter;
-pub(super) use merges::Merge;
-pub(super) use requests::{Operation, Request};
+pub(super) use attachment::Attachment;
+pub(super) use merges::Merges;
+pub(super) use requests::Requests;

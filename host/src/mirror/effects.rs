@@ -1,6 +1,5 @@
 //! Carrying out what the engine asks for, in its order.
 
-use super::health::ShortMark;
 use super::{Context, Mirror};
 use crate::output::ClientError;
 use isthmus_engine::{Effect, Effects, NotServed};
@@ -17,19 +16,11 @@ impl<R> Mirror<R> {
             Effect::Append { token, entry } => self.journal_record(context, token, entry),
             Effect::Persist { token, change } => self.journal_change(context, token, change),
             Effect::Send { to, message, after } => self.send(context, to, message, after),
-            Effect::Apply { through } => self.apply(context, through),
+            Effect::Apply { through } => self.apply(through),
             Effect::Sync => context.journal.sync(),
             // Reads look for themselves how far that is; what waited for a block to be as it will be goes on.
-            Effect::Show { .. } => self.merges_may_go_on(context),
-            Effect::Cut { to } => {
-                while let Some(last) = self.window.back()
-                    && last.entry.position.seq > to
-                {
-                    self.window_bytes -= last.bytes();
-                    self.space.unapplied.remove(last.entry);
-                    self.window.pop_back();
-                }
-            }
+            Effect::Show { .. } => self.merges_may_go_on(),
+            Effect::Cut { to } => self.window.cut(to),
             Effect::Acknowledge { op } => self.operation_done(context, op),
             Effect::Fetch { op } => self.fetch(op),
             Effect::Deliver { op } => self.deliver(context, op),
@@ -57,12 +48,12 @@ impl<R> Mirror<R> {
                     .events
                     .push((self.volume, "primary no more".into()));
                 self.fail_waiting(context);
-                if self.clients > 0 {
+                if self.attachment.clients() > 0 {
                     context.outputs.demoted.push(self.volume);
                 }
             }
             Effect::StartCopy { from } => self.start_copying(context, from),
-            Effect::StopCopy => self.stop_copying(),
+            Effect::StopCopy => self.resync.stop(),
             Effect::Damaged { reason } => {
                 context
                     .outputs
@@ -73,10 +64,7 @@ impl<R> Mirror<R> {
                 self.journal_distrust(context);
                 self.fail_waiting(context);
             }
-            Effect::Short => {
-                self.is_unread = true;
-                self.short_mark = ShortMark::ToMake;
-            }
+            Effect::Short => self.shortfall.note_short(),
         }
     }
 }

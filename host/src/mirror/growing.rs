@@ -18,17 +18,11 @@ impl<R> Mirror<R> {
     /// # Panics
     /// When that is more than a volume can have.
     pub(super) fn grow_to(&mut self, blocks: u64) {
-        if blocks <= self.blocks {
+        if blocks <= self.maps.blocks() {
             return;
         }
         self.store.grow(blocks);
-        self.comparison.findings.grow(blocks);
-        for map in self.absent.values_mut() {
-            map.regions.grow(blocks);
-        }
-        if let Some(todo) = &mut self.todo {
-            todo.grow(blocks);
-        }
-        self.blocks = blocks;
+        self.comparison.grow(blocks);
+        self.maps.grow(blocks);
     }
 }

@@ -16,8 +16,8 @@ mod shortfall;
 mod space;
 
 pub(super) use comparison::{Comparison, ComparisonRead, Findings, StoredFindings};
-pub(super) use fault::{Backoff, Fault, kind_of};
+pub(super) use fault::{Health, kind_of};
 pub(super) use mending::{Mending, MendingRead, Reader};
 pub(super) use scrub::Scrub;
-pub(super) use shortfall::ShortMark;
+pub(super) use shortfall::Shortfall;
 pub(super) use space::Space;

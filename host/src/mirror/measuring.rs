@@ -45,7 +45,7 @@ pub(super) fn kind_of(request: &ClientRequest) -> (Kind, u64) {
 pub(super) struct Measures {
     figures: Box<Figures>,
     /// How long the newest record took that was confirmed last, in this node's journal.
-    pub(super) took: Duration,
+    took: Duration,
     /// Up to where each member's acknowledgements are in the figures.
     acknowledged: BTreeMap<NodeId, Seq>,
     /// The freeze that was seen last: since when, and when it was looked at last.
@@ -68,6 +68,15 @@ impl Measures {
         };
         served.bytes += bytes;
         served.latency.note(took);
+    }
+
+    pub(super) fn took(&self) -> Duration {
+        self.took
+    }
+
+    /// The kernel has got a record.
+    pub(super) fn note_held(&mut self, took: Duration) {
+        self.took = took;
     }
 
     /// The journal has made a record durable.
@@ -134,7 +143,11 @@ impl<R> Mirror<R> {
         else {
             return;
         };
-        let Some(ordered) = self.doubtful(seq).and_then(|doubtful| doubtful.ordered) else {
+        let Some(ordered) = self
+            .window
+            .doubtful(seq)
+            .and_then(|doubtful| doubtful.ordered)
+        else {
             return;
         };
         let known = self.measures.acknowledged.entry(from).or_insert(Seq::ZERO);
@@ -160,11 +173,11 @@ impl<R> Mirror<R> {
         VolumeFigures {
             status: self.status(now),
             figures,
-            in_flight: self.requests.len(),
+            in_flight: self.requests.count(),
             oldest: self
                 .requests
-                .first_key_value()
-                .map_or(Duration::ZERO, |(_, request)| now.since(request.since())),
+                .oldest()
+                .map_or(Duration::ZERO, |since| now.since(since)),
             frozen_for: since.map_or(Duration::ZERO, |(since, _)| now.since(since)),
         }
     }

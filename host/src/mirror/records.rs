@@ -22,7 +22,8 @@ mod outbox;
 mod unapplied;
 mod window;
 
-pub(super) use inbox::{Arrival, Staged};
+pub(super) use inbox::Inbox;
 pub(super) use journal::JournalledChange;
-pub(super) use unapplied::{Unapplied, extents};
-pub(super) use window::{Applying, Doubtful, Progress};
+pub(super) use outbox::Outbox;
+pub(super) use unapplied::extents;
+pub(super) use window::{Doubtful, Window};

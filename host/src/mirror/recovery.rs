@@ -1,23 +1,25 @@
 //! Coming back: the last checkpoint, then the journal behind it.
 
+use super::Mirror;
 use super::checkpoint::{Behind, Checkpoint, STATE_VERSION, State, first_state};
-use super::health::{Backoff, Comparison, Findings, Mending, Scrub, ShortMark, Space};
-use super::maps::AbsentMap;
+use super::clients::{Attachment, Merges, Requests};
+use super::health::{Comparison, Findings, Health, Mending, Scrub, Shortfall, Space};
+use super::maps::Maps;
 use super::measuring::Measures;
-use super::records::{Doubtful, JournalledChange};
-use super::resync::Answering;
-use super::{Course, Mirror};
+use super::records::{Doubtful, Inbox, JournalledChange, Outbox, Window};
+use super::resync::Resync;
+use super::store_work::StoreWorks;
+use super::telling::Told;
 use crate::digest::Digest;
 use crate::paths::{folder, mark_of, short_mark_of};
 use crate::wire::{self, TAG_CHANGE, decode_record, decode_value};
 use bytes::Bytes;
 use isthmus_engine::{
-    BLOCK_BYTES, Change, Durable, Effects, Replica, ReplicaId, Seq, Settings, Time, Token, VolumeId,
+    BLOCK_BYTES, Change, Durable, Effects, Replica, ReplicaId, Seq, Settings, Time, VolumeId,
 };
 use isthmus_journal::{Disk, Lsn};
 use isthmus_mutation::Mutation;
 use isthmus_volume::{BLOCKS_MAX, RegionMap, StoreError, VolumeSpec, VolumeStore};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Why a replica can't be opened. It stays closed then; others are not affected.
 #[derive(Debug, thiserror::Error)]
@@ -103,8 +105,7 @@ impl<R> Recovering<R> {
             lost,
             short,
         } = stored;
-        let mut absent = BTreeMap::new();
-        let mut todo = None;
+        let mut maps = Maps::new(spec.blocks);
         let mut durable = Durable::default();
         let mut replay_from = Lsn(0);
         // A new one of the first life has no state.
@@ -122,25 +123,8 @@ impl<R> Recovering<R> {
                     state.version
                 )));
             }
-            let decode = |map: &[u8]| {
-                RegionMap::decode(map, spec.blocks)
-                    .map_err(|error| MirrorError::State(error.to_string()))
-            };
-            for (replica, from, map) in state.absent {
-                if Mutation::ForgetMapsInRecovery.is_on() {
-                    let regions = RegionMap::new(spec.blocks);
-                    absent.insert(replica, AbsentMap { from, regions });
-                    continue;
-                }
-                absent.insert(
-                    replica,
-                    AbsentMap {
-                        from,
-                        regions: decode(&map)?,
-                    },
-                );
-            }
-            todo = state.todo.as_deref().map(decode).transpose()?;
+            maps = Maps::recovered(spec.blocks, state.absent, state.todo.as_deref())
+                .map_err(MirrorError::State)?;
             durable = state.durable;
             replay_from = Lsn(state.replay_from);
         }
@@ -149,53 +133,27 @@ impl<R> Recovering<R> {
             volume: spec.volume,
             life: behind.life,
             bytes: spec.blocks * BLOCK_BYTES,
-            blocks: spec.blocks,
             engine,
             store,
-            window: VecDeque::new(),
-            window_bytes: 0,
+            works: StoreWorks::new(),
+            attachment: Attachment::new(),
+            requests: Requests::new(),
+            merges: Merges::default(),
+            inbox: Inbox::default(),
+            window: Window::default(),
+            outbox: Outbox::default(),
+            maps,
+            resync: Resync::default(),
             digest: behind.digest,
-            deferred: VecDeque::new(),
-            staged: None,
-            journalled: VecDeque::new(),
-            persisted: Token::default(),
-            held: VecDeque::new(),
-            absent,
-            todo,
-            target: None,
-            survey: None,
-            moved_bytes: 0,
-            joiners: BTreeMap::new(),
-            answering: Answering::default(),
-            store_works: BTreeMap::new(),
-            next_number: 0,
-            requests: BTreeMap::new(),
-            operations: BTreeMap::new(),
-            merges: BTreeMap::new(),
-            locked: BTreeSet::new(),
-            waiting: VecDeque::new(),
-            waiters: Vec::new(),
-            clients: 0,
-            course: Course::default(),
-            welcomed: false,
-            yields_until: None,
-            asked_for_it: None,
             checkpoint: Checkpoint::default(),
-            applying: VecDeque::new(),
-            last_clear: Seq::ZERO,
-            fault: None,
-            is_unread: false,
-            short_mark: ShortMark::default(),
-            told_frozen: None,
-            told_slow: BTreeSet::new(),
-            backoff: Backoff::default(),
+            health: Health::default(),
+            shortfall: Shortfall::default(),
             space: Space::default(),
             mending: Mending::default(),
             scrub: Scrub::from(behind.scrub_at),
             comparison: Comparison::new(Findings::recovered(behind.findings, spec.blocks)),
             measures: Measures::default(),
-            overwritten: None,
-            store_busy: true,
+            told: Told::default(),
         };
         Ok(Recovering {
             mirror,
@@ -268,19 +226,14 @@ impl<R> Recovering<R> {
         mirror.grow_to(record.entry.range.end());
         if self.durable.replay_entry(record.entry)? {
             let head = bytes.slice(..bytes.len() - record.payload.data.len());
-            mirror.note_clear(&record.entry);
-            mirror.window.push_back(Doubtful {
+            mirror.window.doubt(Doubtful {
                 entry: record.entry,
                 payload: record.payload,
                 head,
                 held_is_enough: record.held_is_enough,
                 ordered: None,
             });
-            for map in mirror.absent.values_mut() {
-                if !Mutation::DoNotMarkReplayed.is_on() {
-                    map.regions.mark(record.entry.range);
-                }
-            }
+            mirror.maps.note_replayed(record.entry.range);
         }
         self.replay_committed(record.committed)
     }
@@ -291,7 +244,7 @@ impl<R> Recovering<R> {
         for applied in self.durable.replay_committed(committed) {
             let doubtful = mirror
                 .window
-                .pop_front()
+                .take_committed(0)
                 .ok_or("a committed record is not in the window")?;
             assert_eq!(doubtful.entry, applied, "window and log go together");
             mirror.apply_one(doubtful.entry, doubtful.payload);
@@ -314,40 +267,18 @@ impl<R> Recovering<R> {
         match &journalled.change {
             Change::Rebase { .. } => {
                 mirror.digest = None;
-                mirror.absent.clear();
-                mirror.window.clear();
+                mirror.window.cut(Seq::ZERO);
                 if let Some(map) = &journalled.todo {
                     mirror.grow_to(RegionMap::blocks_of(map).unwrap_or(0));
                 }
-                let todo = journalled
-                    .todo
-                    .map(|map| RegionMap::decode(&map, mirror.blocks))
-                    .transpose()
-                    .map_err(|error| error.to_string())?;
-                // What was copied since the last checkpoint is off the journalled map, and not in the extents: what was to be done at
-                // that checkpoint, or by an earlier join, is still to be done.
-                let kept = mirror.todo.take();
-                let kept = kept.filter(|_| !Mutation::ForgetWhatWasNotKept.is_on());
-                let all = kept.unwrap_or_else(|| RegionMap::new(mirror.blocks));
-                let all = mirror.todo.insert(all);
-                match todo {
-                    Some(todo) => all.union(&todo),
-                    None => all.mark_all(),
-                }
+                mirror.maps.replay_rebase(journalled.todo.as_deref())?;
             }
             change => {
                 mirror.take_over(change);
                 if journalled.todo.is_some() {
                     mirror.trust_nothing();
                 }
-                let end = self.durable.end();
-                while mirror
-                    .window
-                    .back()
-                    .is_some_and(|doubtful| doubtful.entry.position.seq > end)
-                {
-                    mirror.window.pop_back();
-                }
+                mirror.window.cut(self.durable.end());
             }
         }
         Ok(())
@@ -364,16 +295,17 @@ impl<R> Recovering<R> {
     ) -> Mirror<R> {
         let mut mirror = self.mirror;
         assert_eq!(
-            mirror.window.len(),
+            mirror.window.in_doubt().len(),
             self.durable.tail.len(),
             "window and log go together"
         );
-        mirror.space.unapplied = mirror.count_unapplied();
-        mirror.window_bytes = mirror.window.iter().map(Doubtful::bytes).sum();
+        mirror.window.recount();
         mirror.engine = Replica::new(me, settings, self.durable, now);
         if self.lost {
             // It comes back compared whole, under this process: that makes good what it may lack besides.
-            mirror.is_unread = self.short;
+            if self.short {
+                mirror.shortfall.note_unread();
+            }
             mirror.begin_lost(now, events);
             return mirror;
         }
@@ -389,7 +321,7 @@ impl<R> Recovering<R> {
             events.push((mirror.volume, format!("STOPPED: {reason}")));
             // Without a role there is nobody to tell.
             mirror.engine.stop(reason, &mut Effects::new());
-            mirror.is_unread = true;
+            mirror.shortfall.note_unread();
             mirror.trust_nothing();
         }
         mirror

@@ -16,6 +16,32 @@ mod source;
 mod survey;
 mod target;
 
-pub(super) use source::{Answering, Asker, Joining, SourceRead};
-pub(super) use survey::Survey;
-pub(super) use target::Target;
+pub(super) use source::{Asker, SourceRead};
+
+use crate::status::Overwritten;
+use source::Source;
+use survey::Survey;
+use target::Target;
+
+/// Both sides of a replica's resyncs.
+#[derive(Debug, Default)]
+pub(super) struct Resync {
+    target: Option<Target>,
+    /// While there is one, the target asks for no blocks.
+    survey: Option<Survey>,
+    source: Source,
+    moved_bytes: u64,
+    overwritten: Option<Overwritten>,
+}
+
+impl Resync {
+    /// Bytes of blocks that were sent or received, in all.
+    pub fn moved_bytes(&self) -> u64 {
+        self.moved_bytes
+    }
+
+    /// What this replica had alone, the last time that there was something.
+    pub fn overwritten(&self) -> Option<Overwritten> {
+        self.overwritten
+    }
+}

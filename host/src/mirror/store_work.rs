@@ -3,9 +3,10 @@
 use super::health::{ComparisonRead, MendingRead, kind_of};
 use super::resync::SourceRead;
 use super::{Context, Mirror};
-use isthmus_engine::ClientOp;
+use isthmus_engine::{ClientOp, NodeId};
 use isthmus_journal::{Disk, OpId};
-use isthmus_volume::StoreEvent;
+use isthmus_volume::{StoreEvent, StoreOp};
+use std::collections::BTreeMap;
 
 /// What a store operation is for.
 #[derive(Debug)]
@@ -33,13 +34,86 @@ pub(super) enum StoreWork {
     Checkpoint,
 }
 
+/// What the store works on, besides records.
+#[derive(Debug)]
+pub(super) struct StoreWorks {
+    open: BTreeMap<StoreOp, StoreWork>,
+    next_number: u64,
+    /// Whether the store has something to go on with.
+    is_busy: bool,
+}
+
+impl StoreWorks {
+    pub fn new() -> StoreWorks {
+        StoreWorks {
+            open: BTreeMap::new(),
+            next_number: 0,
+            is_busy: true,
+        }
+    }
+
+    /// Names something within this process: an operation of the store or of the engine, a request, a merge.
+    pub fn number(&mut self) -> u64 {
+        self.next_number += 1;
+        self.next_number
+    }
+
+    /// Names an operation that the store gets next.
+    #[inline]
+    pub fn begin(&mut self, work: StoreWork) -> StoreOp {
+        let op = StoreOp(self.number());
+        self.open.insert(op, work);
+        self.wake();
+        op
+    }
+
+    #[inline]
+    fn end(&mut self, op: StoreOp) -> Option<StoreWork> {
+        self.open.remove(&op)
+    }
+
+    pub fn under_way(&self) -> impl Iterator<Item = &StoreWork> {
+        self.open.values()
+    }
+
+    /// What is being read for these peers goes nowhere.
+    pub fn forget_askers(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        for work in self.open.values_mut() {
+            let asker = match work {
+                StoreWork::Source(read) => &mut read.asker,
+                StoreWork::Mending(read) => &mut read.asker,
+                StoreWork::Comparison(read) => &mut read.asker,
+                _ => continue,
+            };
+            *asker = asker.filter(|asker| !are_gone(asker.node));
+        }
+    }
+
+    /// The store is to go on in the next round.
+    pub fn wake(&mut self) {
+        self.is_busy = true;
+    }
+
+    pub fn wake_if(&mut self, has_work: bool) {
+        self.is_busy |= has_work;
+    }
+
+    pub fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    fn take_busy(&mut self) -> bool {
+        std::mem::take(&mut self.is_busy)
+    }
+}
+
 impl<R> Mirror<R> {
     /// Lets the store go on, and takes what it finished. Returns whether there was something.
     pub fn step_store<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) -> bool {
         self.look_at_fault(context, disk);
-        self.look_at_short_mark(disk);
+        self.shortfall.look_at_mark(self.volume, disk);
         self.look_at_space(context, disk);
-        if !std::mem::take(&mut self.store_busy) {
+        if !self.works.take_busy() {
             return false;
         }
         let mut events = Vec::new();
@@ -50,35 +124,33 @@ impl<R> Mirror<R> {
         }
         self.look_at_survey(context);
         self.look_at_trimmed_space(context.now);
-        any || self.store_busy
+        any || self.works.is_busy()
     }
 
     /// One of the store's disk operations has completed.
     pub fn on_disk(&mut self, id: OpId, result: std::io::Result<isthmus_journal::Done>) {
-        self.store_busy = true;
+        self.works.wake();
         self.store.on_completed(id, result);
     }
 
     /// The disk has completed something, and so may take what it refused before.
     pub fn disk_may_take_more(&mut self) {
-        self.store_busy |= self.store.is_waiting_for_disk();
+        self.works.wake_if(self.store.is_waiting_for_disk());
     }
 
     fn on_store(&mut self, context: &mut Context<'_, R>, event: StoreEvent) {
         match event {
-            StoreEvent::Applied { op } => match self.store_works.remove(&op) {
+            StoreEvent::Applied { op } => match self.works.end(op) {
                 Some(StoreWork::TargetWrite(id)) => self.copy_written(context, id),
                 Some(StoreWork::Mend(id, block)) => self.mend_written(context, id, block),
-                _ => {
-                    self.record_applied(op);
-                }
+                _ => self.window.note_applied(op),
             },
             StoreEvent::Read {
                 op,
                 data,
                 checksums,
                 bad,
-            } => match self.store_works.remove(&op) {
+            } => match self.works.end(op) {
                 Some(StoreWork::ClientRead { op, again }) => {
                     self.client_read_done(context, op, data, &bad, again)
                 }
@@ -101,17 +173,19 @@ impl<R> Mirror<R> {
                 _ => {}
             },
             StoreEvent::Status { op, runs } => {
-                if let Some(StoreWork::ClientRead { op, .. }) = self.store_works.remove(&op) {
+                if let Some(StoreWork::ClientRead { op, .. }) = self.works.end(op) {
                     self.status_done(context, op, &runs);
                 }
             }
             StoreEvent::Checkpointed { op } => {
-                self.store_works.remove(&op);
+                self.works.end(op);
                 self.checkpointed(context);
             }
             StoreEvent::Failed { op, error } => {
-                if !self.record_failed(context, op, &error) {
-                    let work = self.store_works.remove(&op);
+                if self.window.note_failed(op) {
+                    self.disk_failed(context, "a committed record can't be applied", &error);
+                } else {
+                    let work = self.works.end(op);
                     self.store_failed(context, work, &error);
                 }
             }

@@ -2,12 +2,21 @@
 //! wait, and why. What it becomes itself is said where that happens.
 
 use super::{Context, Mirror};
-use isthmus_engine::{ReplicaId, Standing, View};
+use isthmus_engine::{NodeId, ReplicaId, Standing, Time, View};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A shorter wait is no news: each change of the set is one.
 const FROZEN_FOR_LONG: Duration = Duration::from_millis(300);
+
+/// What the log has been told, so that it is said once.
+#[derive(Debug, Default)]
+pub(super) struct Told {
+    /// Since when its requests wait, once that was said.
+    frozen: Option<Time>,
+    /// Whose replicas were said to be too slow.
+    slow: BTreeSet<NodeId>,
+}
 
 impl<R> Mirror<R> {
     /// kvdb has another view of the volume.
@@ -50,7 +59,7 @@ impl<R> Mirror<R> {
     pub(super) fn tell_of_slow_replicas(&mut self, context: &mut Context<'_, R>) {
         let slow = self.engine.slow_replicas(context.now);
         for replica in &slow {
-            if self.told_slow.contains(&replica.node) {
+            if self.told.slow.contains(&replica.node) {
                 continue;
             }
             let said = format!(
@@ -61,13 +70,13 @@ impl<R> Mirror<R> {
             );
             context.outputs.events.push((self.volume, said));
         }
-        self.told_slow = slow.iter().map(|replica| replica.node).collect();
+        self.told.slow = slow.iter().map(|replica| replica.node).collect();
     }
 
     /// Time has passed: do requests wait?
     pub(super) fn tell_of_freeze(&mut self, context: &mut Context<'_, R>) {
         let frozen_for = self.frozen_for(context.now);
-        let said = match (frozen_for, self.told_frozen) {
+        let said = match (frozen_for, self.told.frozen) {
             (Some(since), None) if since >= FROZEN_FOR_LONG => {
                 let Standing::Serving {
                     frozen: Some(reason),
@@ -75,11 +84,11 @@ impl<R> Mirror<R> {
                 else {
                     return;
                 };
-                self.told_frozen = Some(context.now - since);
+                self.told.frozen = Some(context.now - since);
                 format!("FROZEN: requests wait: {reason}")
             }
             (None, Some(since)) => {
-                self.told_frozen = None;
+                self.told.frozen = None;
                 let waited = context.now.since(since).as_millis();
                 match self.engine.is_serving() {
                     true => format!("answers again, after {waited} ms"),

@@ -1,6 +1,5 @@
 //! Who may come: clients that open the volume here make this replica primary where the rules allow it, or hear why not.
 
-use super::requests::Request;
 use crate::mirror::{Context, Course, Mirror};
 use crate::output::{ClientError, Outcome};
 use crate::wire::Copying;
@@ -21,7 +20,7 @@ const YIELD: Duration = Duration::from_secs(3);
 
 /// A client that wants to come.
 #[derive(Debug)]
-pub(in crate::mirror) struct Waiter<R> {
+struct Waiter<R> {
     reply: R,
     /// The node that it came to: this one, or one without a store that forwards it.
     came_to: NodeId,
@@ -29,20 +28,54 @@ pub(in crate::mirror) struct Waiter<R> {
     next_look: Time,
 }
 
-impl<R> Waiter<R> {
-    pub fn into_reply(self) -> R {
-        self.reply
+/// The clients that are here or want to come, and where the volume is wanted.
+#[derive(Debug)]
+pub(in crate::mirror) struct Attachment<R> {
+    waiters: Vec<Waiter<R>>,
+    clients: usize,
+    course: Course,
+    /// Until when this replica is not primary for the sake of bringing another one back: clients want the volume elsewhere.
+    yields_until: Option<Time>,
+    /// When the primary was last asked to give the volume back to a client here.
+    asked_for_it: Option<Time>,
+    /// Whether a client has come since the volume is being moved here.
+    welcomed: bool,
+}
+
+impl<R> Attachment<R> {
+    pub fn new() -> Attachment<R> {
+        Attachment {
+            waiters: Vec::new(),
+            clients: 0,
+            course: Course::default(),
+            yields_until: None,
+            asked_for_it: None,
+            welcomed: false,
+        }
     }
 
-    pub fn next_look(&self) -> Time {
-        self.next_look
+    pub fn clients(&self) -> usize {
+        self.clients
+    }
+
+    pub fn course(&self) -> Course {
+        self.course
+    }
+
+    pub fn welcomed(&self) -> bool {
+        self.welcomed
+    }
+
+    pub fn next_look(&self) -> Option<Time> {
+        let looks = self.waiters.iter().map(|waiter| waiter.next_look);
+        looks.chain(self.yields_until).min()
     }
 }
 
 impl<R> Mirror<R> {
     /// A client that came to `came_to` opens the volume here. Answered with `Attached`, or with why not. What is attached must be detached.
     pub fn attach(&mut self, context: &mut Context<'_, R>, came_to: NodeId, reply: R) {
-        self.waiters.push(Waiter {
+        self.attachment.waiters.push(Waiter {
             reply,
             came_to,
             since: context.now,
@@ -54,25 +87,32 @@ impl<R> Mirror<R> {
 
     /// Ends with the volume: gives back all who wait for an answer.
     pub fn into_unanswered(self) -> impl Iterator<Item = R> {
-        let requests = self.requests.into_values().map(Request::into_reply);
-        requests.chain(self.waiters.into_iter().map(Waiter::into_reply))
+        let waiters = self
+            .attachment
+            .waiters
+            .into_iter()
+            .map(|waiter| waiter.reply);
+        self.requests.into_replies().chain(waiters)
     }
 
     /// An attached client is gone.
     pub fn detach(&mut self, context: &mut Context<'_, R>) {
-        assert!(self.clients > 0, "only what was attached is detached");
-        self.clients -= 1;
+        assert!(
+            self.attachment.clients > 0,
+            "only what was attached is detached"
+        );
+        self.attachment.clients -= 1;
         self.tell_wanted(context);
     }
 
     /// The volume's primary is being moved, or is so no more. Clients here are sent away: what was not answered, they ask for again
     /// where it is served next. What they have asked for is completed before this replica gives the volume back.
     pub fn on_course(&mut self, context: &mut Context<'_, R>, course: Course) {
-        if std::mem::replace(&mut self.course, course) == course {
+        if std::mem::replace(&mut self.attachment.course, course) == course {
             return;
         }
-        self.welcomed = course == Course::Comes && self.clients > 0;
-        if matches!(course, Course::Leaves(_)) && self.clients > 0 {
+        self.attachment.welcomed = course == Course::Comes && self.attachment.clients > 0;
+        if matches!(course, Course::Leaves(_)) && self.attachment.clients > 0 {
             context.outputs.demoted.push(self.volume);
         }
         self.look_at_attachment(context);
@@ -81,13 +121,14 @@ impl<R> Mirror<R> {
 
     /// A primary is wanted by clients, or by who moves it here; and without either, as long as a replica is to be brought back.
     pub(crate) fn tell_wanted(&mut self, context: &mut Context<'_, R>) {
-        let wanted = match self.course {
+        let wanted = match self.attachment.course {
             Course::Comes => true,
             Course::Leaves(_) => false,
             Course::Stays => {
-                let brings_back = self.yields_until.is_none() && self.engine.could_bring_back();
-                self.clients > 0
-                    || !self.waiters.is_empty()
+                let brings_back =
+                    self.attachment.yields_until.is_none() && self.engine.could_bring_back();
+                self.attachment.clients > 0
+                    || !self.attachment.waiters.is_empty()
                     || (brings_back
                         && (self.engine.is_wanted()
                             || context.turns.take(context.now, self.volume)))
@@ -111,16 +152,22 @@ impl<R> Mirror<R> {
         from: NodeId,
     ) {
         let mut members = self.engine.configuration().in_sync.iter();
-        let is_idle = self.clients == 0 && self.waiters.is_empty() && self.course == Course::Stays;
+        let is_idle = self.attachment.clients == 0
+            && self.attachment.waiters.is_empty()
+            && self.attachment.course == Course::Stays;
         if is_idle && members.any(|member| member.node == from) {
-            self.yields_until = Some(context.now + YIELD);
+            self.attachment.yields_until = Some(context.now + YIELD);
             self.tell_wanted(context);
         }
     }
 
     pub(in crate::mirror) fn end_yielding(&mut self, context: &mut Context<'_, R>) {
-        if self.yields_until.is_some_and(|until| until <= context.now) {
-            self.yields_until = None;
+        if self
+            .attachment
+            .yields_until
+            .is_some_and(|until| until <= context.now)
+        {
+            self.attachment.yields_until = None;
             self.tell_wanted(context);
         }
     }
@@ -136,12 +183,14 @@ impl<R> Mirror<R> {
             .and_then(|record| record.primary)
             .filter(|primary| *primary != me);
         let asked_lately = |at: Time| context.now.since(at) < ASK;
-        let Some(primary) = primary.filter(|_| !self.asked_for_it.is_some_and(asked_lately)) else {
+        let Some(primary) =
+            primary.filter(|_| !self.attachment.asked_for_it.is_some_and(asked_lately))
+        else {
             return;
         };
         let is_let_in = |waiter: &Waiter<R>| self.is_let_in(context.catalog, waiter.came_to);
-        if self.waiters.iter().any(is_let_in) {
-            self.asked_for_it = Some(context.now);
+        if self.attachment.waiters.iter().any(is_let_in) {
+            self.attachment.asked_for_it = Some(context.now);
             let frame = self.copying_frame(primary.node, &Copying::Wanted, Bytes::new());
             context.outputs.frames.push(frame);
         }
@@ -149,17 +198,17 @@ impl<R> Mirror<R> {
 
     /// Answers clients that wait, where there is an answer now.
     pub(in crate::mirror) fn look_at_attachment(&mut self, context: &mut Context<'_, R>) {
-        if self.waiters.is_empty() {
+        if self.attachment.waiters.is_empty() {
             return;
         }
         let now = context.now;
-        let leaves = matches!(self.course, Course::Leaves(_));
+        let leaves = matches!(self.attachment.course, Course::Leaves(_));
         let serving = self.engine.is_serving() && !leaves;
         let mut still = Vec::new();
-        for mut waiter in std::mem::take(&mut self.waiters) {
+        for mut waiter in std::mem::take(&mut self.attachment.waiters) {
             if serving && self.is_let_in(context.catalog, waiter.came_to) {
-                self.clients += 1;
-                self.welcomed |= self.course == Course::Comes;
+                self.attachment.clients += 1;
+                self.attachment.welcomed |= self.attachment.course == Course::Comes;
                 context
                     .outputs
                     .replies
@@ -174,7 +223,7 @@ impl<R> Mirror<R> {
                 still.push(waiter);
             }
         }
-        self.waiters = still;
+        self.attachment.waiters = still;
         self.ask_for_it(context);
         self.tell_wanted(context);
     }
@@ -247,7 +296,7 @@ impl<R> Mirror<R> {
                 record.name, record.name
             ));
         }
-        if let Course::Leaves(to) = self.course {
+        if let Course::Leaves(to) = self.attachment.course {
             return Some(format!(
                 "volume {} is being moved to {}: connect there",
                 record.name,

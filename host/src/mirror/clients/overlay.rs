@@ -3,9 +3,9 @@
 //! Extents hold committed records only. What was answered beyond that is in the window, and is laid over what the extents say: as it
 //! was when the read was handed to the store, which reads behind all records that were handed to it before.
 
-use crate::mirror::Mirror;
+use crate::mirror::records::Window;
 use bytes::{Bytes, BytesMut};
-use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind, Seq};
 
 /// Records that are answered and not in the extents yet, as far as they are about some blocks, in order.
 #[derive(Debug, Default)]
@@ -14,6 +14,25 @@ pub(super) struct Over {
 }
 
 impl Over {
+    /// What is answered of these blocks now, and is not in the extents.
+    #[inline]
+    pub fn of(window: &Window, answered: Seq, range: BlockRange) -> Over {
+        let records = window.in_doubt();
+        let records = records
+            .take_while(|doubtful| doubtful.entry.position.seq <= answered)
+            .filter(|doubtful| doubtful.entry.range.overlaps(range))
+            .map(|doubtful| {
+                (
+                    doubtful.entry.range,
+                    doubtful.entry.kind,
+                    doubtful.payload.data.clone(),
+                )
+            });
+        Over {
+            records: records.collect(),
+        }
+    }
+
     /// What the blocks of `range` hold, where the extents hold `data`.
     pub fn lay_over(&self, range: BlockRange, data: Bytes) -> Bytes {
         if self.records.is_empty() {
@@ -66,25 +85,4 @@ pub(super) fn with_written(runs: &[(u64, bool)], written: &[BlockRange]) -> Vec<
     }
     let runs = blocks.chunk_by(|one, next| one == next);
     runs.map(|run| (run.len() as u64, run[0])).collect()
-}
-
-impl<R> Mirror<R> {
-    /// What is answered of these blocks now, and is not in the extents.
-    pub(super) fn over(&self, range: BlockRange) -> Over {
-        let answered = self.engine.answered();
-        let records = self.window.iter();
-        let records = records
-            .take_while(|doubtful| doubtful.entry.position.seq <= answered)
-            .filter(|doubtful| doubtful.entry.range.overlaps(range))
-            .map(|doubtful| {
-                (
-                    doubtful.entry.range,
-                    doubtful.entry.kind,
-                    doubtful.payload.data.clone(),
-                )
-            });
-        Over {
-            records: records.collect(),
-        }
-    }
 }

@@ -10,11 +10,11 @@ use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Effects};
 
 #[derive(Debug)]
 pub(super) struct ReadOperation {
-    pub range: BlockRange,
-    pub about: About,
+    range: BlockRange,
+    about: About,
     /// What was answered when it was fetched, and is not in the extents.
-    pub over: Over,
-    pub fetched: Option<Outcome>,
+    over: Over,
+    fetched: Option<Outcome>,
 }
 
 /// What a client reads of some blocks. That nothing is there is a statement about them as much as their bytes are: it needs the same right (I11).
@@ -24,6 +24,12 @@ pub(super) enum About {
     Bytes { skip: usize, length: usize },
     /// Which of them are allocated.
     Allocation,
+}
+
+impl ReadOperation {
+    pub fn into_fetched(self) -> Option<Outcome> {
+        self.fetched
+    }
 }
 
 impl<R> Mirror<R> {
@@ -49,27 +55,17 @@ impl<R> Mirror<R> {
     }
 
     pub(in crate::mirror) fn fetch(&mut self, op: ClientOp) {
-        let Some(read) = self
-            .operations
-            .get(&op)
-            .and_then(|operation| operation.read.as_ref())
-        else {
-            return;
-        };
-        let range = read.range;
-        self.read_for_client(op, range, false);
+        self.read_for_client(op, false);
     }
 
     /// What the read sees is settled now: the extents behind all that is on its way into them, and over them what else was answered.
-    fn read_for_client(&mut self, op: ClientOp, range: BlockRange, again: bool) {
-        let over = self.over(range);
-        let operation = self.operations.get_mut(&op);
-        let Some(read) = operation.and_then(|operation| operation.read.as_mut()) else {
+    fn read_for_client(&mut self, op: ClientOp, again: bool) {
+        let Some(read) = self.requests.read_mut(op) else {
             return;
         };
-        read.over = over;
-        let about = read.about;
-        let store_op = self.store_op(StoreWork::ClientRead { op, again });
+        let (range, about) = (read.range, read.about);
+        read.over = Over::of(&self.window, self.engine.answered(), range);
+        let store_op = self.works.begin(StoreWork::ClientRead { op, again });
         match about {
             About::Bytes { .. } => self.store.read(store_op, range),
             About::Allocation => self.store.status(store_op, range),
@@ -78,14 +74,7 @@ impl<R> Mirror<R> {
 
     /// What was bad in a read is mended, or can't be.
     pub(in crate::mirror) fn fetch_again(&mut self, op: ClientOp) {
-        if let Some(read) = self
-            .operations
-            .get(&op)
-            .and_then(|operation| operation.read.as_ref())
-        {
-            let range = read.range;
-            self.read_for_client(op, range, true);
-        }
+        self.read_for_client(op, true);
     }
 
     pub(in crate::mirror) fn client_read_done(
@@ -99,7 +88,7 @@ impl<R> Mirror<R> {
         if let Some(block) = bad.first() {
             if !again {
                 self.found_bad(context, bad);
-                if self.wait_for_mending(Reader::Client(op), bad) {
+                if self.mending.wait_for(Reader::Client(op), bad) {
                     return;
                 }
             }
@@ -107,10 +96,7 @@ impl<R> Mirror<R> {
             self.fail_operation(context, op, &error);
             return;
         }
-        if let Some(read) = self
-            .operations
-            .get_mut(&op)
-            .and_then(|operation| operation.read.as_mut())
+        if let Some(read) = self.requests.read_mut(op)
             && let About::Bytes { skip, length } = read.about
         {
             let data = read.over.lay_over(read.range, data);
@@ -128,11 +114,7 @@ impl<R> Mirror<R> {
         op: ClientOp,
         runs: &[(u64, bool)],
     ) {
-        if let Some(read) = self
-            .operations
-            .get_mut(&op)
-            .and_then(|operation| operation.read.as_mut())
-        {
+        if let Some(read) = self.requests.read_mut(op) {
             let written = read.over.written(read.range);
             let runs = with_written(runs, &written);
             let run = |(blocks, allocated): &(u64, bool)| Run {

@@ -8,6 +8,7 @@ use crate::output::{ClientError, ClientRequest, Outcome};
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Effects, Time};
 use isthmus_journal::RECORD_BYTES_MAX;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Records in doubt at once, about: a new epoch journals the blocks of all of them in one record.
 const IN_DOUBT_MAX: usize = 65_536;
@@ -18,7 +19,7 @@ const _: () = assert!(
 
 /// A client's request under way.
 #[derive(Debug)]
-pub(in crate::mirror) struct Request<R> {
+struct Request<R> {
     reply: R,
     /// When it came.
     since: Time,
@@ -32,22 +33,67 @@ pub(in crate::mirror) struct Request<R> {
     durably: bool,
 }
 
-impl<R> Request<R> {
-    pub fn into_reply(self) -> R {
-        self.reply
-    }
-
-    /// When it came.
-    pub fn since(&self) -> Time {
-        self.since
-    }
-}
-
 /// What the engine knows as one operation of a client.
 #[derive(Debug)]
-pub(in crate::mirror) struct Operation {
-    pub request: u64,
-    pub(super) read: Option<ReadOperation>,
+struct Operation {
+    request: u64,
+    read: Option<ReadOperation>,
+}
+
+/// The requests that are not answered yet, by their numbers.
+#[derive(Debug)]
+pub(in crate::mirror) struct Requests<R> {
+    open: BTreeMap<u64, Request<R>>,
+    operations: BTreeMap<ClientOp, Operation>,
+    /// Requests that wait for a locked block, or for room in the journal, in order.
+    waiting: VecDeque<u64>,
+}
+
+impl<R> Requests<R> {
+    pub fn new() -> Requests<R> {
+        Requests {
+            open: BTreeMap::new(),
+            operations: BTreeMap::new(),
+            waiting: VecDeque::new(),
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.open.len()
+    }
+
+    /// When the oldest came.
+    pub fn oldest(&self) -> Option<Time> {
+        self.open
+            .first_key_value()
+            .map(|(_, request)| request.since)
+    }
+
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) fn into_replies(self) -> impl Iterator<Item = R> {
+        self.open.into_values().map(|request| request.reply)
+    }
+
+    /// The read that this operation is, while it is under way.
+    pub(super) fn read_mut(&mut self, op: ClientOp) -> Option<&mut ReadOperation> {
+        self.operations.get_mut(&op)?.read.as_mut()
+    }
+
+    /// A request has one more part to wait for.
+    pub(super) fn hold(&mut self, number: u64) {
+        if let Some(request) = self.open.get_mut(&number) {
+            request.parts_left += 1;
+        }
+    }
+
+    pub(super) fn note_error(&mut self, number: u64, error: &ClientError) {
+        if let Some(request) = self.open.get_mut(&number) {
+            request.error.get_or_insert_with(|| error.clone());
+        }
+    }
 }
 
 impl<R> Mirror<R> {
@@ -69,9 +115,9 @@ impl<R> Mirror<R> {
             ClientRequest::Durably(request) => *request,
             request => request,
         };
-        let number = self.number();
+        let number = self.works.number();
         let must_wait = self.must_wait(context, &request);
-        self.requests.insert(
+        self.requests.open.insert(
             number,
             Request {
                 reply,
@@ -84,10 +130,10 @@ impl<R> Mirror<R> {
             },
         );
         if must_wait {
-            if let Some(kept) = self.requests.get_mut(&number) {
+            if let Some(kept) = self.requests.open.get_mut(&number) {
                 kept.waits = Some(request);
             }
-            self.waiting.push_back(number);
+            self.requests.waiting.push_back(number);
         } else {
             self.begin(context, number, request);
         }
@@ -97,9 +143,9 @@ impl<R> Mirror<R> {
         if !changes(request) || !self.engine.is_serving() {
             return false;
         }
-        !self.waiting.is_empty()
+        !self.requests.waiting.is_empty()
             || !self.has_room(context)
-            || self.is_locked(request)
+            || self.merges.is_locked(request)
             || !self.has_space_for(&written(request))
     }
 
@@ -107,33 +153,24 @@ impl<R> Mirror<R> {
     /// the reserve holds; nor more than a new epoch can name.
     fn has_room(&self, context: &Context<'_, R>) -> bool {
         context.journal_room() >= context.journal_reserve
-            && self.window_bytes <= context.journal_reserve / 2
-            && self.window.len() < IN_DOUBT_MAX
-    }
-
-    fn is_locked(&self, request: &ClientRequest) -> bool {
-        let Some((offset, length)) = span(request) else {
-            return false;
-        };
-        length > 0
-            && self
-                .locked
-                .range(offset / BLOCK_BYTES..=(offset + length - 1) / BLOCK_BYTES)
-                .next()
-                .is_some()
+            && self.window.in_doubt_bytes() <= context.journal_reserve / 2
+            && self.window.in_doubt().len() < IN_DOUBT_MAX
     }
 
     /// Begins what waited for a lock or for room, as far as it may.
     pub fn begin_waiting(&mut self, context: &mut Context<'_, R>) {
-        while let Some(number) = self.waiting.front().copied() {
+        while let Some(number) = self.requests.waiting.front().copied() {
             let Some(request) = self
                 .requests
+                .open
                 .get(&number)
                 .and_then(|request| request.waits.as_ref())
             else {
                 break;
             };
-            if self.engine.is_serving() && (!self.has_room(context) || self.is_locked(request)) {
+            if self.engine.is_serving()
+                && (!self.has_room(context) || self.merges.is_locked(request))
+            {
                 break;
             }
             let ranges = written(request);
@@ -142,15 +179,16 @@ impl<R> Mirror<R> {
                     break;
                 };
                 // Stepping down has answered everything that waited.
-                if self.waiting.front() == Some(&number) {
-                    self.waiting.pop_front();
+                if self.requests.waiting.front() == Some(&number) {
+                    self.requests.waiting.pop_front();
                     self.part_done(context, number, Some(error));
                 }
                 continue;
             }
-            self.waiting.pop_front();
+            self.requests.waiting.pop_front();
             if let Some(request) = self
                 .requests
+                .open
                 .get_mut(&number)
                 .and_then(|request| request.waits.take())
             {
@@ -200,7 +238,7 @@ impl<R> Mirror<R> {
             ClientRequest::Durably(request) => return self.begin(context, number, *request),
             ClientRequest::Read { .. } | ClientRequest::Status { .. } => {}
         }
-        let request = self.requests.get(&number);
+        let request = self.requests.open.get(&number);
         if request.is_some_and(|request| request.durably) {
             // Right behind the records, so that they are made durable as they arrive.
             self.with_engine(context, |engine, now, effects| {
@@ -212,7 +250,7 @@ impl<R> Mirror<R> {
 
     /// Writes one step of zeroes. The rest waits for room and space as a write does, and first in line: no later change may land under it.
     fn begin_fill(&mut self, context: &mut Context<'_, R>, number: u64, offset: u64, length: u64) {
-        let request = self.requests.get_mut(&number);
+        let request = self.requests.open.get_mut(&number);
         let Some(request) = request.filter(|request| request.error.is_none()) else {
             return;
         };
@@ -223,7 +261,7 @@ impl<R> Mirror<R> {
                 length: length - step,
             });
             request.parts_left += 1;
-            self.waiting.push_front(number);
+            self.requests.waiting.push_front(number);
         }
         let zeroes = Bytes::from(vec![0; step as usize]);
         for piece in pieces(offset, step) {
@@ -231,22 +269,12 @@ impl<R> Mirror<R> {
         }
     }
 
-    pub(super) fn hold(&mut self, number: u64) {
-        if let Some(request) = self.requests.get_mut(&number) {
-            request.parts_left += 1;
-        }
-    }
-
-    pub(super) fn note_error(&mut self, number: u64, error: &ClientError) {
-        if let Some(request) = self.requests.get_mut(&number) {
-            request.error.get_or_insert_with(|| error.clone());
-        }
-    }
-
     pub(super) fn operation(&mut self, request: u64, read: Option<ReadOperation>) -> ClientOp {
-        let op = ClientOp(self.number());
-        self.operations.insert(op, Operation { request, read });
-        self.hold(request);
+        let op = ClientOp(self.works.number());
+        self.requests
+            .operations
+            .insert(op, Operation { request, read });
+        self.requests.hold(request);
         op
     }
 
@@ -271,13 +299,13 @@ impl<R> Mirror<R> {
     }
 
     pub(in crate::mirror) fn deliver(&mut self, context: &mut Context<'_, R>, op: ClientOp) {
-        let Some(operation) = self.operations.remove(&op) else {
+        let Some(operation) = self.requests.operations.remove(&op) else {
             return;
         };
-        let Some(fetched) = operation.read.and_then(|read| read.fetched) else {
+        let Some(fetched) = operation.read.and_then(ReadOperation::into_fetched) else {
             return;
         };
-        if let Some(request) = self.requests.remove(&operation.request) {
+        if let Some(request) = self.requests.open.remove(&operation.request) {
             self.note_answered(context, &request);
             let outcome = match request.error {
                 Some(error) => Outcome::Failed(error),
@@ -295,7 +323,7 @@ impl<R> Mirror<R> {
     }
 
     pub(in crate::mirror) fn operation_done(&mut self, context: &mut Context<'_, R>, op: ClientOp) {
-        if let Some(operation) = self.operations.remove(&op) {
+        if let Some(operation) = self.requests.operations.remove(&op) {
             self.part_done(context, operation.request, None);
         }
     }
@@ -306,7 +334,7 @@ impl<R> Mirror<R> {
         op: ClientOp,
         error: &ClientError,
     ) {
-        if let Some(operation) = self.operations.remove(&op) {
+        if let Some(operation) = self.requests.operations.remove(&op) {
             self.engine.forget_read(op);
             self.part_done(context, operation.request, Some(error.clone()));
         }
@@ -318,7 +346,7 @@ impl<R> Mirror<R> {
         number: u64,
         error: Option<ClientError>,
     ) {
-        let Some(request) = self.requests.get_mut(&number) else {
+        let Some(request) = self.requests.open.get_mut(&number) else {
             return;
         };
         if let Some(error) = error {
@@ -336,7 +364,7 @@ impl<R> Mirror<R> {
             return;
         }
         if request.parts_left == 0
-            && let Some(request) = self.requests.remove(&number)
+            && let Some(request) = self.requests.open.remove(&number)
         {
             self.note_answered(context, &request);
             let outcome = request.error.map_or(Outcome::Done, Outcome::Failed);
@@ -350,14 +378,9 @@ impl<R> Mirror<R> {
             "this replica is not primary any more: the volume is served elsewhere, or by nobody"
                 .into(),
         );
-        let merges = std::mem::take(&mut self.merges);
-        self.locked.clear();
-        let waiting = std::mem::take(&mut self.waiting);
-        for request in merges
-            .into_values()
-            .map(|merge| merge.request)
-            .chain(waiting)
-        {
+        let merging = self.merges.abandon();
+        let waiting = std::mem::take(&mut self.requests.waiting);
+        for request in merging.chain(waiting) {
             self.part_done(context, request, Some(error.clone()));
         }
     }

@@ -1,7 +1,5 @@
 //! A client's changes become records of at most 1 MiB.
 
-use super::merges::Merge;
-use super::overlay::Over;
 use super::pieces::Piece;
 use crate::mirror::records::Doubtful;
 use crate::mirror::{Context, Mirror};
@@ -51,7 +49,8 @@ impl<R> Mirror<R> {
             // Stepping down has ended the locks, and may have ended in the middle of this request.
             Piece::Part { .. } if !self.engine.is_serving() => {
                 let error = "this replica is not primary (any more): connect again, at the node that serves the volume";
-                self.note_error(number, &ClientError::NotServed(error.into()));
+                self.requests
+                    .note_error(number, &ClientError::NotServed(error.into()));
             }
             Piece::Part { block, at, length } => {
                 let data = match source {
@@ -61,25 +60,7 @@ impl<R> Mirror<R> {
                     }
                     None => Bytes::from_static(&ZERO_BLOCK).slice(..length),
                 };
-                self.hold(number);
-                let fresh = self.locked.insert(block);
-                assert!(
-                    fresh,
-                    "a request that touches a locked block waits, and its own two parts are of two blocks"
-                );
-                let id = self.number();
-                self.merges.insert(
-                    id,
-                    Merge {
-                        request: number,
-                        block,
-                        at,
-                        data,
-                        reading: false,
-                        over: Over::default(),
-                    },
-                );
-                self.merge_may_go_on(id);
+                self.begin_merge(number, block, at, data);
             }
         }
     }
@@ -106,7 +87,7 @@ impl<R> Mirror<R> {
                 true => record_head_to_be_held(epoch, &entry, committed, &payload.checksums),
                 false => record_head(epoch, &entry, committed, &payload.checksums),
             };
-            self.doubt(Doubtful {
+            self.window.doubt(Doubtful {
                 entry,
                 payload,
                 head,
@@ -121,7 +102,7 @@ impl<R> Mirror<R> {
     /// Much is in doubt: the members are to make it durable.
     fn doubt_less(&mut self, context: &mut Context<'_, R>) {
         let bound = IN_DOUBT_BYTES.min(context.journal_reserve / 8);
-        if self.window_bytes >= bound && self.engine.answers_held() {
+        if self.window.in_doubt_bytes() >= bound && self.engine.answers_held() {
             self.with_engine(context, |engine, now, effects| {
                 engine.doubt_less(now, effects)
             });

@@ -8,15 +8,13 @@
 //!
 //! No checkpoint is made while a committed record is missing, or a restart would count it as applied.
 
-use crate::mirror::records::{Applying, Progress};
 use crate::mirror::{Context, Mirror};
 use crate::paths::{folder, mark_of};
-use crate::status::FaultKind;
+use crate::status::{FaultKind, ReplicaFault};
 use crate::wire::Copying;
 use bytes::Bytes;
 use isthmus_engine::{Effects, NodeId, Time, VolumeId};
 use isthmus_journal::Disk;
-use isthmus_volume::RegionMap;
 use std::io;
 use std::time::Duration;
 
@@ -30,10 +28,10 @@ pub(super) const SLOTS_AGAIN: u32 = 4;
 
 /// Why the replica can't take part.
 #[derive(Debug)]
-pub(in crate::mirror) struct Fault {
-    pub kind: FaultKind,
-    pub reason: String,
-    pub since: Time,
+struct Fault {
+    kind: FaultKind,
+    reason: String,
+    since: Time,
     next_try: Time,
     way_back: WayBack,
     /// A member has just said that the volume holds less than this replica does.
@@ -42,7 +40,7 @@ pub(in crate::mirror) struct Fault {
 
 /// How long to wait before trying again.
 #[derive(Debug, Default)]
-pub(in crate::mirror) struct Backoff {
+struct Backoff {
     able_since: Option<Time>,
     wait: Duration,
 }
@@ -78,10 +76,51 @@ pub(in crate::mirror) fn kind_of(error: &io::Error) -> FaultKind {
     }
 }
 
+/// Whether the disk lets the replica take part.
+#[derive(Debug, Default)]
+pub(in crate::mirror) struct Health {
+    fault: Option<Fault>,
+    backoff: Backoff,
+}
+
+impl Health {
+    pub fn is_able(&self) -> bool {
+        self.fault.is_none()
+    }
+
+    /// Whether records of this replica were lost.
+    pub fn is_lost(&self) -> bool {
+        (self.fault.as_ref()).is_some_and(|fault| fault.kind == FaultKind::Lost)
+    }
+
+    pub fn status(&self) -> Option<ReplicaFault> {
+        self.fault.as_ref().map(|fault| ReplicaFault {
+            kind: fault.kind,
+            reason: fault.reason.clone(),
+            since: fault.since,
+        })
+    }
+
+    /// When to look at the fault next.
+    pub fn next_look(&self) -> Option<Time> {
+        let fault = self.fault.as_ref()?;
+        (fault.kind != FaultKind::Failing).then_some(fault.next_try)
+    }
+
+    /// A checkpoint is durable: with it, that this replica has everything to compare.
+    pub fn forgotten_durably(&mut self) {
+        if let Some(fault) = &mut self.fault
+            && fault.way_back == WayBack::Forgotten
+        {
+            fault.way_back = WayBack::Durable;
+        }
+    }
+}
+
 impl<R> Mirror<R> {
     /// The disk does not let this replica take part.
     pub fn fail(&mut self, context: &mut Context<'_, R>, kind: FaultKind, reason: String) {
-        if let Some(fault) = &mut self.fault {
+        if let Some(fault) = &mut self.health.fault {
             // From bad to worse only.
             if fault.kind == FaultKind::Full && kind == FaultKind::Failing {
                 fault.kind = kind;
@@ -93,20 +132,18 @@ impl<R> Mirror<R> {
             .outputs
             .events
             .push((self.volume, format!("UNABLE: {reason}")));
-        self.fault = Some(Fault {
+        self.health.fault = Some(Fault {
             kind,
             reason: reason.clone(),
             since: context.now,
-            next_try: context.now + self.backoff.begin(context.now),
+            next_try: context.now + self.health.backoff.begin(context.now),
             would_fit: false,
             way_back: WayBack::Waiting,
         });
         // Nothing is taken from its peers any more: what waited goes nowhere. Neither does what waits to go out: it tells of records that
         // may never be durable here, and what is said now must not wait behind it.
-        self.deferred.clear();
-        self.held.clear();
         // Nor is anything copied from it that it is reading now: where a record could not be applied, its extents hold what was there before.
-        self.forget_questions(|_| true);
+        self.forget_frames(|_| true);
         self.with_engine(context, |engine, now, effects| {
             engine.become_unable(now, reason, effects)
         });
@@ -122,7 +159,7 @@ impl<R> Mirror<R> {
     ) {
         let reason = "records of this replica were lost with the journal: it comes back by itself, compared whole, once the in-sync set is without it; if it is the only one in the set, what it lost can't be made good";
         events.push((self.volume, format!("UNABLE: {reason}")));
-        self.fault = Some(Fault {
+        self.health.fault = Some(Fault {
             kind: FaultKind::Lost,
             reason: reason.into(),
             since: now,
@@ -138,25 +175,20 @@ impl<R> Mirror<R> {
         );
     }
 
-    /// When to look at the fault next.
-    pub(in crate::mirror) fn next_look_at_fault(&self) -> Option<Time> {
-        let fault = self.fault.as_ref()?;
-        (fault.kind != FaultKind::Failing).then_some(fault.next_try)
-    }
-
-    /// Tries to be able again. To be called with the disk, when [`Mirror::next_look_at_fault`] is over.
+    /// Tries to be able again. To be called with the disk, when [`Health::next_look`] is over.
     pub(in crate::mirror) fn look_at_fault<D: Disk>(
         &mut self,
         context: &mut Context<'_, R>,
         disk: &mut D,
     ) {
         let due = self
-            .next_look_at_fault()
+            .health
+            .next_look()
             .is_some_and(|due| due <= context.now);
-        let Some(fault) = self.fault.as_mut().filter(|_| due) else {
+        let Some(fault) = self.health.fault.as_mut().filter(|_| due) else {
             return;
         };
-        fault.next_try = context.now + self.backoff.wait.max(AGAIN);
+        fault.next_try = context.now + self.health.backoff.wait.max(AGAIN);
         let would_fit = std::mem::take(&mut fault.would_fit);
         if fault.kind == FaultKind::Lost {
             return self.look_at_lost(context, disk);
@@ -169,7 +201,7 @@ impl<R> Mirror<R> {
             self.let_records_go(context, disk);
         } else if self.misses_records() {
             self.apply_again();
-        } else if self.applying.is_empty() {
+        } else if self.window.is_applied() {
             let slots = self.slots_needed(&[]) + SLOTS_AGAIN;
             if self.store.reserve(slots, disk).is_ok() || would_fit {
                 self.become_able(context);
@@ -185,7 +217,7 @@ impl<R> Mirror<R> {
         let members = &view.configuration.in_sync;
         let mut nodes = members.iter().map(|member| member.node);
         if !members.contains(&self.engine.me())
-            && let Some(to) = nodes.find(|node| self.comparison.sessions.contains(node))
+            && let Some(to) = nodes.find(|node| self.comparison.has_session(*node))
         {
             let frame = self.copying_frame(to, &Copying::AskUsed, Bytes::new());
             context.outputs.frames.push(frame);
@@ -201,7 +233,7 @@ impl<R> Mirror<R> {
     /// If the volume fits into what this replica holds, a resync makes its own room (`survey`). If not, none is begun: it would spoil an older,
     /// whole copy for nothing.
     pub(in crate::mirror) fn on_used(&mut self, now: Time, slots: u32) {
-        if let Some(fault) = &mut self.fault
+        if let Some(fault) = &mut self.health.fault
             && fault.kind == FaultKind::Full
             && slots.saturating_add(SLOTS_AGAIN) <= self.store.slots_used()
         {
@@ -215,8 +247,8 @@ impl<R> Mirror<R> {
         self.with_engine(context, |engine, now, effects| {
             able = engine.become_able(now, effects);
         });
-        if able && self.fault.take().is_some() {
-            self.backoff.able_since = Some(context.now);
+        if able && self.health.fault.take().is_some() {
+            self.health.backoff.able_since = Some(context.now);
             self.space.found();
             context.outputs.events.push((
                 self.volume,
@@ -227,13 +259,14 @@ impl<R> Mirror<R> {
     }
 
     fn look_at_lost<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) {
-        let Some(fault) = &mut self.fault else { return };
+        let Some(fault) = &mut self.health.fault else {
+            return;
+        };
         match fault.way_back {
             WayBack::Waiting => {
-                let submitted = |applying: &Applying| applying.progress == Progress::Submitted;
                 if self.engine.is_outside()
                     && !self.checkpoint.is_running()
-                    && !self.applying.iter().any(submitted)
+                    && !self.window.has_submitted()
                 {
                     fault.way_back = WayBack::Forgotten;
                     self.forget();
@@ -253,40 +286,30 @@ impl<R> Mirror<R> {
     /// Whatever this replica holds may be old: everything is to be compared.
     fn forget(&mut self) {
         self.engine.forget();
-        self.window.clear();
-        self.window_bytes = 0;
-        self.applying.clear();
-        self.space.unapplied = self.count_unapplied();
-        self.absent.clear();
+        self.window.forget();
+        self.maps.forget();
         self.digest = None;
-        let mut todo = RegionMap::new(self.blocks);
-        todo.mark_all();
-        self.todo = Some(todo);
-    }
-
-    /// A checkpoint is durable: with it, that this replica has everything to compare.
-    pub(in crate::mirror) fn forgotten_durably(&mut self) {
-        if let Some(fault) = &mut self.fault
-            && fault.way_back == WayBack::Forgotten
-        {
-            fault.way_back = WayBack::Durable;
-        }
     }
 
     /// Whether a checkpoint may be made of this replica as it is.
     pub(in crate::mirror) fn may_checkpoint(&self) -> bool {
-        let lost = self.fault.as_ref().is_some_and(|fault| {
+        let lost = self.health.fault.as_ref().is_some_and(|fault| {
             fault.kind == FaultKind::Lost && fault.way_back == WayBack::Waiting
         });
         // A checkpoint would forget what could not be read, and the next start take the rest for all there was: not while a set may count on it.
-        let is_needed = self.is_unread && !self.engine.is_outside();
+        let is_needed = self.shortfall.is_unread() && !self.engine.is_outside();
         !lost && !is_needed && !self.misses_records()
     }
 
     /// An unable replica outside of the set keeps the journal from recycling, or itself from a resync: its records are given up, durably marked.
     pub fn let_records_go<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) {
         let stream = self.stream();
-        let Some(fault) = self.fault.as_mut().filter(|_| self.engine.is_outside()) else {
+        let Some(fault) = self
+            .health
+            .fault
+            .as_mut()
+            .filter(|_| self.engine.is_outside())
+        else {
             return;
         };
         if fault.kind == FaultKind::Lost {
@@ -326,8 +349,7 @@ impl<R> Mirror<R> {
 
     /// Whether a committed record is not in the extents because the disk refused it.
     fn misses_records(&self) -> bool {
-        let failed = |applying: &Applying| applying.progress == Progress::Failed;
         // Only then there is more than a few to look at.
-        self.fault.is_some() && self.applying.iter().any(failed)
+        !self.health.is_able() && self.window.has_failed()
     }
 }

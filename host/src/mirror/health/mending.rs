@@ -38,9 +38,9 @@ pub(in crate::mirror) struct Mending {
     /// Found bad, and not mended or written since.
     bad: BTreeSet<u64>,
     /// Blocks that became bad, in all.
-    pub found: u64,
+    found: u64,
     /// Blocks mended from a peer, in all.
-    pub mended: u64,
+    mended: u64,
     questions: BTreeMap<u64, Question>,
     waiting: VecDeque<(BlockRange, u64)>,
     readers: Vec<(Reader, BTreeSet<u64>)>,
@@ -135,6 +135,52 @@ impl Mending {
         let retry = (!self.bad.is_empty()).then_some(self.next_retry);
         asked.chain(retry).min()
     }
+
+    pub fn found(&self) -> u64 {
+        self.found
+    }
+
+    pub fn mended(&self) -> u64 {
+        self.mended
+    }
+
+    /// A comparison has mended blocks.
+    pub fn note_mended(&mut self, count: u64) {
+        self.mended += count;
+    }
+
+    fn queue(&mut self, blocks: &[u64]) {
+        for block in blocks {
+            if self.is_under_way(*block) {
+                continue;
+            }
+            let full = self.waiting.len() >= WAITING_MAX;
+            match self.waiting.back_mut() {
+                Some((range, bits))
+                    if *block > range.start && block - range.start < BLOCKS_MENDED_MAX =>
+                {
+                    range.count = range.count.max(block - range.start + 1);
+                    *bits |= 1 << (block - range.start);
+                }
+                _ if full => return,
+                _ => {
+                    let one = (BlockRange::new(*block, 1), 1);
+                    self.waiting.push_back(one);
+                }
+            }
+        }
+    }
+
+    /// A read met bad blocks. Returns whether it waits for them to be mended.
+    pub fn wait_for(&mut self, reader: Reader, bad: &[u64]) -> bool {
+        let under_way = |block: &&u64| self.is_under_way(**block);
+        let blocks: BTreeSet<u64> = bad.iter().filter(under_way).copied().collect();
+        if blocks.is_empty() {
+            return false;
+        }
+        self.readers.push((reader, blocks));
+        true
+    }
 }
 
 impl<R> Mirror<R> {
@@ -170,42 +216,9 @@ impl<R> Mirror<R> {
             ));
         }
         if !self.engine.mending_sources().is_empty() {
-            self.queue_mending(blocks);
+            self.mending.queue(blocks);
             self.ask_for_blocks(context);
         }
-    }
-
-    fn queue_mending(&mut self, blocks: &[u64]) {
-        for block in blocks {
-            if self.mending.is_under_way(*block) {
-                continue;
-            }
-            let full = self.mending.waiting.len() >= WAITING_MAX;
-            match self.mending.waiting.back_mut() {
-                Some((range, bits))
-                    if *block > range.start && block - range.start < BLOCKS_MENDED_MAX =>
-                {
-                    range.count = range.count.max(block - range.start + 1);
-                    *bits |= 1 << (block - range.start);
-                }
-                _ if full => return,
-                _ => {
-                    let one = (BlockRange::new(*block, 1), 1);
-                    self.mending.waiting.push_back(one);
-                }
-            }
-        }
-    }
-
-    /// A read met bad blocks. Returns whether it waits for them to be mended.
-    pub(in crate::mirror) fn wait_for_mending(&mut self, reader: Reader, bad: &[u64]) -> bool {
-        let under_way = |block: &&u64| self.mending.is_under_way(**block);
-        let blocks: BTreeSet<u64> = bad.iter().filter(under_way).copied().collect();
-        if blocks.is_empty() {
-            return false;
-        }
-        self.mending.readers.push((reader, blocks));
-        true
     }
 
     fn ask_for_blocks(&mut self, context: &mut Context<'_, R>) {
@@ -286,7 +299,7 @@ impl<R> Mirror<R> {
             self.mending.next_retry = now + RETRY;
             if !self.engine.mending_sources().is_empty() {
                 let bad: Vec<u64> = self.mending.bad.iter().copied().collect();
-                self.queue_mending(&bad);
+                self.mending.queue(&bad);
             }
         }
         self.ask_for_blocks(context);
@@ -318,8 +331,8 @@ impl<R> Mirror<R> {
             may = engine.on_mending_asked(now, from, epoch, committed, effects);
         });
         let answering = self
-            .store_works
-            .values()
+            .works
+            .under_way()
             .filter(|work| matches!(work, StoreWork::Mending(_)))
             .count();
         if may && answering < ANSWERS_MAX {
@@ -329,7 +342,7 @@ impl<R> Mirror<R> {
                 blocks,
                 as_of: self.engine.log().committed(),
             };
-            let op = self.store_op(StoreWork::Mending(read));
+            let op = self.works.begin(StoreWork::Mending(read));
             self.store.read(op, range);
         }
         Ok(())
@@ -438,7 +451,7 @@ impl<R> Mirror<R> {
         question.bad = question.blocks & bad;
         question.writes = writes.len();
         for (block, payload) in writes {
-            let op = self.store_op(StoreWork::Mend(id, block.start));
+            let op = self.works.begin(StoreWork::Mend(id, block.start));
             match payload {
                 Some(payload) => self.store.write(op, block, payload.data, payload.checksums),
                 None => self.store.clear(op, block),

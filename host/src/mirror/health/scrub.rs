@@ -59,7 +59,7 @@ impl<R> Mirror<R> {
     pub fn next_scrub(&self) -> Option<Time> {
         let is_busy = self.scrub.reading || self.comparison.is_under_way();
         let alone = self.scrub.next_pass;
-        (!is_busy && self.fault.is_none()).then(|| self.next_comparison(alone).unwrap_or(alone))
+        (!is_busy && self.health.is_able()).then(|| self.next_comparison(alone).unwrap_or(alone))
     }
 
     /// Begins a pass now, whenever the last one was.
@@ -71,7 +71,7 @@ impl<R> Mirror<R> {
     /// Reads the extents that are to be looked at soon, one at a time.
     pub(super) fn scrub_soon(&mut self) {
         if !self.scrub.reading
-            && self.fault.is_none()
+            && self.health.is_able()
             && let Some(extent) = self.scrub.soon.pop_first()
         {
             let start = extent * EXTENT_BLOCKS;
@@ -105,13 +105,13 @@ impl<R> Mirror<R> {
 
     fn scrub_read(&mut self, range: BlockRange) {
         self.scrub.reading = true;
-        let in_doubt = self.window.iter().map(|doubtful| doubtful.entry.range);
+        let in_doubt = self.window.in_doubt().map(|doubtful| doubtful.entry.range);
         self.scrub.doubtful = in_doubt.filter(|it| it.overlaps(range)).collect();
-        if let Some(todo) = &self.todo {
+        if let Some(todo) = self.maps.todo() {
             let to_copy = (range.start..range.end()).filter(|block| todo.is_marked(*block));
             (self.scrub.doubtful).extend(to_copy.map(|block| BlockRange::new(block, 1)));
         }
-        let op = self.store_op(StoreWork::Scrub);
+        let op = self.works.begin(StoreWork::Scrub);
         self.store.read(op, range);
     }
 

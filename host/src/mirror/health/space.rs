@@ -2,13 +2,13 @@
 //! (fault row 14). So a committed record finds its space, here and at every member that acknowledged it.
 
 use super::fault::{AGAIN, SLOTS_AGAIN, kind_of};
-use crate::mirror::records::{Unapplied, extents};
+use crate::mirror::records::extents;
 use crate::mirror::{Context, Mirror};
 use crate::output::ClientError;
 use crate::status::FaultKind;
 use crate::wire::Copying;
 use bytes::Bytes;
-use isthmus_engine::{BlockRange, NodeId, Position, Seq, Time};
+use isthmus_engine::{BlockRange, NodeId, Position, Time};
 use isthmus_journal::Disk;
 use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,13 +22,10 @@ const SLOTS_ASKED_MAX: u32 = 1024;
 const BELIEVED: Duration = Duration::from_secs(3);
 /// How long trimmed space is kept: the trims of one `fstrim` share a checkpoint, and a busy volume makes few more.
 const TRIMMED_KEPT: Duration = Duration::from_secs(5);
-/// With so few records under way, builds for tests count them again at each look.
-const RECOUNTED_MAX: usize = 8;
 
 /// What is known of this replica's space.
 #[derive(Debug, Default)]
 pub(in crate::mirror) struct Space {
-    pub unapplied: Unapplied,
     /// Slots to be reserved, with those for what is under way.
     wanted: u32,
     /// Blocks in thin slots to be reserved.
@@ -36,7 +33,7 @@ pub(in crate::mirror) struct Space {
     /// They wait for the space of a slot that was at hand.
     waits_for_own: bool,
     /// Since when they can't be.
-    pub short_since: Option<Time>,
+    short_since: Option<Time>,
     next_try: Time,
     /// A primary's question to its members, and who answered that it is short.
     asked: Option<(Time, BTreeMap<NodeId, bool>)>,
@@ -45,7 +42,7 @@ pub(in crate::mirror) struct Space {
     /// The last record for which space was looked for although there was none a moment ago.
     looked_for: Option<Position>,
     /// When trimmed space goes back to the file system.
-    pub give_back_at: Option<Time>,
+    give_back_at: Option<Time>,
 }
 
 impl Space {
@@ -69,6 +66,14 @@ impl Space {
     pub fn next_look(&self) -> Option<Time> {
         self.short_since.map(|_| self.next_try)
     }
+
+    pub fn short_since(&self) -> Option<Time> {
+        self.short_since
+    }
+
+    pub fn give_back_at(&self) -> Option<Time> {
+        self.give_back_at
+    }
 }
 
 /// What becomes of a write that finds no reserved space.
@@ -82,12 +87,9 @@ enum Verdict {
 impl<R> Mirror<R> {
     /// Slots that records under way and writes of `more` may still need, at most.
     pub(in crate::mirror) fn slots_needed(&self, more: &[BlockRange]) -> u32 {
-        let unapplied = &self.space.unapplied;
-        debug_assert!(
-            self.window.len() + self.applying.len() > RECOUNTED_MAX
-                || unapplied.counts().eq(self.count_unapplied().counts())
-        );
-        let merges = self.merges.values().map(|merge| merge.range());
+        let unapplied = self.window.unapplied();
+        debug_assert!(self.window.is_counted_right());
+        let merges = self.merges.ranges();
         let others: BTreeSet<u64> = merges
             .chain(more.iter().copied())
             .flat_map(extents)
@@ -100,27 +102,6 @@ impl<R> Mirror<R> {
                 .count(),
         };
         u32::try_from(needed).unwrap_or(u32::MAX)
-    }
-
-    /// What the records under way write, counted anew.
-    pub(in crate::mirror) fn count_unapplied(&self) -> Unapplied {
-        let mut unapplied = Unapplied::default();
-        let doubtful = self.window.iter().map(|doubtful| doubtful.entry);
-        for entry in doubtful.chain(self.applying.iter().map(|applying| applying.entry)) {
-            unapplied.add(entry);
-        }
-        unapplied
-    }
-
-    /// Whether a slot that is in use now may be given back by a record that is not applied yet.
-    fn clears_are_under_way(&self) -> bool {
-        let applied = self
-            .applying
-            .front()
-            .map_or(self.engine.log().committed(), |applying| {
-                Seq(applying.entry.position.seq.0 - 1)
-            });
-        self.last_clear > applied
     }
 
     /// Whether writes of these blocks are sure to find their space. What writes none needs none.
@@ -149,7 +130,7 @@ impl<R> Mirror<R> {
         } else {
             self.space.wanted_blocks.extend(lacking);
         }
-        self.store_busy = true;
+        self.works.wake();
     }
 
     /// Whether headers are being read that may show that these blocks have their space.
@@ -157,7 +138,7 @@ impl<R> Mirror<R> {
         let waits = ranges
             .iter()
             .any(|range| self.store.look_up_steps_for(*range));
-        self.store_busy |= waits;
+        self.works.wake_if(waits);
         waits
     }
 
@@ -168,11 +149,8 @@ impl<R> Mirror<R> {
         events: &mut Vec<StoreEvent>,
     ) {
         let expected = |extent| {
-            let merges = self
-                .merges
-                .values()
-                .map(|merge| Steps::of(merge.range(), extent));
-            merges.fold(self.space.unapplied.steps(extent), Steps::or)
+            let merges = self.merges.ranges().map(|range| Steps::of(range, extent));
+            merges.fold(self.window.unapplied().steps(extent), Steps::or)
         };
         self.store.step_expecting(disk, &expected, events);
     }
@@ -188,7 +166,7 @@ impl<R> Mirror<R> {
             .as_ref()
             .is_err_and(|error| kind_of(error) == FaultKind::Full)
             && self.store.give_one_slot_back(self.slots_needed(&[]));
-        self.store_busy |= self.space.waits_for_own;
+        self.works.wake_if(self.space.waits_for_own);
         if self.space.waits_for_own {
             Ok(())
         } else {
@@ -202,7 +180,7 @@ impl<R> Mirror<R> {
         // Some records are counted on both sides: what matters is that none is on neither.
         let slots = self.slots_needed(&[]) + theirs.min(SLOTS_ASKED_MAX) + SLOTS_AGAIN;
         self.space.wanted = self.space.wanted.max(slots);
-        self.store_busy = true;
+        self.works.wake();
     }
 
     /// Whether space may soon be given back that is missing now, by the next checkpoint or what follows one: worth a moment.
@@ -211,26 +189,26 @@ impl<R> Mirror<R> {
         context.now.since(since) < ANSWER_WITHIN
             && (self.store.wants_checkpoint()
                 || self.store.is_giving_space_back()
-                || self.survey.is_some()
+                || self.resync.is_surveying()
                 || self.checkpoint.is_running())
     }
 
     /// Gives trimmed space back to the file system in time, though nothing else may call for a checkpoint.
     pub(in crate::mirror) fn look_at_trimmed_space(&mut self, now: Time) {
-        if !self.store.holds_trimmed_space() || self.fault.is_some() {
+        if !self.store.holds_trimmed_space() || !self.health.is_able() {
             self.space.give_back_at = None;
         } else if now >= *self.space.give_back_at.get_or_insert(now + TRIMMED_KEPT) {
             self.space.give_back_at = None;
             self.store.give_trimmed_space_back(self.slots_needed(&[]));
             self.want_checkpoint();
-            self.store_busy = true;
+            self.works.wake();
         }
     }
 
     /// Whether something waits for space to be reserved.
     #[must_use]
     pub fn wants_space(&self) -> bool {
-        (self.space.wanted > 0 || !self.space.wanted_blocks.is_empty()) && self.fault.is_none()
+        (self.space.wanted > 0 || !self.space.wanted_blocks.is_empty()) && self.health.is_able()
     }
 
     /// Reserves what is wanted, and looks again where it could not be had.
@@ -330,5 +308,10 @@ impl<R> Mirror<R> {
         }
         self.space.asked = Some((context.now, BTreeMap::new()));
         Verdict::Wait
+    }
+
+    fn clears_are_under_way(&self) -> bool {
+        self.window
+            .clears_are_under_way(self.engine.log().committed())
     }
 }

@@ -7,7 +7,6 @@
 
 use crate::digest::Digest;
 use crate::mirror::{Context, Mirror};
-use crate::status::FaultKind;
 use isthmus_catalog::Committed;
 use isthmus_engine::{Epoch, Message, NodeId, Position, Seq};
 
@@ -22,14 +21,13 @@ pub(super) fn told_digest(message: &Message, rest: &[u8]) -> Option<(Epoch, Dige
 impl<R> Mirror<R> {
     /// The last record that is on its way into the extents, or there.
     fn applied(&self) -> Seq {
-        let first_in_doubt = self.window.front().map(|doubtful| doubtful.entry.position);
-        first_in_doubt.map_or(self.engine.log().committed(), |first| Seq(first.seq.0 - 1))
+        let first_in_doubt = self.window.first_in_doubt();
+        first_in_doubt.map_or(self.engine.log().committed(), |first| Seq(first.0 - 1))
     }
 
     /// Whether its log can be believed. One that has stopped, or has lost its journal, says so already.
     pub(crate) fn knows_what_it_holds(&self) -> bool {
-        let is_lost = (self.fault.as_ref()).is_some_and(|fault| fault.kind == FaultKind::Lost);
-        !is_lost && !self.engine.is_damaged()
+        !self.health.is_lost() && !self.engine.is_damaged()
     }
 
     /// What it knows as committed, for a mark.

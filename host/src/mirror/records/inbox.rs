@@ -1,7 +1,7 @@
 //! Frames from other replicas.
 
 use super::digests::told_digest;
-use crate::mirror::store_work::StoreWork;
+use super::window::Doubtful;
 use crate::mirror::{Context, Mirror};
 use crate::output::Lane;
 use crate::status::FaultKind;
@@ -11,12 +11,12 @@ use crate::wire::{
 };
 use bytes::Bytes;
 use isthmus_engine::{Entry, Message, NodeId, RecordKind};
-use isthmus_mutation::Mutation;
 use isthmus_volume::BLOCKS_MAX;
+use std::collections::VecDeque;
 
 /// What came on the write lane, decoded.
 #[derive(Debug)]
-pub(in crate::mirror) enum Arrival {
+enum Arrival {
     /// A record, and its head as it came.
     Record(Box<(Record, Bytes)>),
     /// Anything else.
@@ -25,10 +25,42 @@ pub(in crate::mirror) enum Arrival {
 
 /// A record that is being handed to the engine.
 #[derive(Debug)]
-pub(in crate::mirror) struct Staged {
-    pub payload: Payload,
-    pub head: Bytes,
-    pub held_is_enough: bool,
+struct Staged {
+    payload: Payload,
+    head: Bytes,
+    held_is_enough: bool,
+}
+
+/// What has come from other replicas, and is not taken yet.
+#[derive(Debug, Default)]
+pub(in crate::mirror) struct Inbox {
+    /// What came on the write lane and waits for room in the journal, in order. Bounded by what its primary lets in.
+    deferred: VecDeque<(NodeId, Arrival)>,
+    /// The bytes of the record that is being handed to the engine.
+    staged: Option<Staged>,
+}
+
+impl Inbox {
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Drops what waits of these peers.
+    pub fn forget(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        self.deferred.retain(|(from, _)| !are_gone(*from));
+    }
+
+    /// The engine has taken a record. If that came from a peer, these are its bytes.
+    #[inline]
+    pub fn take_staged(&mut self, entry: Entry) -> Option<Doubtful> {
+        self.staged.take().map(|staged| Doubtful {
+            entry,
+            payload: staged.payload,
+            head: staged.head,
+            held_is_enough: staged.held_is_enough,
+            ordered: None,
+        })
+    }
 }
 
 impl<R> Mirror<R> {
@@ -82,19 +114,19 @@ impl<R> Mirror<R> {
     fn arrives(&mut self, context: &mut Context<'_, R>, from: NodeId, arrival: Arrival) {
         let waits = match &arrival {
             // An unable replica takes nothing, and so has nothing to wait for.
-            _ if self.fault.is_some() => false,
+            _ if !self.health.is_able() => false,
             Arrival::Record(record) => {
-                !self.deferred.is_empty()
+                self.inbox.has_deferred()
                     || !self.has_room_to_follow(context)
                     || !self.has_space_to_follow(&record.0)
             }
             Arrival::Message(
                 Message::GrantRequest { .. } | Message::Grant { .. } | Message::GiveUp { .. },
             ) => false,
-            Arrival::Message(_) => !self.deferred.is_empty(),
+            Arrival::Message(_) => self.inbox.has_deferred(),
         };
         if waits {
-            self.deferred.push_back((from, arrival));
+            self.inbox.deferred.push_back((from, arrival));
         } else {
             self.take_arrival(context, from, arrival);
         }
@@ -102,7 +134,7 @@ impl<R> Mirror<R> {
 
     /// Takes what waited, as far as there is room now.
     pub fn take_deferred(&mut self, context: &mut Context<'_, R>) {
-        while let Some((_, arrival)) = self.deferred.front() {
+        while let Some((_, arrival)) = self.inbox.deferred.front() {
             if let Arrival::Record(record) = arrival {
                 if !self.has_room_to_follow(context) {
                     return;
@@ -112,7 +144,7 @@ impl<R> Mirror<R> {
                         position, range, ..
                     } = record.0.entry;
                     // Space may have come back since the last look: it is looked for once for each record, before it is given up.
-                    if self.space.short_since.is_none() || self.space.looks_again_for(position) {
+                    if self.space.short_since().is_none() || self.space.looks_again_for(position) {
                         self.want_space_for(&[range]);
                         return;
                     }
@@ -125,7 +157,7 @@ impl<R> Mirror<R> {
                     return;
                 }
             }
-            if let Some((from, arrival)) = self.deferred.pop_front() {
+            if let Some((from, arrival)) = self.inbox.deferred.pop_front() {
                 self.take_arrival(context, from, arrival);
             }
         }
@@ -136,12 +168,8 @@ impl<R> Mirror<R> {
             Arrival::Message(message) => message,
             Arrival::Record(record) => {
                 let (record, head) = *record;
-                if Mutation::TrimOutOfOrder.is_on() && record.entry.kind == RecordKind::Clear {
-                    let op = self.store_op(StoreWork::Checkpoint);
-                    self.store_works.remove(&op);
-                    self.store.clear(op, record.entry.range);
-                }
-                self.staged = Some(Staged {
+                self.perhaps_trim_on_arrival(record.entry);
+                self.inbox.staged = Some(Staged {
                     payload: record.payload,
                     head,
                     held_is_enough: record.held_is_enough,
@@ -158,7 +186,7 @@ impl<R> Mirror<R> {
             engine.on_message(now, from, message, effects)
         });
         // Not taken: the record was refused, or was held already.
-        self.staged = None;
+        self.inbox.staged = None;
         self.release_answers(context);
         if is_unable {
             // Perhaps this one is to see to it that the other leaves the set.
@@ -202,7 +230,8 @@ impl<R> Mirror<R> {
                 }
                 // It may have heard earlier that the volume has grown.
                 self.grow_to(range.end());
-                self.note_joining(context.now, from, left_bytes, total_bytes);
+                self.resync
+                    .note_joining(context.now, from, left_bytes, total_bytes);
                 let takes_lost = body.first() == Some(&TAKES_LOST);
                 self.questioned(context, from, id, range, hashes, takes_lost);
                 Ok(())

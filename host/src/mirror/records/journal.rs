@@ -1,14 +1,10 @@
 //! Records and changes go into the journal, and the engine hears when they are held and durable.
 
-use super::window::Doubtful;
-use crate::mirror::maps::MAP_BYTES_MAX;
 use crate::mirror::{Context, Mirror};
 use crate::status::FaultKind;
 use crate::wire::{TAG_CHANGE, encode_value};
-use isthmus_engine::{Change, Entry, Time, Token};
+use isthmus_engine::{Change, Entry, Token};
 use isthmus_journal::Lsn;
-use isthmus_mutation::Mutation;
-use isthmus_volume::RegionMap;
 use serde::{Deserialize, Serialize};
 
 /// A change as it is journalled: with the to-do map that a rebase ends in.
@@ -27,23 +23,14 @@ impl<R> Mirror<R> {
         token: Token,
         entry: Entry,
     ) {
-        if let Some(staged) = self.staged.take() {
-            self.doubt(Doubtful {
-                entry,
-                payload: staged.payload,
-                head: staged.head,
-                held_is_enough: staged.held_is_enough,
-                ordered: None,
-            });
+        if let Some(doubtful) = self.inbox.take_staged(entry) {
+            self.window.doubt(doubtful);
         }
-        for map in self.absent.values_mut() {
-            if !Mutation::DoNotMarkWrites.is_on() {
-                map.regions.mark(entry.range);
-            }
-        }
+        self.maps.note_record(entry.range);
         let doubtful = self
             .window
-            .back()
+            .in_doubt()
+            .next_back()
             .expect("the record was staged or ordered just before");
         assert_eq!(
             doubtful.entry.position, entry.position,
@@ -84,17 +71,7 @@ impl<R> Mirror<R> {
             // What they say is in the to-do map now.
             *dirty = None;
             doubtful.clear();
-            journalled.todo = self
-                .todo
-                .as_ref()
-                .map(RegionMap::encode)
-                .filter(|map| map.len() <= MAP_BYTES_MAX);
-            if journalled.todo.is_none() {
-                self.todo
-                    .get_or_insert_with(|| RegionMap::new(self.blocks))
-                    .mark_all();
-                journalled.todo = Some(self.everything());
-            }
+            journalled.todo = Some(self.maps.todo_for_journal());
         }
         let record = encode_value(TAG_CHANGE, &journalled);
         match context.journal.append_reserved(self.stream(), &[record]) {
@@ -108,7 +85,7 @@ impl<R> Mirror<R> {
         let to = self.engine.log().end();
         let journalled = JournalledChange {
             change: Change::Rewind { to },
-            todo: Some(self.everything()),
+            todo: Some(self.maps.everything()),
         };
         let record = encode_value(TAG_CHANGE, &journalled);
         // Where the journal is full or broken, the checkpoint says it.
@@ -116,7 +93,7 @@ impl<R> Mirror<R> {
     }
 
     fn journalled_as(&mut self, context: &mut Context<'_, R>, lsn: Lsn, token: Token) {
-        self.journalled.push_back((lsn, token, context.now));
+        self.outbox.note_journalled(lsn, token, context.now);
         context.unsettled.push_back((lsn, self.volume));
     }
 
@@ -129,13 +106,8 @@ impl<R> Mirror<R> {
 
     /// The kernel has the journal up to `written`.
     pub fn on_written(&mut self, context: &mut Context<'_, R>, written: Lsn) {
-        let count = self.journalled.partition_point(|(lsn, ..)| *lsn <= written);
-        let last: Option<(Token, Time)> = count
-            .checked_sub(1)
-            .and_then(|last| self.journalled.get(last))
-            .map(|(_, token, since)| (*token, *since));
-        if let Some((token, since)) = last {
-            self.measures.took = context.now.since(since);
+        if let Some((token, since)) = self.outbox.last_up_to(written) {
+            self.measures.note_held(context.now.since(since));
             self.with_engine(context, |engine, now, effects| {
                 engine.on_held(now, token, effects)
             });
@@ -144,19 +116,14 @@ impl<R> Mirror<R> {
 
     /// The journal is durable up to `durable`.
     pub fn on_durable(&mut self, context: &mut Context<'_, R>, durable: Lsn) {
-        let before = self.persisted;
-        while let Some((lsn, token, since)) = self.journalled.front().copied() {
-            if lsn > durable {
-                break;
-            }
+        let before = self.outbox.persisted();
+        while let Some(since) = self.outbox.take_durable(durable) {
             self.measures.note_durable(context.now.since(since));
-            self.persisted = token;
-            self.journalled.pop_front();
         }
-        let persisted = self.persisted;
+        let persisted = self.outbox.persisted();
         if persisted > before {
             // What waited goes out before what the engine says next.
-            self.release_held(context);
+            self.outbox.release(&mut context.outputs.frames);
             self.with_engine(context, |engine, now, effects| {
                 engine.on_persisted(now, persisted, effects)
             });

@@ -1,13 +1,103 @@
 //! Frames to other replicas, and what has to be durable before they leave.
 
-use crate::mirror::maps::MAP_BYTES_MAX;
 use crate::mirror::{Context, Mirror};
 use crate::output::{Lane, OutgoingFrame};
 use crate::wire::{
     Copying, TAG_COPY, encode_message, encode_value, record_head, record_head_to_be_held,
 };
 use bytes::Bytes;
-use isthmus_engine::{Message, NodeId, Token};
+use isthmus_engine::{Message, NodeId, Time, Token};
+use isthmus_journal::Lsn;
+use std::collections::VecDeque;
+
+/// How far the journal is with this replica, and the frames that wait for it.
+#[derive(Debug, Default)]
+pub(in crate::mirror) struct Outbox {
+    /// What was journalled, and when, and isn't durable yet.
+    journalled: VecDeque<(Lsn, Token, Time)>,
+    persisted: Token,
+    /// Frames that wait for something to be durable, in order.
+    held: VecDeque<(Token, OutgoingFrame)>,
+}
+
+impl Outbox {
+    #[inline]
+    pub fn note_journalled(&mut self, lsn: Lsn, token: Token, now: Time) {
+        self.journalled.push_back((lsn, token, now));
+    }
+
+    /// The last that is durable.
+    pub fn persisted(&self) -> Token {
+        self.persisted
+    }
+
+    pub fn last_journalled(&self) -> Token {
+        (self.journalled.back()).map_or(self.persisted, |(_, token, _)| *token)
+    }
+
+    pub fn is_all_durable(&self) -> bool {
+        self.journalled.is_empty()
+    }
+
+    /// The last up to `written` that is not durable yet, and when it was journalled.
+    #[inline]
+    pub fn last_up_to(&self, written: Lsn) -> Option<(Token, Time)> {
+        let count = self.journalled.partition_point(|(lsn, ..)| *lsn <= written);
+        let (_, token, since) = self.journalled.get(count.checked_sub(1)?)?;
+        Some((*token, *since))
+    }
+
+    /// Counts the next one up to `durable` as persisted. Returns when it was journalled.
+    #[inline]
+    pub fn take_durable(&mut self, durable: Lsn) -> Option<Time> {
+        let (_, token, since) = *self
+            .journalled
+            .front()
+            .filter(|(lsn, ..)| *lsn <= durable)?;
+        self.persisted = token;
+        self.journalled.pop_front();
+        Some(since)
+    }
+
+    /// Lets a frame go once `after` is durable, and behind all that waits for the same peer.
+    #[inline]
+    fn post(
+        &mut self,
+        frame: OutgoingFrame,
+        after: Option<Token>,
+        frames: &mut Vec<OutgoingFrame>,
+    ) {
+        let behind = self
+            .held
+            .iter()
+            .rev()
+            .find(|(_, held)| held.to == frame.to)
+            .map(|(token, _)| *token);
+        match after.max(behind).filter(|token| *token > self.persisted) {
+            Some(token) => self.held.push_back((token, frame)),
+            None => frames.push(frame),
+        }
+    }
+
+    /// Lets the frames go that have nothing to wait for any more.
+    #[inline]
+    pub fn release(&mut self, frames: &mut Vec<OutgoingFrame>) {
+        let persisted = self.persisted;
+        let (due, held) = std::mem::take(&mut self.held)
+            .into_iter()
+            .partition(|(token, _)| *token <= persisted);
+        self.held = held;
+        frames.extend(
+            due.into_iter()
+                .map(|(_, frame): (Token, OutgoingFrame)| frame),
+        );
+    }
+
+    /// Drops what waits for these peers.
+    pub fn forget(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        self.held.retain(|(_, frame)| !are_gone(frame.to));
+    }
+}
 
 impl<R> Mirror<R> {
     pub(in crate::mirror) fn send(
@@ -23,7 +113,7 @@ impl<R> Mirror<R> {
                 entry,
                 committed,
             } => {
-                let Some(doubtful) = self.doubtful(entry.position.seq) else {
+                let Some(doubtful) = self.window.doubtful(entry.position.seq) else {
                     unreachable!("records are sent while they are in doubt");
                 };
                 // The head as it was made for the journal serves, unless the epoch has changed since.
@@ -58,15 +148,7 @@ impl<R> Mirror<R> {
                     .engine
                     .view()
                     .and_then(|view| view.eligible.iter().find(|replica| replica.node == to));
-                let map = replica
-                    .and_then(|replica| self.absent.get(replica))
-                    .filter(|map| common.is_some_and(|common| map.from <= common));
-                // Where that is everything, it is everything of the volume as this replica knows it: the joiner may not have heard that
-                // the volume has grown, and would compare no more than what it was.
-                let dirty = map
-                    .map(|map| map.regions.encode())
-                    .filter(|bytes| bytes.len() <= MAP_BYTES_MAX)
-                    .or_else(|| Some(self.everything()));
+                let dirty = Some(self.maps.for_joiner(replica, common));
                 self.message_frame(
                     to,
                     &Message::Join {
@@ -80,16 +162,7 @@ impl<R> Mirror<R> {
             }
             message => self.message_frame(to, &message),
         };
-        let behind = self
-            .held
-            .iter()
-            .rev()
-            .find(|(_, held)| held.to == to)
-            .map(|(token, _)| *token);
-        match after.max(behind).filter(|token| *token > self.persisted) {
-            Some(token) => self.held.push_back((token, frame)),
-            None => context.outputs.frames.push(frame),
-        }
+        self.outbox.post(frame, after, &mut context.outputs.frames);
     }
 
     fn message_frame(&mut self, to: NodeId, message: &Message) -> OutgoingFrame {
@@ -98,21 +171,9 @@ impl<R> Mirror<R> {
             to,
             volume: self.volume,
             lane: Lane::Write,
-            head: encode_message(message, self.measures.took, digest, self.engine.lease()),
+            head: encode_message(message, self.measures.took(), digest, self.engine.lease()),
             body: Bytes::new(),
         }
-    }
-
-    pub(super) fn release_held(&mut self, context: &mut Context<'_, R>) {
-        let persisted = self.persisted;
-        let (due, held) = std::mem::take(&mut self.held)
-            .into_iter()
-            .partition(|(token, _)| *token <= persisted);
-        self.held = held;
-        context.outputs.frames.extend(
-            due.into_iter()
-                .map(|(_, frame): (Token, OutgoingFrame)| frame),
-        );
     }
 
     pub(in crate::mirror) fn copying_frame(

@@ -35,13 +35,13 @@ impl<R> Mirror<R> {
         );
         context.outputs.events.push((self.volume, event));
         context.outputs.overwritten.push((self.volume, overwritten));
-        self.overwritten = Some(overwritten);
+        self.resync.overwritten = Some(overwritten);
     }
 
     /// The records behind `common`; none when there are none.
     fn held_alone(&self, common: Seq, committed: Seq, at: Time) -> Option<Overwritten> {
         let acknowledged = committed.0.saturating_sub(common.0);
-        let entries = self.window.iter().map(|doubtful| &doubtful.entry);
+        let entries = self.window.in_doubt().map(|doubtful| &doubtful.entry);
         let (mut in_doubt, mut bytes) = (0, 0);
         for entry in entries.filter(|entry| entry.position.seq > common) {
             in_doubt += 1;

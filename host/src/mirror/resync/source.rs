@@ -2,6 +2,7 @@
 
 mod ahead;
 
+use super::Resync;
 use super::target::UNKNOWN;
 use crate::mirror::store_work::StoreWork;
 use crate::mirror::{Context, Mirror};
@@ -9,17 +10,19 @@ use crate::status::CopyProgress;
 use crate::wire::{BlockHash, Copying, block_hash};
 use ahead::Ahead;
 use bytes::{BufMut, Bytes, BytesMut};
-use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Seq, Time};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Replica, Seq, Time};
 use isthmus_mutation::Mutation;
 use isthmus_volume::{EXTENT_BLOCKS, STEP_BLOCKS, unknown_checksum};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Questions that a primary keeps, or works on, at once for one volume; more are not answered, and asked again.
 const ANSWERS_MAX: usize = 64;
 
-/// Questions that wait until they may be answered.
+/// The primary's side.
 #[derive(Debug, Default)]
-pub(in crate::mirror) struct Answering {
+pub(super) struct Source {
+    joiners: BTreeMap<NodeId, Joining>,
+    /// Questions that wait until they may be answered.
     questions: VecDeque<Question>,
     /// Answers that are ready, and wait for their joiner.
     ahead: Vec<Ahead>,
@@ -54,15 +57,9 @@ pub(in crate::mirror) struct SourceRead {
     as_of: Seq,
 }
 
-impl Answering {
-    pub fn next_look(&self) -> Option<Time> {
-        self.next_look.filter(|_| !self.questions.is_empty())
-    }
-}
-
 /// How far a joiner says that it is.
 #[derive(Debug)]
-pub(in crate::mirror) struct Joining {
+struct Joining {
     total_bytes: u64,
     left_bytes: u64,
     /// When it was first heard, and what was left then.
@@ -70,29 +67,18 @@ pub(in crate::mirror) struct Joining {
     left_then: u64,
 }
 
-impl<R> Mirror<R> {
-    /// What these peers have asked is not answered any more, nor what is being read for them: whoever is there now has asked something else.
-    pub(in crate::mirror) fn forget_questions(&mut self, are_gone: impl Fn(NodeId) -> bool) {
-        (self.answering.questions).retain(|question| !are_gone(question.from));
-        if Mutation::SettleNewerQuestions.is_on() {
-            return;
-        }
-        (self.answering.ahead).retain(|answer| !are_gone(answer.frame.to));
-        for work in self.store_works.values_mut() {
-            let asker = match work {
-                StoreWork::Source(read) => &mut read.asker,
-                StoreWork::Mending(read) => &mut read.asker,
-                StoreWork::Comparison(read) => &mut read.asker,
-                _ => continue,
-            };
-            *asker = asker.filter(|asker| !are_gone(asker.node));
-        }
+impl Resync {
+    pub fn next_answer(&self) -> Option<Time> {
+        self.source
+            .next_look
+            .filter(|_| !self.source.questions.is_empty())
     }
 
     /// Replicas that copy from here, as far as they are still joining.
-    pub(in crate::mirror) fn joiners(&self, now: Time) -> Vec<(NodeId, CopyProgress)> {
-        let joining = self.engine.joiners();
+    pub fn joiners(&self, now: Time, engine: &Replica) -> Vec<(NodeId, CopyProgress)> {
+        let joining = engine.joiners();
         let known = self
+            .source
             .joiners
             .iter()
             .filter(|(node, _)| joining.contains(node));
@@ -113,14 +99,8 @@ impl<R> Mirror<R> {
         progress.collect()
     }
 
-    pub(in crate::mirror) fn note_joining(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        left_bytes: u64,
-        total_bytes: u64,
-    ) {
-        let joining = self.joiners.entry(from).or_insert(Joining {
+    pub fn note_joining(&mut self, now: Time, from: NodeId, left_bytes: u64, total_bytes: u64) {
+        let joining = self.source.joiners.entry(from).or_insert(Joining {
             total_bytes,
             left_bytes,
             since: now,
@@ -136,6 +116,18 @@ impl<R> Mirror<R> {
         }
         joining.left_bytes = left_bytes;
     }
+}
+
+impl<R> Mirror<R> {
+    /// What these peers have asked is not answered any more, nor what is being read for them: whoever is there now has asked something else.
+    pub(in crate::mirror) fn forget_questions(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        (self.resync.source.questions).retain(|question| !are_gone(question.from));
+        if Mutation::SettleNewerQuestions.is_on() {
+            return;
+        }
+        (self.resync.source.ahead).retain(|answer| !are_gone(answer.frame.to));
+        self.works.forget_askers(are_gone);
+    }
 
     /// A joiner has a question; one that it asks again takes the place of the first. Unless that has its answer: a newer one would show newer records, and
     /// wait for these, so that a joiner that is always behind would never get any.
@@ -149,10 +141,10 @@ impl<R> Mirror<R> {
         takes_lost: bool,
     ) {
         let is_the_same = |answer: &Ahead| (answer.frame.to, answer.id) == (from, id);
-        if self.answering.ahead.iter().any(is_the_same) {
+        if self.resync.source.ahead.iter().any(is_the_same) {
             return;
         }
-        let questions = &mut self.answering.questions;
+        let questions = &mut self.resync.source.questions;
         questions.retain(|question| (question.from, question.id) != (from, id));
         if questions.len() < ANSWERS_MAX {
             questions.push_back(Question {
@@ -170,27 +162,27 @@ impl<R> Mirror<R> {
     pub(in crate::mirror) fn answer_questions(&mut self, context: &mut Context<'_, R>) {
         // Only a primary's committed position says how new the blocks are.
         if !self.engine.is_serving() {
-            self.answering.questions.clear();
-            self.answering.ahead.clear();
+            self.resync.source.questions.clear();
+            self.resync.source.ahead.clear();
         }
-        let reads = self.store_works.values();
+        let reads = self.works.under_way();
         let mut under_way = reads
             .filter(|work| matches!(work, StoreWork::Source(_)))
             .count()
-            + self.answering.ahead.len();
+            + self.resync.source.ahead.len();
         while under_way < ANSWERS_MAX
-            && let Some(asking) = self.answering.questions.front().map(|next| next.from)
+            && let Some(asking) = self.resync.source.questions.front().map(|next| next.from)
         {
             if !context.pace.may_answer(context.now, asking) {
-                self.answering.next_look = Some(context.pace.next_answer(context.now, asking));
+                self.resync.source.next_look = Some(context.pace.next_answer(context.now, asking));
                 return;
             }
-            let Some(question) = self.answering.questions.pop_front() else {
+            let Some(question) = self.resync.source.questions.pop_front() else {
                 return;
             };
             under_way += 1;
             let range = question.range;
-            let op = self.store_op(StoreWork::Source(SourceRead {
+            let op = self.works.begin(StoreWork::Source(SourceRead {
                 asker: Some(Asker {
                     node: question.from,
                     id: question.id,
@@ -202,7 +194,7 @@ impl<R> Mirror<R> {
             }));
             self.store.read(op, range);
         }
-        self.answering.next_look = None;
+        self.resync.source.next_look = None;
     }
 
     /// Zeroes travel as holes, but written ones have reserved their space. If a range has a whole step of them in an extent, one travels as data,
@@ -267,7 +259,7 @@ impl<R> Mirror<R> {
         if bad != 0 {
             self.found_bad(context, bad_blocks);
         }
-        self.moved_bytes += body.len() as u64;
+        self.resync.moved_bytes += body.len() as u64;
         // Else the joiner asks again.
         if source.takes_lost && are_lost {
             lost.iter()
@@ -283,7 +275,7 @@ impl<R> Mirror<R> {
         };
         let frame = self.copying_frame(asker.node, &have, body.freeze());
         let (id, as_of) = (asker.id, source.as_of);
-        self.answering.ahead.push(Ahead { id, as_of, frame });
+        self.resync.source.ahead.push(Ahead { id, as_of, frame });
         self.release_answers(context);
     }
 }

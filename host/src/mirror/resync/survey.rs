@@ -10,6 +10,7 @@
 //! Skipping takes off the map what is empty at both. Its questions are asked after the last clear, and its answers wait for their records as all
 //! others do (`source::ahead`). Between the two looks only records change a block, and the joiner applies each of them.
 
+use super::Resync;
 use crate::mirror::store_work::StoreWork;
 use crate::mirror::{Context, Mirror};
 use crate::wire::{Copying, Malformed, SURVEY_EXTENTS_MAX};
@@ -32,12 +33,12 @@ const FREEING_MAX: Duration = Duration::from_secs(2);
 
 /// The joiner's side.
 #[derive(Debug)]
-pub(in crate::mirror) struct Survey {
+pub(super) struct Survey {
     from: NodeId,
     stage: Stage,
     /// The question that is out.
     question: Option<(u64, BlockRange)>,
-    pub(in crate::mirror) next_look: Time,
+    next_look: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,15 +54,25 @@ enum Stage {
     Skipping,
 }
 
+impl Resync {
+    pub fn is_surveying(&self) -> bool {
+        self.survey.is_some()
+    }
+
+    pub fn next_look_at_survey(&self) -> Option<Time> {
+        self.survey.as_ref().map(|survey| survey.next_look)
+    }
+}
+
 impl<R> Mirror<R> {
     /// Whether the replicas of this volume tell each other what they have in use.
     pub(in crate::mirror) fn has_surveys(&self, context: &Context<'_, R>) -> bool {
-        context.catalog.level >= LEVEL && self.blocks > SMALL_BLOCKS_MAX
+        context.catalog.level >= LEVEL && self.maps.blocks() > SMALL_BLOCKS_MAX
     }
 
     pub(super) fn start_survey(&mut self, context: &mut Context<'_, R>, from: NodeId) {
-        let after = (self.journalled.back()).map_or(self.persisted, |(_, token, _)| *token);
-        self.survey = Some(Survey {
+        let after = self.outbox.last_journalled();
+        self.resync.survey = Some(Survey {
             from,
             stage: Stage::Waiting { after },
             question: None,
@@ -73,14 +84,14 @@ impl<R> Mirror<R> {
     /// Asks about what is to do from this block on. If that is nothing, the stage is over.
     fn survey_from(&mut self, context: &mut Context<'_, R>, block: u64) {
         let id = self.question_number(context);
-        let Some(survey) = &mut self.survey else {
+        let Some(survey) = &mut self.resync.survey else {
             return;
         };
         let granule = block.div_ceil(GRANULE_BLOCKS);
-        let next = (self.todo.as_ref()).and_then(|todo| todo.next_marked(granule));
+        let next = self.maps.todo().and_then(|todo| todo.next_marked(granule));
         survey.question = next.map(|granule| {
             let start = granule * GRANULE_BLOCKS;
-            (id, BlockRange::new(start, self.blocks - start))
+            (id, BlockRange::new(start, self.maps.blocks() - start))
         });
         match survey.stage {
             Stage::Waiting { .. } | Stage::Freeing => unreachable!("these ask nothing"),
@@ -92,14 +103,14 @@ impl<R> Mirror<R> {
             }
             Stage::Shedding { has_shed: false } => self.become_skipping(context),
             Stage::Skipping => {
-                self.survey = None;
+                self.resync.survey = None;
                 self.begin_asking(context);
             }
         }
     }
 
     fn become_skipping(&mut self, context: &mut Context<'_, R>) {
-        if let Some(survey) = &mut self.survey {
+        if let Some(survey) = &mut self.resync.survey {
             assert_ne!(survey.stage, Stage::Skipping);
             survey.stage = Stage::Skipping;
             self.survey_from(context, 0);
@@ -107,7 +118,7 @@ impl<R> Mirror<R> {
     }
 
     fn send_survey(&mut self, context: &mut Context<'_, R>) {
-        if let Some(survey) = &mut self.survey
+        if let Some(survey) = &mut self.resync.survey
             && let Some((id, range)) = survey.question
         {
             survey.next_look = context.now + PATIENCE;
@@ -120,12 +131,12 @@ impl<R> Mirror<R> {
 
     /// Time has passed, or the disk has done something.
     pub(in crate::mirror) fn look_at_survey(&mut self, context: &mut Context<'_, R>) {
-        let Some(survey) = &mut self.survey else {
+        let Some(survey) = &mut self.resync.survey else {
             return;
         };
         let is_due = context.now >= survey.next_look;
         match survey.stage {
-            Stage::Waiting { after } if self.persisted < after => {
+            Stage::Waiting { after } if self.outbox.persisted() < after => {
                 survey.next_look = context.now + PATIENCE
             }
             Stage::Waiting { .. } if self.store.slots_used() == 0 => self.become_skipping(context),
@@ -179,7 +190,12 @@ impl<R> Mirror<R> {
         end: u64,
         theirs: Vec<u32>,
     ) -> Result<(), Malformed> {
-        let Some(survey) = self.survey.as_ref().filter(|survey| survey.from == from) else {
+        let Some(survey) = self
+            .resync
+            .survey
+            .as_ref()
+            .filter(|survey| survey.from == from)
+        else {
             return Ok(());
         };
         let Some((_, asked)) = survey.question.filter(|(asked, _)| *asked == id) else {
@@ -211,27 +227,26 @@ impl<R> Mirror<R> {
 
     /// Takes a range off the to-do map, but for these parts of it, which ascend.
     fn skip_all_but(&mut self, range: BlockRange, in_use: impl Iterator<Item = BlockRange>) {
-        let Some(todo) = &mut self.todo else { return };
         let mut at = range.start;
         for used in in_use {
-            todo.clear(BlockRange::new(at, used.start - at));
+            self.maps.note_done(BlockRange::new(at, used.start - at));
             at = used.end();
         }
-        todo.clear(BlockRange::new(at, range.end() - at));
+        self.maps.note_done(BlockRange::new(at, range.end() - at));
     }
 
     /// Clears what the to-do map has of an extent. The rest may be newer than the answer, and nothing would bring it again.
     fn shed(&mut self, id: u64, extent: BlockRange) {
-        let Some(todo) = &self.todo else { return };
+        let Some(todo) = self.maps.todo() else { return };
         let granules = (extent.start..extent.end()).step_by(GRANULE_BLOCKS as usize);
         let marked: Vec<u64> = granules.filter(|block| todo.is_marked(*block)).collect();
         for run in marked.chunk_by(|one, next| one + GRANULE_BLOCKS == *next) {
             let count = (run.len() as u64 * GRANULE_BLOCKS).min(extent.end() - run[0]);
             let range = BlockRange::new(run[0], count);
-            let op = self.store_op(StoreWork::TargetWrite(id));
+            let op = self.works.begin(StoreWork::TargetWrite(id));
             self.mending.touch(range);
             self.store.clear(op, range);
-            if let Some(survey) = &mut self.survey {
+            if let Some(survey) = &mut self.resync.survey {
                 survey.stage = Stage::Shedding { has_shed: true };
             }
         }

@@ -7,9 +7,12 @@
 
 mod lost;
 
+use super::Resync;
+use crate::mirror::maps::Maps;
 use crate::mirror::store_work::StoreWork;
 use crate::mirror::{Context, Mirror};
 use crate::output::{Lane, OutgoingFrame};
+use crate::status::CopyProgress;
 use crate::wire::{
     BlockHash, COPY_BLOCKS_MAX, Copying, Malformed, Payload, TAG_COPY, TAKES_LOST, block_hash,
     encode_value,
@@ -35,7 +38,7 @@ const LOOK_EVERY: u64 = 8;
 
 /// The joiner's side.
 #[derive(Debug)]
-pub(in crate::mirror) struct Target {
+pub(super) struct Target {
     from: NodeId,
     /// Up to where the to-do map has been asked for in this round.
     cursor: u64,
@@ -44,11 +47,11 @@ pub(in crate::mirror) struct Target {
     unlike: u32,
     /// Questions so far.
     asked: u64,
-    pub(in crate::mirror) total_bytes: u64,
+    total_bytes: u64,
     next_look: Time,
     /// Whether the newest checkpoint was begun after everything was copied: its end makes this replica whole. One that is older than this copying vouches for
     /// nothing that it brings, which no journal holds.
-    pub(in crate::mirror) is_closing: bool,
+    is_closing: bool,
 }
 
 #[derive(Debug)]
@@ -65,9 +68,20 @@ struct Question {
     answered: bool,
 }
 
-impl Target {
+impl Resync {
+    /// This replica copies no more.
+    pub fn stop(&mut self) {
+        self.target = None;
+        self.survey = None;
+    }
+
+    /// A record goes into the extents: no older answer may land on it.
+    #[inline]
     pub fn note_newer(&mut self, range: BlockRange, seq: Seq) {
-        for question in self.questions.values_mut() {
+        let Some(target) = &mut self.target else {
+            return;
+        };
+        for question in target.questions.values_mut() {
             if let Some(shared) = question.range.intersection(range) {
                 let first = (shared.start - question.range.start) as usize;
                 question.newer[first..first + shared.count as usize].fill(seq);
@@ -75,25 +89,53 @@ impl Target {
         }
     }
 
-    /// Nothing is asked any more.
-    pub fn is_finished(&self) -> bool {
-        self.questions.is_empty()
+    /// Whether all that was to be copied is.
+    #[inline]
+    pub fn is_copied(&self, maps: &Maps) -> bool {
+        self.target
+            .as_ref()
+            .is_some_and(|target| target.questions.is_empty())
+            && maps.todo().is_some_and(RegionMap::is_empty)
     }
 
-    pub fn next_look(&self) -> Time {
-        self.next_look
+    pub fn note_checkpoint_begun(&mut self, maps: &Maps) {
+        let is_copied = self.is_copied(maps);
+        if let Some(target) = &mut self.target {
+            target.is_closing = is_copied;
+        }
+    }
+
+    /// Whether the checkpoint that has just ended makes this replica whole.
+    pub fn ends_with_checkpoint(&self, maps: &Maps) -> bool {
+        let is_closing = self.target.as_ref().is_some_and(|target| target.is_closing);
+        is_closing || Mutation::TrustOlderCheckpoint.is_on() && self.is_copied(maps)
+    }
+
+    pub fn progress(&self, maps: &Maps) -> Option<CopyProgress> {
+        maps.todo().map(|todo| CopyProgress {
+            total_bytes: self
+                .target
+                .as_ref()
+                .map_or(todo.dirty_bytes(), |target| target.total_bytes),
+            left_bytes: todo.dirty_bytes(),
+            bytes_per_second: 0,
+        })
+    }
+
+    pub fn next_reminder(&self) -> Option<Time> {
+        self.target.as_ref().map(|target| target.next_look)
     }
 }
 
 impl<R> Mirror<R> {
     pub(in crate::mirror) fn start_copying(&mut self, context: &mut Context<'_, R>, from: NodeId) {
-        let total_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
+        let total_bytes = self.maps.todo_bytes();
         // A good copy that was asked for as a member may be older than what is found to be equal now.
         self.stop_mending();
         if let Some(source) = self.engine.configuration().primary {
             self.comparison.note_resync(source);
         }
-        self.target = Some(Target {
+        self.resync.target = Some(Target {
             from,
             cursor: 0,
             questions: BTreeMap::new(),
@@ -103,7 +145,7 @@ impl<R> Mirror<R> {
             next_look: context.now + PATIENCE,
             is_closing: false,
         });
-        self.survey = None;
+        self.resync.survey = None;
         match self.has_surveys(context) {
             true => self.start_survey(context, from),
             false => self.begin_asking(context),
@@ -112,10 +154,10 @@ impl<R> Mirror<R> {
 
     /// What is on the to-do map now has to be compared: progress is measured by that.
     pub(super) fn begin_asking(&mut self, context: &mut Context<'_, R>) {
-        let Some(target) = &mut self.target else {
+        let Some(target) = &mut self.resync.target else {
             return;
         };
-        target.total_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
+        target.total_bytes = self.maps.todo_bytes();
         context.outputs.events.push((
             self.volume,
             format!(
@@ -127,18 +169,13 @@ impl<R> Mirror<R> {
         self.checkpoint_if_due(context);
     }
 
-    pub(in crate::mirror) fn stop_copying(&mut self) {
-        self.target = None;
-        self.survey = None;
-    }
-
     /// Asks for the next ranges.
     fn ask(&mut self, context: &mut Context<'_, R>) {
         loop {
-            let (Some(target), Some(todo)) = (&mut self.target, &self.todo) else {
+            let (Some(target), Some(todo)) = (&mut self.resync.target, self.maps.todo()) else {
                 return;
             };
-            if target.questions.len() >= QUESTIONS_MAX || self.survey.is_some() {
+            if target.questions.len() >= QUESTIONS_MAX || self.resync.survey.is_some() {
                 return;
             }
             let run = match todo.next_run(target.cursor) {
@@ -149,14 +186,12 @@ impl<R> Mirror<R> {
             let Some(run) = run else { return };
             let range = BlockRange::new(run.start, run.count.min(COPY_BLOCKS_MAX));
             target.cursor = range.end();
-            if Mutation::ClearToDoTooEarly.is_on()
-                && let Some(todo) = &mut self.todo
-            {
-                todo.clear(range);
+            if Mutation::ClearToDoTooEarly.is_on() {
+                self.maps.note_done(range);
             }
             let newer = vec![Seq::ZERO; range.count as usize];
             let id = self.question_number(context);
-            let Some(target) = &mut self.target else {
+            let Some(target) = &mut self.resync.target else {
                 return;
             };
             target.asked += 1;
@@ -175,7 +210,7 @@ impl<R> Mirror<R> {
             };
             target.questions.insert(id, question);
             if looks {
-                let op = self.store_op(StoreWork::TargetRead(id));
+                let op = self.works.begin(StoreWork::TargetRead(id));
                 self.store.read(op, range);
             } else {
                 self.send_question(context, id);
@@ -192,6 +227,7 @@ impl<R> Mirror<R> {
         bad: &[u64],
     ) {
         let Some(question) = self
+            .resync
             .target
             .as_mut()
             .and_then(|target| target.questions.get_mut(&id))
@@ -216,8 +252,8 @@ impl<R> Mirror<R> {
     }
 
     fn send_question(&mut self, context: &mut Context<'_, R>, id: u64) {
-        let left_bytes = self.todo.as_ref().map_or(0, RegionMap::dirty_bytes);
-        let Some(target) = &mut self.target else {
+        let left_bytes = self.maps.todo_bytes();
+        let Some(target) = &mut self.resync.target else {
             return;
         };
         let Some(question) = target.questions.get_mut(&id) else {
@@ -244,7 +280,7 @@ impl<R> Mirror<R> {
     /// Questions without an answer are asked again.
     pub(in crate::mirror) fn remind_copying(&mut self, context: &mut Context<'_, R>) {
         let now = context.now;
-        let Some(target) = &mut self.target else {
+        let Some(target) = &mut self.resync.target else {
             return;
         };
         if now < target.next_look {
@@ -273,7 +309,12 @@ impl<R> Mirror<R> {
     ) -> Result<(), Malformed> {
         let ((id, as_of), (same, holes, bad)) = (name, masks);
         let volume = self.volume;
-        let Some(target) = self.target.as_mut().filter(|target| target.from == from) else {
+        let Some(target) = self
+            .resync
+            .target
+            .as_mut()
+            .filter(|target| target.from == from)
+        else {
             return Ok(());
         };
         let Some(question) = target
@@ -357,9 +398,9 @@ impl<R> Mirror<R> {
             target.questions.remove(&id);
             target.unlike = 0;
         }
-        self.moved_bytes += body.len() as u64;
+        self.resync.moved_bytes += body.len() as u64;
         for (kind, range, payload) in changes {
-            let op = self.store_op(StoreWork::TargetWrite(id));
+            let op = self.works.begin(StoreWork::TargetWrite(id));
             self.mending.touch(range);
             self.checkpoint.note(payload.data.len());
             for (block, bytes) in (range.start..).zip(payload.data.chunks(BLOCK_BYTES as usize)) {
@@ -382,6 +423,7 @@ impl<R> Mirror<R> {
 
     pub(in crate::mirror) fn copy_written(&mut self, context: &mut Context<'_, R>, id: u64) {
         if let Some(question) = self
+            .resync
             .target
             .as_mut()
             .and_then(|target| target.questions.get_mut(&id))
@@ -394,7 +436,7 @@ impl<R> Mirror<R> {
     /// A question whose answer is in the extents is off the map; the next checkpoint makes both durable together. Until then it is off
     /// the maps that joins journal, too: recovery unites these with the one of its checkpoint.
     fn settle(&mut self, context: &mut Context<'_, R>, id: u64) {
-        let Some(target) = &mut self.target else {
+        let Some(target) = &mut self.resync.target else {
             return;
         };
         let done = target
@@ -402,9 +444,7 @@ impl<R> Mirror<R> {
             .get(&id)
             .is_some_and(|question| question.answered && question.writes == 0);
         if done && let Some(question) = target.questions.remove(&id) {
-            if let Some(todo) = &mut self.todo {
-                todo.clear(question.range);
-            }
+            self.maps.note_done(question.range);
             self.ask(context);
             self.checkpoint_if_due(context);
         }

@@ -1,6 +1,6 @@
 //! Which piece is compared next, and when.
 
-use super::findings::{Findings, Origin, Ruling};
+use super::findings::{Findings, Origin, Ruling, StoredFindings};
 use super::round::Round;
 use crate::mirror::{Context, Mirror};
 use crate::status::Compared;
@@ -25,9 +25,9 @@ const RANGES_SHOWN_MAX: usize = 8;
 /// A replica's comparison.
 #[derive(Debug)]
 pub(in crate::mirror) struct Comparison {
-    pub findings: Findings,
+    pub(super) findings: Findings,
     /// Peers with a session.
-    pub sessions: BTreeSet<NodeId>,
+    sessions: BTreeSet<NodeId>,
     is_known_to_all: bool,
     /// One at a time.
     pub(super) piece: Option<Piece>,
@@ -137,6 +137,26 @@ impl Comparison {
             differs_from: self.findings.others.iter().copied().collect(),
         }
     }
+
+    pub(in crate::mirror) fn on_session_up(&mut self, peer: NodeId) {
+        self.sessions.insert(peer);
+    }
+
+    pub(in crate::mirror) fn on_session_down(&mut self, peer: NodeId) {
+        self.sessions.remove(&peer);
+    }
+
+    pub(in crate::mirror) fn has_session(&self, peer: NodeId) -> bool {
+        self.sessions.contains(&peer)
+    }
+
+    pub(in crate::mirror) fn grow(&mut self, blocks: u64) {
+        self.findings.grow(blocks);
+    }
+
+    pub(in crate::mirror) fn stored(&self, is_full: bool) -> StoredFindings {
+        self.findings.stored(is_full)
+    }
 }
 
 impl<R> Mirror<R> {
@@ -177,8 +197,8 @@ impl<R> Mirror<R> {
     pub(super) fn is_comparable(&self) -> bool {
         let (me, configuration) = (self.engine.me(), self.engine.configuration());
         // One that has stopped has everything to do.
-        self.todo.is_none()
-            && self.fault.is_none()
+        self.maps.todo().is_none()
+            && self.health.is_able()
             && self.engine.is_whole()
             && configuration.in_sync.contains(&me)
             && self.engine.view().is_some_and(|view| {
@@ -225,9 +245,9 @@ impl<R> Mirror<R> {
     }
 
     fn choose_piece(&mut self, now: Time, block: u64, occasion: Occasion) {
-        let start = block.min(self.blocks - 1) / PIECE_BLOCKS * PIECE_BLOCKS;
+        let start = block.min(self.maps.blocks() - 1) / PIECE_BLOCKS * PIECE_BLOCKS;
         self.comparison.piece = Some(Piece {
-            range: BlockRange::new(start, PIECE_BLOCKS.min(self.blocks - start)),
+            range: BlockRange::new(start, PIECE_BLOCKS.min(self.maps.blocks() - start)),
             occasion,
             round: None,
             due: now,
@@ -240,7 +260,10 @@ impl<R> Mirror<R> {
     /// Another member has found or ended a difference in the piece that begins at this block.
     pub(in crate::mirror) fn on_hint(&mut self, start: u64) {
         let hints = &mut self.comparison.hints;
-        if start < self.blocks && start.is_multiple_of(PIECE_BLOCKS) && hints.len() < HINTS_MAX {
+        if start < self.maps.blocks()
+            && start.is_multiple_of(PIECE_BLOCKS)
+            && hints.len() < HINTS_MAX
+        {
             hints.insert(start);
         }
     }
@@ -290,7 +313,10 @@ impl<R> Mirror<R> {
         let comparison = &mut self.comparison;
         comparison.backoff = Duration::ZERO;
         let next = next.map(|next| next.max(piece.range.end()));
-        match (piece.occasion, next.filter(|next| *next < self.blocks)) {
+        match (
+            piece.occasion,
+            next.filter(|next| *next < self.maps.blocks()),
+        ) {
             (Occasion::Pass(_), Some(next)) => comparison.findings.at = next,
             (Occasion::Pass(pause), None) => self.end_pass(context, pause),
             (Occasion::Review, _) => comparison.review_at = piece.range.end(),

@@ -133,7 +133,7 @@ impl<R> Mirror<R> {
     fn take_blocks(&mut self, piece: BlockRange, round: &Round, from: NodeId, blocks: u64) {
         for index in indexes(blocks) {
             let block = BlockRange::new(piece.start + index as u64, 1);
-            let op = self.store_op(StoreWork::Repair);
+            let op = self.works.begin(StoreWork::Repair);
             if round.contents[&from].hashes[index] == HOLE {
                 self.store.clear(op, block);
             } else {
@@ -142,7 +142,7 @@ impl<R> Mirror<R> {
                 self.store.write(op, block, payload.data, payload.checksums);
             }
             self.mending.touch(block);
-            (self.absent.values_mut()).for_each(|map| map.regions.mark(block));
+            self.maps.mark_absent(block);
         }
         // No journal holds them.
         self.want_checkpoint();
@@ -159,7 +159,7 @@ impl<R> Mirror<R> {
         let from = context.catalog.node_name(from);
         let event = match proof {
             Proof::Checksum => {
-                self.mending.mended += count;
+                self.mending.note_mended(count);
                 format!("repaired: {place}, from the replica on {from}")
             }
             Proof::Resync => {

@@ -112,7 +112,7 @@ impl<R> Mirror<R> {
             && inquiry.epoch == self.engine.configuration().epoch
             && self.other_members().any(|node| node == from)
             && self.has_in_log(inquiry.as_of)
-            && range.fits(self.blocks);
+            && range.fits(self.maps.blocks());
         if !(may && self.read_piece(from, inquiry)) {
             let declined = Copying::Compared { id, content: None };
             (context.outputs.frames).push(self.copying_frame(from, &declined, Bytes::new()));
@@ -126,10 +126,10 @@ impl<R> Mirror<R> {
             id, range, wanted, ..
         } = *inquiry;
         let is_read = |work: &&StoreWork| matches!(work, StoreWork::Comparison(_));
-        if self.store_works.values().filter(is_read).count() >= READS_MAX {
+        if self.works.under_way().filter(is_read).count() >= READS_MAX {
             return false;
         }
-        let op = self.store_op(StoreWork::Comparison(ComparisonRead {
+        let op = self.works.begin(StoreWork::Comparison(ComparisonRead {
             asker: Some(Asker { node, id }),
             range,
             wanted,
@@ -244,7 +244,7 @@ impl<R> Mirror<R> {
     }
 
     fn in_doubt_within(&self, piece: BlockRange) -> u64 {
-        let ranges = self.window.iter().map(|doubtful| doubtful.entry.range);
+        let ranges = self.window.in_doubt().map(|doubtful| doubtful.entry.range);
         ranges.fold(0, |mask, range| mask | mask_of(piece, range))
     }
 

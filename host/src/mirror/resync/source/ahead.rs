@@ -23,7 +23,7 @@ impl<R> Mirror<R> {
         as_of: Seq,
         frame: OutgoingFrame,
     ) {
-        let ahead = &mut self.answering.ahead;
+        let ahead = &mut self.resync.source.ahead;
         let is_the_same = |answer: &Ahead| (answer.frame.to, answer.id) == (frame.to, id);
         if ahead.len() < ANSWERS_MAX && !ahead.iter().any(is_the_same) {
             ahead.push(Ahead { id, as_of, frame });
@@ -33,14 +33,14 @@ impl<R> Mirror<R> {
 
     /// A joiner has said something: perhaps that it holds what its answers show. Those to whoever is a joiner no more are dropped.
     pub(in crate::mirror) fn release_answers(&mut self, context: &mut Context<'_, R>) {
-        if self.answering.ahead.is_empty() {
+        if self.resync.source.ahead.is_empty() {
             return;
         }
-        for answer in std::mem::take(&mut self.answering.ahead) {
+        for answer in std::mem::take(&mut self.resync.source.ahead) {
             match self.engine.held_by_joiner(answer.frame.to) {
                 None => {}
                 Some(held) if held >= answer.as_of => context.outputs.frames.push(answer.frame),
-                Some(_) => self.answering.ahead.push(answer),
+                Some(_) => self.resync.source.ahead.push(answer),
             }
         }
         self.answer_questions(context);
