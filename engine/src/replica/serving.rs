@@ -211,10 +211,8 @@ impl Replica {
             };
             let durable = awaited().map(|member| member.durable).min();
             let held = awaited().map(|member| member.held).min();
-            let mut committed = self.log.durable().min(durable.unwrap_or(Seq(u64::MAX)));
-            if Mutation::AcknowledgeBeforePeers.is_on() {
-                committed = self.log.durable();
-            }
+            let committed = self.log.durable().min(durable.unwrap_or(Seq(u64::MAX)));
+            let committed = self.unless_mistaken(Mutation::AcknowledgeBeforePeers, committed);
             let answered = match self.held_is_enough() {
                 true => self
                     .log
@@ -256,19 +254,12 @@ impl Replica {
 
     fn commit(&mut self, now: Time, committed: Seq, answered: Seq, effects: &mut Effects) {
         let acknowledged = committed;
-        let committed = if Mutation::ReadUncommitted.is_on() {
-            self.log.durable()
-        } else {
-            committed
-        };
+        let committed = self.unless_mistaken(Mutation::ReadUncommitted, committed);
         if committed > self.log.committed() && self.log.commit(committed) > 0 {
             effects.push(Effect::Apply { through: committed });
         }
         let committed = self.log.committed().min(acknowledged);
-        let synced = match Mutation::FlushWithoutPeers.is_on() {
-            true => self.log.durable(),
-            false => committed,
-        };
+        let synced = self.unless_mistaken(Mutation::FlushWithoutPeers, committed);
         let Some(primary) = self.primary_mut() else {
             return;
         };
@@ -293,6 +284,14 @@ impl Replica {
             *through > synced
         });
         Primary::note_synced(&mut primary.syncing, now, committed);
+    }
+
+    /// `committed`. Only under this deliberate mistake, what is durable here counts as if every member had it.
+    fn unless_mistaken(&self, mistake: Mutation, committed: Seq) -> Seq {
+        match mistake.is_on() {
+            true => self.log.durable(),
+            false => committed,
+        }
     }
 
     fn answer_reads(&mut self, now: Time, effects: &mut Effects) {
