@@ -37,7 +37,7 @@ pub use domains::{
     SyncStatus, UpdateAction, UpdateStatus,
 };
 pub use error::ApiError;
-pub use events::{Event, EventList, LinkEvent};
+pub use events::{Event, EventList, LinkEvent, SeenEvent, SeenKind};
 pub use explain::{Explanation, Remedy};
 pub use failovers::{FailoverReport, FailoverReportList, FailoverVolume};
 pub use links::{

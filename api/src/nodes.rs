@@ -2,6 +2,7 @@
 
 use crate::comparison::Comparison;
 use crate::domains::DomainState;
+use crate::events::SeenEvent;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;
 use crate::problems::NodeProblem;
@@ -160,6 +161,9 @@ pub struct NodeRuntime {
     /// Its links to the other nodes, in the order of their ids.
     #[serde(default)]
     pub links: Vec<LinkRuntime>,
+    /// The last times that I/O of its volumes froze and thawed, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub freezes: Vec<SeenEvent>,
     /// What its version can do, and for how long its grants last; left out by the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Terms>,

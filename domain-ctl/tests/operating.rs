@@ -207,3 +207,39 @@ fn completions_and_manual_pages_come_from_the_grammar() {
         "{said}"
     );
 }
+
+#[test]
+fn what_nodes_saw_is_followed_once_whatever_their_clocks_say() {
+    let down = |from: &str, at_ms: u64| json!({"at_ms": at_ms, "from": from, "kind": "NodeDown", "subject": "b1", "since_ms": at_ms, "reason": ""});
+    let (mut first, mut second) = (events(&[]), events(&[event(4, "one")]));
+    first["seen"] = json!([down("a1", 9)]);
+    second["seen"] = json!([down("w1", 5), down("a1", 9)]);
+    let api = stand_in(&[
+        ("GET /v1/events", 200, first),
+        ("GET /v1/events?after=0", 200, second),
+        ("GET /v1/events?after=4", 200, events(&[event(6, "two")])),
+        ("GET /v1/events?after=6", 200, events(&[event(7, "three")])),
+    ]);
+    let mut following = Command::new(env!("CARGO_BIN_EXE_domain-ctl"))
+        .args(["--api", &api.address, "get", "events", "-f", "-o", "json"])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let out = BufReader::new(following.stdout.take().unwrap());
+    let lines: Vec<Value> = out
+        .lines()
+        .take(4)
+        .map(|line| serde_json::from_str(&line.unwrap()).unwrap())
+        .collect();
+    following.kill().unwrap();
+    following.wait().unwrap();
+    assert_eq!(
+        lines,
+        [
+            down("a1", 9),
+            event(4, "one"),
+            down("w1", 5),
+            event(6, "two")
+        ]
+    );
+}

@@ -36,9 +36,11 @@ mod serving;
 mod shortfall;
 mod trial;
 mod unable;
+mod wait;
 
 pub use grants::Grant;
 pub use joiners::SlowReplica;
+pub use wait::Wait;
 
 #[cfg(test)]
 mod tests;
@@ -251,12 +253,12 @@ pub enum Standing {
     /// About to serve; `waits_for` says what is missing.
     Promoting {
         /// For people.
-        waits_for: String,
+        waits_for: Wait,
     },
     /// Serving; `frozen` says why I/O waits, if it does.
     Serving {
         /// For people.
-        frozen: Option<String>,
+        frozen: Option<Wait>,
     },
     /// Giving up its rights.
     Releasing,

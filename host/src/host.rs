@@ -12,6 +12,7 @@ mod scrub;
 mod tags;
 mod views;
 
+use crate::event::Event;
 use crate::lives::{Lives, owner_of};
 use crate::mirror::Mirror;
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
@@ -99,7 +100,7 @@ pub struct Host<D: Disk, R> {
     /// Replicas whose extents are damaged: they are made anew once the set is without them.
     damaged: BTreeSet<VolumeId>,
     /// What opening found, for the log.
-    announced: Vec<(VolumeId, String)>,
+    announced: Vec<(VolumeId, Event)>,
     scrub: ScrubPace,
     next_scrub: Time,
     /// Whose turn it is.

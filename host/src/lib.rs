@@ -2,9 +2,10 @@
 //! effects, and speaks the replicas' wire format. It is synchronous: facts come in as calls with the time, what is to be done outside
 //! (frames, replies to clients, questions to kvdb) goes out in [`Outputs`]. The simulator drives the same code as `isthmusd`.
 //!
-//! Reading order: [`output`], [`wire`], [`digest`] (of what is committed), [`mirror`] (one volume), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), [`host`], [`proposal`], [`status`], [`figures`].
+//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`mirror`] (one volume), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), [`host`], [`proposal`], [`status`], [`figures`].
 
 pub mod digest;
+pub mod event;
 pub mod figures;
 pub mod host;
 mod lives;
@@ -18,6 +19,7 @@ pub mod status;
 mod turns;
 pub mod wire;
 
+pub use event::Event;
 pub use figures::{EpochChange, Figures, Histogram, Served, VolumeFigures};
 pub use host::{Host, HostError, Identity, ScrubPace};
 pub use output::{ClientError, ClientRequest, Lane, Outcome, OutgoingFrame, Outputs, Run};

@@ -1,5 +1,6 @@
 //! What goes in and out of a host besides the disk: client requests and their outcomes, frames, questions to kvdb.
 
+use crate::event::Event;
 use crate::status::Overwritten;
 use bytes::Bytes;
 use isthmus_engine::{NodeId, Proposal, VolumeId};
@@ -137,7 +138,7 @@ pub struct Outputs<R> {
     /// Volumes that stopped serving clients here: their connections are to be closed.
     pub demoted: Vec<VolumeId>,
     /// State changes, for the log.
-    pub events: Vec<(VolumeId, String)>,
+    pub events: Vec<(VolumeId, Event)>,
     /// What replicas here held alone and lose, for the audit trail.
     pub overwritten: Vec<(VolumeId, Overwritten)>,
     /// The replica of this volume shows that the store went back in time (I13). Nothing else of these outputs is to be done then: the host

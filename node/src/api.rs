@@ -4,7 +4,7 @@
 //! and says so. What is changed is a command for kvdb, applied once per request id.
 //!
 //! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`server`] (sockets), [`intake`] (memory), [`routes`]
-//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`],
+//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
 //! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
 
 pub mod access;
@@ -30,6 +30,7 @@ pub mod replicas;
 mod rollbacks;
 mod room;
 pub mod routes;
+mod seen;
 pub mod server;
 mod survivors;
 mod upgrade;

@@ -91,6 +91,7 @@ impl OwnState {
             kvdb: self.kvdb_view(),
             acted_on_revision: state.acted_on_revision,
             volumes: state.volumes,
+            freezes: state.freezes,
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),

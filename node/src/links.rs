@@ -20,7 +20,7 @@ use crate::serve::DataPath;
 use bytes::Bytes;
 use fence::Fence;
 use history::History;
-use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState};
+use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState, SeenKind};
 use isthmus_engine::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -112,6 +112,7 @@ struct Link {
 
 /// A link that is being probed: what one task alone looks at.
 struct Probed {
+    name: String,
     peer: NodeId,
     window: Window,
     fence: Fence,
@@ -156,6 +157,7 @@ impl Links {
         for (peer, neighbour) in nodes {
             let link = probed.entry(*peer).or_insert_with(|| {
                 let begun = Probed {
+                    name: neighbour.name.clone(),
                     peer: *peer,
                     window: Window::new(self.limits),
                     fence: Fence::default(),
@@ -247,10 +249,12 @@ impl Links {
 
     fn note(&self, probed: &mut Probed, at: Duration, took: Option<Duration>) {
         let Probed {
+            name,
             peer,
             window,
             fence,
         } = probed;
+        let (before, _) = window.state();
         let changed = window.note(at, took);
         let (state, reason) = window.state();
         if changed {
@@ -260,6 +264,11 @@ impl Links {
                     tracing::warn!(%peer, ?state, reason, "the link to a peer is not as it should be");
                 }
             }
+        }
+        match SeenKind::of_link(before, state) {
+            Some(kind @ SeenKind::NodeDown) => tracing::warn!(%peer, "{}", kind.words(name)),
+            Some(kind) => tracing::info!(%peer, "{}", kind.words(name)),
+            None => {}
         }
         let (probes, lost) = window.counts();
         let now_ms = now_ms();

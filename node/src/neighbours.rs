@@ -13,6 +13,8 @@ use std::sync::Arc;
 /// What is to be known of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Neighbour {
+    /// Its name.
+    pub name: String,
     /// Where it is reached: `host:port`.
     pub address: String,
     /// Whether volumes may have replicas at both ends of the link to it, in different data domains.
@@ -82,6 +84,7 @@ fn configured(config: &Config) -> Known {
     let neighbours = others.map(|member| {
         let is_elsewhere = config.domain_id_of(member) != config.domain_id_of(this);
         let neighbour = Neighbour {
+            name: member.name.clone(),
             address: member.peer_address.to_string(),
             across: is_data(this) && is_data(member) && is_elsewhere,
         };
@@ -101,6 +104,7 @@ fn agreed(catalog: &Catalog, me: NodeId) -> Known {
     let neighbours = others.map(|(id, record)| {
         let theirs = data_domain(*id);
         let neighbour = Neighbour {
+            name: record.name.clone(),
             address: record.peer_address.clone(),
             across: mine.is_some() && theirs.is_some() && mine != theirs,
         };

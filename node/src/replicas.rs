@@ -1,11 +1,12 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` and `proposals` (kvdb), `detour` (kvdb's news, also by a peer), `export_name` and `exports` (NBD), `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `detour` (kvdb's news, also by a peer), `export_name` and `exports` (NBD), `freezes` and `report` (what it says about itself).
 
 pub mod detour;
 pub mod export_name;
 pub mod exports;
+mod freezes;
 mod host_loop;
 pub mod inputs;
 mod outputs;

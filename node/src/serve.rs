@@ -21,6 +21,8 @@ pub struct DataPathState {
     pub acted_on_revision: u64,
     /// The replicas that were asked for, in the order of their volumes' ids.
     pub volumes: Vec<VolumeRuntime>,
+    /// The last times that I/O froze and thawed here.
+    pub freezes: Vec<isthmus_api::SeenEvent>,
 }
 
 /// Some volumes in figures.
@@ -82,7 +84,7 @@ impl DataPath for NoReplicas {
         Box::pin(async move {
             DataPathState {
                 acted_on_revision,
-                volumes: Vec::new(),
+                ..DataPathState::default()
             }
         })
     }

@@ -5,6 +5,7 @@
 //! everything in them committed. Until then no committed position moves, so that another promotion may decide otherwise.
 
 use super::trial::{Joiner, OwnPace, Place};
+use super::wait::Wait;
 use super::{Member, Phase, Primary, Replica, Role, Stage, TICK};
 use crate::effect::{Effect, Effects, ProposalKind};
 use crate::history::History;
@@ -377,23 +378,20 @@ impl Replica {
         self.step(now, effects);
     }
 
-    pub(super) fn promotion_waits_for(&self, now: Time, primary: &Primary) -> String {
+    pub(super) fn promotion_waits_for(&self, now: Time, primary: &Primary) -> Wait {
         if now < primary.wait_until {
-            return format!(
-                "the grants of the primary before, {} ms more",
-                primary.wait_until.since(now).as_millis()
-            );
+            return Wait::OldGrants(primary.wait_until.since(now));
         }
-        let missing: Vec<String> = primary
+        let missing: Vec<_> = primary
             .members
             .values()
             .filter(|member| member.stage != Stage::Aligned || member.durable < self.log.end())
-            .map(|member| member.replica.node.to_string())
+            .map(|member| member.replica.node)
             .collect();
         if missing.is_empty() {
-            "kvdb to commit that it serves".into()
+            Wait::Opening
         } else {
-            format!("replicas on {} to agree", missing.join(", "))
+            Wait::Agreement(missing)
         }
     }
 }

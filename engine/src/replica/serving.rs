@@ -5,6 +5,7 @@
 //! answered only while the right to serve holds, checked again after the fetch; it sees committed entries only, because only those
 //! reach the extents. What waits, waits in here, and is failed when the replica steps down.
 
+use super::wait::Wait;
 use super::{Member, Phase, Primary, ReadState, Replica, Role, Stage};
 use crate::blocks::BlockRange;
 use crate::effect::{ClientOp, Effect, Effects, NotServed, ProposalKind};
@@ -379,26 +380,21 @@ impl Replica {
             if primary.phase == Phase::Serving && self.frozen_because(now, primary).is_some())
     }
 
-    pub(super) fn frozen_because(&self, now: Time, primary: &Primary) -> Option<String> {
+    pub(super) fn frozen_because(&self, now: Time, primary: &Primary) -> Option<Wait> {
         if self.persisted < self.adopted {
-            return Some("the new epoch is not durable here yet".into());
+            return Some(Wait::Epoch);
         }
         if self.needs_kvdb() && primary.kvdb_until <= now {
-            return Some("kvdb does not confirm that this site may serve alone: no majority of its voters can be reached".into());
+            return Some(Wait::Majority);
         }
-        let silent: Vec<String> = primary
+        let silent: Vec<_> = primary
             .members
             .values()
             .filter(|member| {
                 member.counts() && (member.grant_until <= now || member.lost.is_some())
             })
-            .map(|member| member.replica.node.to_string())
+            .map(|member| member.replica.node)
             .collect();
-        (!silent.is_empty()).then(|| {
-            format!(
-                "waiting for the replica on {}, or for kvdb to commit the set without it",
-                silent.join(", ")
-            )
-        })
+        (!silent.is_empty()).then_some(Wait::Members(silent))
     }
 }

@@ -6,6 +6,7 @@
 
 use super::Host;
 use super::tags::tag_after;
+use crate::event::Event;
 use crate::mirror::{MirrorError, Recovering, Stored};
 use crate::output::{Lane, Outputs};
 use crate::paths::folder;
@@ -144,7 +145,9 @@ impl<D: Disk, R> Host<D, R> {
             self.journal.release(stream, self.journal.next());
         }
         if let Err(error) = result {
-            let event = format!("its files could not be removed: {error}");
+            let event = Event::NotRemoved {
+                error: error.to_string(),
+            };
             outputs.events.push((volume, event));
         }
     }
@@ -195,7 +198,12 @@ impl<D: Disk, R> Host<D, R> {
                 "kvdb counts the replica on this node as in sync, but {} is not there: it was lost. Empty the data directory, so that the node comes back as a new replica",
                 folder(volume)
             );
-            outputs.events.push((volume, format!("STOPPED: {reason}")));
+            outputs.events.push((
+                volume,
+                Event::Stopped {
+                    reason: reason.clone(),
+                },
+            ));
             self.closed.insert(volume, reason);
             return None;
         }

@@ -1,6 +1,7 @@
 //! Replicas that can't be opened or made: their peers hear of it, and nobody else has to wait for them.
 
 use super::Host;
+use crate::event::Event;
 use crate::output::{Lane, OutgoingFrame, Outputs};
 use crate::paths::{folder, mark_of};
 use crate::wire::{self, Malformed};
@@ -74,8 +75,7 @@ impl<D: Disk, R> Host<D, R> {
         for stream in self.lives.streams(volume) {
             self.journal.release(stream, self.journal.next());
         }
-        let event = "its records are given up, so that the journal can recycle: once it can be opened, it will be compared whole";
-        outputs.events.push((volume, event.into()));
+        outputs.events.push((volume, Event::RecordsOfClosedGivenUp));
     }
 
     /// A replica could not be made.
@@ -93,7 +93,9 @@ impl<D: Disk, R> Host<D, R> {
         for peer in &self.sessions {
             say_unable(volume, &reason, *peer, outputs);
         }
-        let event = format!("the replica could not be made, will be tried again: {reason}");
+        let event = Event::NotMade {
+            reason: reason.clone(),
+        };
         outputs.events.push((volume, event));
         self.closed.insert(volume, reason);
     }

@@ -8,6 +8,7 @@ use super::tags::FIRST_VOLUME_TAG;
 use super::{
     Host, HostError, Identity, JOURNAL_FOLDER, JOURNAL_GROUPS_IN_FLIGHT, JOURNAL_TAG, ScrubPace,
 };
+use crate::event::Event;
 use crate::lives::{Lives, owner_of, stream_of};
 use crate::mirror::{Mirror, MirrorError, Recovering};
 use crate::pace::Pace;
@@ -224,7 +225,7 @@ fn volumes<D: Disk>(disk: &mut D) -> io::Result<Vec<u64>> {
 pub(super) fn give_journal_up<D: Disk>(
     disk: &mut D,
     error: &JournalError,
-    announced: &mut Vec<(VolumeId, String)>,
+    announced: &mut Vec<(VolumeId, Event)>,
 ) -> io::Result<()> {
     tracing::error!("JOURNAL LOST: {error}");
     for number in volumes(disk)? {
@@ -235,7 +236,8 @@ pub(super) fn give_journal_up<D: Disk>(
                 made?;
             }
         }
-        announced.push((volume, format!("JOURNAL LOST: {error}")));
+        let error = error.to_string();
+        announced.push((volume, Event::JournalLost { error }));
     }
     disk.remove(JOURNAL_FOLDER)
 }

@@ -2,6 +2,7 @@
 
 use super::views::{course, view};
 use super::{Host, context};
+use crate::event::Event;
 use crate::mirror::Recovering;
 use crate::output::{ClientError, Outcome, Outputs};
 use isthmus_catalog::{Catalog, VolumeRecord};
@@ -121,9 +122,7 @@ impl<D: Disk, R> Host<D, R> {
     /// The set is without a replica whose extents are damaged: it is made anew, and copied.
     fn remove_damaged(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
         let reason = self.closed.get(&volume).cloned().unwrap_or_default();
-        outputs
-            .events
-            .push((volume, format!("the replica is made anew: {reason}")));
+        outputs.events.push((volume, Event::MadeAnew { reason }));
         self.remove(volume, outputs);
     }
 

@@ -1,6 +1,7 @@
 //! Carrying out what the engine asks for, in its order.
 
 use super::{Context, Mirror};
+use crate::event::Event;
 use crate::output::ClientError;
 use isthmus_engine::{Effect, Effects, NotServed};
 
@@ -39,14 +40,11 @@ impl<R> Mirror<R> {
                 context
                     .outputs
                     .events
-                    .push((self.volume, format!("primary, serving under epoch {epoch}")));
+                    .push((self.volume, Event::Serving { epoch }));
                 self.look_at_attachment(context);
             }
             Effect::Demoted => {
-                context
-                    .outputs
-                    .events
-                    .push((self.volume, "primary no more".into()));
+                context.outputs.events.push((self.volume, Event::Demoted));
                 self.fail_waiting(context);
                 if self.attachment.clients() > 0 {
                     context.outputs.demoted.push(self.volume);
@@ -58,7 +56,7 @@ impl<R> Mirror<R> {
                 context
                     .outputs
                     .events
-                    .push((self.volume, format!("STOPPED: {reason}")));
+                    .push((self.volume, Event::Stopped { reason }));
                 self.forget_questions(|_| true);
                 self.trust_nothing();
                 self.journal_distrust(context);

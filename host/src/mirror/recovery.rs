@@ -11,6 +11,7 @@ use super::resync::Resync;
 use super::store_work::StoreWorks;
 use super::telling::Told;
 use crate::digest::Digest;
+use crate::event::Event;
 use crate::paths::{folder, mark_of, short_mark_of};
 use crate::wire::{self, TAG_CHANGE, decode_record, decode_value};
 use bytes::Bytes;
@@ -291,7 +292,7 @@ impl<R> Recovering<R> {
         me: ReplicaId,
         settings: Settings,
         now: Time,
-        events: &mut Vec<(VolumeId, String)>,
+        events: &mut Vec<(VolumeId, Event)>,
     ) -> Mirror<R> {
         let mut mirror = self.mirror;
         assert_eq!(
@@ -318,7 +319,12 @@ impl<R> Recovering<R> {
             )),
         };
         if let Some(reason) = reason {
-            events.push((mirror.volume, format!("STOPPED: {reason}")));
+            events.push((
+                mirror.volume,
+                Event::Stopped {
+                    reason: reason.clone(),
+                },
+            ));
             // Without a role there is nobody to tell.
             mirror.engine.stop(reason, &mut Effects::new());
             mirror.shortfall.note_unread();

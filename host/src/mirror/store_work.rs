@@ -3,6 +3,7 @@
 use super::health::{ComparisonRead, MendingRead, kind_of};
 use super::resync::SourceRead;
 use super::{Context, Mirror};
+use crate::event::Event;
 use isthmus_engine::{ClientOp, NodeId};
 use isthmus_journal::{Disk, OpId};
 use isthmus_volume::{StoreEvent, StoreOp};
@@ -212,7 +213,9 @@ impl<R> Mirror<R> {
                 self.checkpoint.failed(context.now);
                 context.outputs.events.push((
                     self.volume,
-                    format!("checkpoint failed, will be tried again: {error}"),
+                    Event::CheckpointFailed {
+                        error: error.to_string(),
+                    },
                 ));
                 // A lack of space passes; after anything else no later checkpoint can be relied on.
                 match kind_of(error) {

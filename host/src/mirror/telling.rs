@@ -2,6 +2,7 @@
 //! wait, and why. What it becomes itself is said where that happens.
 
 use super::{Context, Mirror};
+use crate::event::Event;
 use isthmus_engine::{NodeId, ReplicaId, Standing, Time, View};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,28 +30,19 @@ impl<R> Mirror<R> {
         if new.primary.or(old.primary) != Some(self.engine.me()) || old.in_sync == new.in_sync {
             return;
         }
-        let names = |replicas: &mut dyn Iterator<Item = &ReplicaId>| {
-            let names: Vec<String> = replicas
-                .map(|replica| context.catalog.node_name(replica.node))
-                .collect();
-            names.join(", ")
-        };
-        let left = names(&mut old.in_sync.difference(&new.in_sync));
-        let came = names(&mut new.in_sync.difference(&old.in_sync));
+        let node = |replica: &ReplicaId| replica.node;
+        let left = old.in_sync.difference(&new.in_sync).map(node).collect();
+        let came = new.in_sync.difference(&old.in_sync).map(node).collect();
         let domains: BTreeSet<_> = new
             .in_sync
             .iter()
             .map(|replica| view.domains.get(&replica.node))
             .collect();
-        let is_protected = view.domains.values().all(|it| domains.contains(&Some(it)));
-        let protected = match is_protected {
-            true => "each site holds every acknowledged write",
-            false => "UNPROTECTED: not each site holds every acknowledged write now",
-        };
-        let said = match (left.as_str(), came.as_str()) {
-            (left, "") => format!("left the in-sync set: {left}; {protected}"),
-            ("", came) => format!("in sync again: {came}; {protected}"),
-            (left, came) => format!("in sync now: {came}, not any more: {left}; {protected}"),
+        let protected = view.domains.values().all(|it| domains.contains(&Some(it)));
+        let said = Event::SetChanged {
+            left,
+            came,
+            protected,
         };
         context.outputs.events.push((self.volume, said));
     }
@@ -62,12 +54,10 @@ impl<R> Mirror<R> {
             if self.told.slow.contains(&replica.node) {
                 continue;
             }
-            let said = format!(
-                "too slow: nobody waits for the replica on {} (its disk, its process or the link to it takes too long); it is in the set again once it has kept \
-                 pace for {} s",
-                context.catalog.node_name(replica.node),
-                replica.probation.as_secs().max(1)
-            );
+            let said = Event::TooSlow {
+                node: replica.node,
+                probation: replica.probation,
+            };
             context.outputs.events.push((self.volume, said));
         }
         self.told.slow = slow.iter().map(|replica| replica.node).collect();
@@ -78,20 +68,18 @@ impl<R> Mirror<R> {
         let frozen_for = self.frozen_for(context.now);
         let said = match (frozen_for, self.told.frozen) {
             (Some(since), None) if since >= FROZEN_FOR_LONG => {
-                let Standing::Serving {
-                    frozen: Some(reason),
-                } = self.engine.standing(context.now)
+                let Standing::Serving { frozen: Some(why) } = self.engine.standing(context.now)
                 else {
                     return;
                 };
                 self.told.frozen = Some(context.now - since);
-                format!("FROZEN: requests wait: {reason}")
+                Event::Frozen { waited: since, why }
             }
             (None, Some(since)) => {
                 self.told.frozen = None;
-                let waited = context.now.since(since).as_millis();
+                let waited = context.now.since(since);
                 match self.engine.is_serving() {
-                    true => format!("answers again, after {waited} ms"),
+                    true => Event::Thawed { waited },
                     false => return,
                 }
             }

@@ -329,6 +329,7 @@ impl World {
 
     fn take(&mut self, index: usize, outputs: Outputs<u64>) {
         for (volume, event) in outputs.events {
+            let event = event.words(volume, &self.catalog);
             self.events.push((index, format!("{volume}: {event}")));
         }
         for OutgoingFrame {

@@ -521,10 +521,10 @@ impl World {
     fn take(&mut self, index: usize, outputs: Outputs<u64>) {
         for (_, event) in outputs.events {
             self.assert(
-                !event.contains("STOPPED") && !event.contains("DIFFERENT"),
-                || format!("n{}: {event}", index + 1),
+                !matches!(event, isthmus_host::Event::Stopped { .. }) && !event.is_difference(),
+                || format!("n{}: {event:?}", index + 1),
             );
-            self.note(|| format!("n{} {event}", index + 1));
+            self.note(|| format!("n{} {event:?}", index + 1));
         }
         let life = self.nodes[index].life;
         for frame in outputs.frames {

@@ -90,7 +90,7 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
         node,
         &[Kind::Inodes, Kind::OpenFiles, Kind::FileSize],
     );
-    let said = facts.with_names(fault.map_or(&runtime.reason, |fault| &fault.reason));
+    let said = facts.with_names(node, fault.map_or(&runtime.reason, |fault| &fault.reason));
     let (why, next) = match (fault.map(|fault| fault.kind), shortage) {
         (Some(FaultKind::Lost), _) => (said, String::new()),
         (_, Some(shortage)) => (shortage.reason, shortage.next),

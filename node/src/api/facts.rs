@@ -44,8 +44,15 @@ impl Facts {
             .map_or_else(|| node.to_string(), |record| record.name.clone())
     }
 
-    /// What a node's host says, which knows the others by their numbers, with their names: `b1` for `n2`.
-    pub fn with_names(&self, said: &str) -> String {
+    /// What a node says of a replica. The first release calls the others by their numbers: these become names, `b1` for `n2`.
+    pub fn with_names(&self, speaker: NodeId, said: &str) -> String {
+        let seen = self.observations.get(&speaker);
+        if seen
+            .and_then(|it| it.runtime.as_ref()?.terms.as_ref())
+            .is_some()
+        {
+            return said.to_owned();
+        }
         let is_letter = |letter: char| letter.is_alphanumeric() || "-_".contains(letter);
         let pieces = said.split_inclusive(|letter| !is_letter(letter));
         let named = pieces.map(|piece| {

@@ -4,7 +4,7 @@ use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::routes::Api;
-use crate::api::{domains, explain, failovers, links, nodes, verdict, volumes};
+use crate::api::{domains, explain, failovers, links, nodes, seen, verdict, volumes};
 use crate::cluster::pages::Span;
 use crate::metrics::listener::CONTENT_TYPE;
 use axum::Json;
@@ -168,6 +168,7 @@ pub async fn events<A: ClusterAccess>(
             })
             .collect(),
         links: links::events(&facts),
+        seen: seen::events(&facts),
         broken_at: facts.catalog.audit_gap().map(|record| record.revision),
         complete_from: oldest.map_or(0, |record| record.revision),
         observed: facts.observed(),

@@ -148,7 +148,7 @@ pub fn replica(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId)
     let domain = record.and_then(|record| facts.catalog.domains.get(&record.domain));
     let own = facts
         .runtime(node, id)
-        .map(|runtime| facts.with_names(&runtime.reason))
+        .map(|runtime| facts.with_names(node, &runtime.reason))
         .filter(|reason| !reason.is_empty());
     let reason = match (&state, domain) {
         _ if own.is_some() => own.unwrap_or_default(),

@@ -61,6 +61,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
         updates_waiting: Vec::new(),
         links: Vec::new(),
         terms: None,
+        freezes: Vec::new(),
         problems: Vec::new(),
         store_bytes_total: Some(1000),
         store_bytes_free: Some(600 + u64::from(node)),

@@ -178,7 +178,7 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
             next,
         );
     };
-    let said = facts.with_names(&runtime.reason);
+    let said = facts.with_names(primary.node, &runtime.reason);
     match runtime.role {
         VolumeRole::Primary => (ServiceState::Serving, said, String::new()),
         VolumeRole::Idle | VolumeRole::Secondary | VolumeRole::Opening => {

@@ -83,7 +83,7 @@ impl DataPath for Diskless {
         Box::pin(async move {
             DataPathState {
                 acted_on_revision,
-                volumes: Vec::new(),
+                ..DataPathState::default()
             }
         })
     }

@@ -1,5 +1,6 @@
 //! The host's loop: waits for inputs, hands all that are there to the host, lets it run, and does what it wants done.
 
+use super::freezes::Freezes;
 use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, Ticket};
 use super::proposals::Proposals;
 use super::report;
@@ -49,6 +50,7 @@ pub struct HostLoop {
     pub(super) crowded: BTreeSet<NodeId>,
     pub(super) clients: BTreeMap<VolumeId, BTreeMap<u64, Client>>,
     pub(super) outputs: Outputs<Ticket>,
+    pub(super) freezes: Freezes,
     pub(super) proposals: Proposals<Command>,
     /// Whether kvdb is being asked to confirm the catalog, and whether it must be asked once more after that.
     pub(super) confirming: bool,
@@ -94,6 +96,7 @@ impl HostLoop {
             crowded: BTreeSet::new(),
             clients: BTreeMap::new(),
             outputs: Outputs::default(),
+            freezes: Freezes::default(),
             proposals: Proposals::default(),
             confirming: false,
             confirm_again: false,
@@ -266,7 +269,13 @@ impl HostLoop {
             }
             Input::Report(span, answer) => {
                 // Whoever asked may have gone.
-                let _ = answer.send(report::state(&self.host, now, self.catalog.revision, span));
+                let _ = answer.send(report::state(
+                    &self.host,
+                    &self.freezes,
+                    now,
+                    self.catalog.revision,
+                    span,
+                ));
             }
             Input::Figures {
                 after,

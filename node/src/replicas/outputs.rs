@@ -2,6 +2,7 @@
 
 use super::host_loop::HostLoop;
 use super::inputs::{AttachError, Attached, Client, Served, Ticket, answer};
+use crate::api::access::now_ms;
 use crate::clock;
 use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
@@ -10,22 +11,6 @@ use isthmus_nbd::{Connection, succeed};
 
 /// With so many bytes of resyncs on their way to a peer, no more is read for it. What is read already fits into the transport's queue as well.
 const CROWDED_BYTES: usize = 16 << 20;
-
-/// Whether an operator has to know.
-fn is_trouble(event: &str) -> bool {
-    let words = [
-        "STOPPED:",
-        "UNABLE:",
-        "JOURNAL LOST:",
-        "bad blocks:",
-        "no space:",
-        "OVERWRITTEN:",
-        "DIFFERENT:",
-        "FROZEN:",
-        "UNPROTECTED:",
-    ];
-    words.iter().any(|word| event.contains(word))
-}
 
 impl HostLoop {
     /// Does what the host wants done. Frames go first: the peers' journals are the longer way. Returns whether somebody outside was given
@@ -68,10 +53,13 @@ impl HostLoop {
             let epoch = epoch.unwrap_or_default();
             let record = self.host.catalog().volumes.get(&volume);
             let name = record.map_or("?", |record| record.name.as_str());
-            if is_trouble(&event) {
-                tracing::warn!(volume = name, id = %volume, %epoch, "{event}");
+            let (me, catalog) = (self.host.me().node, self.host.catalog());
+            self.freezes.note(now_ms(), me, name, &event, catalog);
+            let words = event.words(volume, catalog);
+            if event.is_trouble() {
+                tracing::warn!(volume = name, id = %volume, %epoch, "{words}");
             } else {
-                tracing::info!(volume = name, id = %volume, %epoch, "{event}");
+                tracing::info!(volume = name, id = %volume, %epoch, "{words}");
             }
         }
         for (volume, overwritten) in std::mem::take(&mut self.outputs.overwritten) {

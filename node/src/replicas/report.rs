@@ -1,5 +1,6 @@
 //! What the data path says about itself.
 
+use super::freezes::Freezes;
 use super::inputs::Ticket;
 use crate::api::access::now_ms;
 use crate::cluster::pages::Span;
@@ -8,18 +9,25 @@ use isthmus_api::{
     ByteRange, Comparison, DiskState, FaultKind, Grant, Overwritten, ReplicaFault, ReplicaProgress,
     SlowReplica, VolumeRole, VolumeRuntime,
 };
+use isthmus_catalog::Catalog;
 use isthmus_disk::FileDisk;
 use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time};
 use isthmus_host::{Host, VolumeStatus};
 use std::time::Duration;
 
 /// The state of some volumes, having acted on the catalog up to `revision`.
-pub fn state(host: &Host<FileDisk, Ticket>, now: Time, revision: u64, span: Span) -> DataPathState {
+pub fn state(
+    host: &Host<FileDisk, Ticket>,
+    freezes: &Freezes,
+    now: Time,
+    revision: u64,
+    span: Span,
+) -> DataPathState {
     let mut volumes: Vec<VolumeRuntime> = host
         .mirrors()
         .range(span.first..)
         .take(span.count)
-        .map(|(_, mirror)| runtime(&mirror.status(now), now))
+        .map(|(_, mirror)| runtime(&mirror.status(now), host.catalog(), now))
         .collect();
     let closed = host.closed().range(span.first..).take(span.count);
     volumes.extend(closed.map(|(volume, reason)| VolumeRuntime {
@@ -44,21 +52,25 @@ pub fn state(host: &Host<FileDisk, Ticket>, now: Time, revision: u64, span: Span
     volumes.truncate(span.count);
     DataPathState {
         acted_on_revision: revision,
+        freezes: freezes.list(),
         volumes,
     }
 }
 
-fn runtime(status: &VolumeStatus, now: Time) -> VolumeRuntime {
+fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime {
+    let name = |node| catalog.node_name(node);
     let (role, may_serve, reason) = match &status.standing {
         Standing::Idle | Standing::Releasing => (VolumeRole::Idle, false, String::new()),
         Standing::Following { .. } => (VolumeRole::Secondary, false, String::new()),
-        Standing::Promoting { waits_for } => {
-            (VolumeRole::Opening, true, format!("waits for {waits_for}"))
-        }
+        Standing::Promoting { waits_for } => (
+            VolumeRole::Opening,
+            true,
+            format!("waits for {}", waits_for.words(name)),
+        ),
         Standing::Serving { frozen: None } => (VolumeRole::Primary, true, String::new()),
         Standing::Serving {
             frozen: Some(reason),
-        } => (VolumeRole::Frozen, true, reason.clone()),
+        } => (VolumeRole::Frozen, true, reason.words(name)),
         Standing::Unable(reason) => (VolumeRole::Unable, false, reason.clone()),
         Standing::Damaged(reason) => (VolumeRole::Stopped, false, reason.clone()),
     };

@@ -556,15 +556,22 @@ impl Simulation {
         }
         let id = self.nodes[index].id;
         for (volume, event) in outputs.events {
-            self.timeline.mix(event.len() as u64);
+            let host = self.nodes[index].host.as_ref();
+            let words = host.map_or_else(
+                || format!("{event:?}"),
+                |host| event.words(volume, host.catalog()),
+            );
+            self.timeline.mix(words.len() as u64);
             // No fault here changes a block and its checksum: the alarm is false, or the protocol has let replicas differ.
-            if event.starts_with("DIFFERENT") {
-                self.fail("different", format!("{id} {volume}: {event}"));
+            if event.is_difference() {
+                self.fail("different", format!("{id} {volume}: {words}"));
             }
-            if event.starts_with("STOPPED") && !self.is_rightly_short(index, volume) {
-                self.fail("stopped", format!("{id} {volume}: {event}"));
+            if matches!(event, isthmus_host::Event::Stopped { .. })
+                && !self.is_rightly_short(index, volume)
+            {
+                self.fail("stopped", format!("{id} {volume}: {words}"));
             }
-            self.note(NAMES[index], || format!("{volume}: {event}"));
+            self.note(NAMES[index], || format!("{volume}: {words}"));
         }
         // A frame that was handed out before an answer is on its way before it.
         let begun_anew = self.send_frames(index, outputs.frames);

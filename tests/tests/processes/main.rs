@@ -12,6 +12,7 @@ mod comparison;
 mod configuration;
 mod diskless;
 mod domains;
+mod events;
 mod founding;
 mod intake;
 mod limits;

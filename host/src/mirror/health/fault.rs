@@ -8,6 +8,7 @@
 //!
 //! No checkpoint is made while a committed record is missing, or a restart would count it as applied.
 
+use crate::event::Event;
 use crate::mirror::{Context, Mirror};
 use crate::paths::{folder, mark_of};
 use crate::status::{FaultKind, ReplicaFault};
@@ -128,10 +129,12 @@ impl<R> Mirror<R> {
             }
             return;
         }
-        context
-            .outputs
-            .events
-            .push((self.volume, format!("UNABLE: {reason}")));
+        context.outputs.events.push((
+            self.volume,
+            Event::Unable {
+                reason: reason.clone(),
+            },
+        ));
         self.health.fault = Some(Fault {
             kind,
             reason: reason.clone(),
@@ -152,13 +155,14 @@ impl<R> Mirror<R> {
     }
 
     /// This replica was opened with the mark that records of it were lost.
-    pub(in crate::mirror) fn begin_lost(
-        &mut self,
-        now: Time,
-        events: &mut Vec<(VolumeId, String)>,
-    ) {
+    pub(in crate::mirror) fn begin_lost(&mut self, now: Time, events: &mut Vec<(VolumeId, Event)>) {
         let reason = "records of this replica were lost with the journal: it comes back by itself, compared whole, once the in-sync set is without it; if it is the only one in the set, what it lost can't be made good";
-        events.push((self.volume, format!("UNABLE: {reason}")));
+        events.push((
+            self.volume,
+            Event::Unable {
+                reason: reason.into(),
+            },
+        ));
         self.health.fault = Some(Fault {
             kind: FaultKind::Lost,
             reason: reason.into(),
@@ -250,10 +254,7 @@ impl<R> Mirror<R> {
         if able && self.health.fault.take().is_some() {
             self.health.backoff.able_since = Some(context.now);
             self.space.found();
-            context.outputs.events.push((
-                self.volume,
-                "ABLE: the disk lets this replica take part again".into(),
-            ));
+            context.outputs.events.push((self.volume, Event::Able));
             self.tell_wanted(context);
         }
     }
@@ -322,11 +323,10 @@ impl<R> Mirror<R> {
             return;
         }
         context.journal.release(stream, context.journal.next());
-        context.outputs.events.push((
-            self.volume,
-            "its records are given up, so that the journal can recycle: it will be compared whole"
-                .into(),
-        ));
+        context
+            .outputs
+            .events
+            .push((self.volume, Event::RecordsGivenUp));
         if fault.kind == FaultKind::Full {
             fault.kind = FaultKind::Lost;
         }

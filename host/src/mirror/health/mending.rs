@@ -8,6 +8,7 @@
 //!
 //! Reads that met a bad block wait, and read again.
 
+use crate::event::Event;
 use crate::mirror::resync::Asker;
 use crate::mirror::store_work::StoreWork;
 use crate::mirror::{Context, Mirror};
@@ -209,10 +210,10 @@ impl<R> Mirror<R> {
             self.mending.next_retry = context.now + RETRY;
             context.outputs.events.push((
                 self.volume,
-                format!(
-                    "bad blocks: {new} don't match their checksums or can't be read, from block {} on",
-                    blocks[0]
-                ),
+                Event::BadBlocks {
+                    count: new,
+                    first: blocks[0],
+                },
             ));
         }
         if !self.engine.mending_sources().is_empty() {
@@ -485,14 +486,13 @@ impl<R> Mirror<R> {
             .is_some_and(|question| question.answered && question.writes == 0);
         if done && let Some(question) = self.mending.questions.remove(&id) {
             if question.mended > 0 {
-                let node = context.catalog.nodes.get(&question.to);
-                let name = node.map_or_else(|| question.to.to_string(), |node| node.name.clone());
                 context.outputs.events.push((
                     self.volume,
-                    format!(
-                        "repaired: {} blocks from block {} on, from the replica on {name}",
-                        question.mended, question.range.start
-                    ),
+                    Event::Repaired {
+                        count: question.mended,
+                        first: question.range.start,
+                        source: question.to,
+                    },
                 ));
             }
             let bad = question.bad & !question.touched;

@@ -2,6 +2,7 @@
 //! (fault row 14). So a committed record finds its space, here and at every member that acknowledged it.
 
 use super::fault::{AGAIN, SLOTS_AGAIN, kind_of};
+use crate::event::Event;
 use crate::mirror::records::extents;
 use crate::mirror::{Context, Mirror};
 use crate::output::ClientError;
@@ -227,10 +228,7 @@ impl<R> Mirror<R> {
                 // What a single write wanted may fit where there is no room to speak of.
                 if again {
                     self.space.found();
-                    context
-                        .outputs
-                        .events
-                        .push((self.volume, "space is back: writes are taken again".into()));
+                    context.outputs.events.push((self.volume, Event::SpaceBack));
                 }
             }
             Ok(()) => {}
@@ -240,7 +238,10 @@ impl<R> Mirror<R> {
                     self.space.short_since = Some(context.now);
                     context.outputs.events.push((
                         self.volume,
-                        format!("no space: {} MiB can't be reserved for writes under way and to come: {error}", wanted.max(1)),
+                        Event::NoSpace {
+                            wanted_mib: wanted.max(1),
+                            error: error.to_string(),
+                        },
                     ));
                 }
             }

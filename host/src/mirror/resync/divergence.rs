@@ -1,5 +1,6 @@
 //! What a returning replica wrote that its new primary never had (fault table row 16): it is overwritten, and said to be.
 
+use crate::event::Event;
 use crate::mirror::{Context, Mirror};
 use crate::status::Overwritten;
 use isthmus_engine::{BLOCK_BYTES, Change, Seq, Time};
@@ -28,11 +29,11 @@ impl<R> Mirror<R> {
             in_doubt,
             ..
         } = overwritten;
-        let event = format!(
-            "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {}: \
-             its content takes their place",
-            primary.node
-        );
+        let event = Event::Overwritten {
+            primary: primary.node,
+            acknowledged,
+            in_doubt,
+        };
         context.outputs.events.push((self.volume, event));
         context.outputs.overwritten.push((self.volume, overwritten));
         self.resync.overwritten = Some(overwritten);

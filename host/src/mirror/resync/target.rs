@@ -8,6 +8,7 @@
 mod lost;
 
 use super::Resync;
+use crate::event::Event;
 use crate::mirror::maps::Maps;
 use crate::mirror::store_work::StoreWork;
 use crate::mirror::{Context, Mirror};
@@ -160,10 +161,10 @@ impl<R> Mirror<R> {
         target.total_bytes = self.maps.todo_bytes();
         context.outputs.events.push((
             self.volume,
-            format!(
-                "resync from {}: {} bytes to compare",
-                target.from, target.total_bytes
-            ),
+            Event::ResyncBegun {
+                source: target.from,
+                bytes: target.total_bytes,
+            },
         ));
         self.ask(context);
         self.checkpoint_if_due(context);

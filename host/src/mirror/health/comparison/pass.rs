@@ -2,6 +2,7 @@
 
 use super::findings::{Findings, Origin, Ruling, StoredFindings};
 use super::round::Round;
+use crate::event::Event;
 use crate::mirror::{Context, Mirror};
 use crate::status::Compared;
 use crate::wire::PIECE_BLOCKS;
@@ -336,9 +337,9 @@ impl<R> Mirror<R> {
             findings.origin = Origin::Disputed;
             findings.tidy();
             let bytes = findings.differing.dirty_bytes();
-            let event = format!(
-                "compared with the other replicas after its resync: {bytes} bytes differ now"
-            );
+            let event = Event::Compared {
+                differing_bytes: bytes,
+            };
             context.outputs.events.push((self.volume, event));
             // Or a later process would take the source's word for what happens from now on.
             self.want_checkpoint();

@@ -4,6 +4,7 @@ use super::findings::Origin;
 use super::pass::{Occasion, Piece};
 use super::round::Round;
 use super::verdict::{Proof, Verdict, indexes, judge, mask_of};
+use crate::event::{Event, Place};
 use crate::mirror::store_work::StoreWork;
 use crate::mirror::{Context, Mirror};
 use crate::wire::{Copying, HOLE, Payload};
@@ -152,26 +153,23 @@ impl<R> Mirror<R> {
         &mut self,
         context: &mut Context<'_, R>,
         piece: BlockRange,
-        (from, proof): (NodeId, Proof),
+        (source, proof): (NodeId, Proof),
         blocks: u64,
     ) {
         let (count, place) = (u64::from(blocks.count_ones()), place(piece, blocks));
-        let from = context.catalog.node_name(from);
         let event = match proof {
             Proof::Checksum => {
                 self.mending.note_mended(count);
-                format!("repaired: {place}, from the replica on {from}")
+                Event::RepairedByComparison { place, source }
             }
             Proof::Resync => {
                 self.comparison.found_blocks += count;
                 self.comparison.mended_blocks += count;
-                format!(
-                    "DIFFERENT: {place} differed from the replica on {from} after a resync from there, and no write explains it; they are mended from {from}; keep the logs of both nodes"
-                )
+                Event::DifferentFromSource { place, source }
             }
             Proof::Ruling => {
                 self.comparison.mended_blocks += count;
-                format!("mended: {place}, from the replica on {from}, by an operator's word")
+                Event::MendedByRuling { place, source }
             }
         };
         context.outputs.events.push((self.volume, event));
@@ -201,14 +199,10 @@ impl<R> Mirror<R> {
         }
         indexes(news).for_each(|index| findings.differing.mark(block(index)));
         self.comparison.found_blocks += u64::from(news.count_ones());
-        let catalog = context.catalog;
-        let others: Vec<String> = others.iter().map(|node| catalog.node_name(*node)).collect();
-        let event = format!(
-            "DIFFERENT: {} differ from the replica on {}, and no write explains it; see domain-ctl explain volume {}",
-            place(piece, news),
-            others.join(", "),
-            (catalog.volumes.get(&self.volume)).map_or("NAME", |record| &record.name),
-        );
+        let event = Event::Different {
+            place: place(piece, news),
+            others: others.into_iter().collect(),
+        };
         context.outputs.events.push((self.volume, event));
         self.want_checkpoint();
         true
@@ -232,22 +226,23 @@ impl<R> Mirror<R> {
         }
         findings.tidy();
         if findings.differing.is_empty() {
-            let event = "equal again: all that differed is the same on all in-sync replicas";
-            context.outputs.events.push((self.volume, event.into()));
+            context
+                .outputs
+                .events
+                .push((self.volume, Event::EqualAgain));
             self.want_checkpoint();
         }
         true
     }
 }
 
-/// Where some blocks of a piece are, for people.
-fn place(piece: BlockRange, blocks: u64) -> String {
+/// Where some blocks of a piece are.
+fn place(piece: BlockRange, blocks: u64) -> Place {
     let byte = |index: u32| (piece.start + u64::from(index)) * BLOCK_BYTES;
     let (first, end) = (blocks.trailing_zeros(), 64 - blocks.leading_zeros());
-    format!(
-        "{} blocks in bytes {} to {}",
-        blocks.count_ones(),
-        byte(first),
-        byte(end) - 1
-    )
+    Place {
+        blocks: blocks.count_ones(),
+        first_byte: byte(first),
+        last_byte: byte(end) - 1,
+    }
 }

@@ -1,0 +1,96 @@
+//! Events as lines of the log. Operators search their logs for these words: keep them.
+
+use super::{Event, Place};
+use isthmus_catalog::Catalog;
+use isthmus_engine::{NodeId, VolumeId};
+use std::fmt;
+
+impl Event {
+    /// The line for people, with the names that the catalog has.
+    #[must_use]
+    pub fn words(&self, volume: VolumeId, catalog: &Catalog) -> String {
+        let volume = catalog.volumes.get(&volume).map_or("NAME", |it| &it.name);
+        let name = |node: &NodeId| catalog.node_name(*node);
+        let names = |nodes: &[NodeId]| nodes.iter().map(name).collect::<Vec<_>>().join(", ");
+        match self {
+            Event::Serving { epoch } => format!("primary, serving under epoch {epoch}"),
+            Event::Demoted => "primary no more".into(),
+            Event::SetChanged { left, came, protected } => set_changed(&names(left), &names(came), *protected),
+            Event::TooSlow { node, probation } => format!(
+                "too slow: nobody waits for the replica on {} (its disk, its process or the link to it takes too long); it is in the set again once it has kept pace for {} s",
+                name(node), probation.as_secs().max(1)
+            ),
+            Event::Frozen { why, .. } => format!("FROZEN: requests wait: {why}"),
+            Event::Thawed { waited } => format!("answers again, after {} ms", waited.as_millis()),
+            Event::ResyncBegun { source, bytes } => format!("resync from {source}: {bytes} bytes to compare"),
+            Event::Overwritten { primary, acknowledged, in_doubt } => format!(
+                "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {primary}: its content takes their place"
+            ),
+            Event::Compared { differing_bytes } => format!(
+                "compared with the other replicas after its resync: {differing_bytes} bytes differ now"
+            ),
+            Event::Different { place, others } => format!(
+                "DIFFERENT: {place} differ from the replica on {}, and no write explains it; see domain-ctl explain volume {volume}",
+                names(others)
+            ),
+            Event::DifferentFromSource { place, source } => format!(
+                "DIFFERENT: {place} differed from the replica on {0} after a resync from there, and no write explains it; they are mended from {0}; keep the logs of both nodes",
+                name(source)
+            ),
+            Event::MendedByRuling { place, source } => format!(
+                "mended: {place}, from the replica on {}, by an operator's word",
+                name(source)
+            ),
+            Event::EqualAgain => "equal again: all that differed is the same on all in-sync replicas".into(),
+            Event::BadBlocks { count, first } => format!(
+                "bad blocks: {count} don't match their checksums or can't be read, from block {first} on"
+            ),
+            Event::Repaired { count, first, source } => format!(
+                "repaired: {count} blocks from block {first} on, from the replica on {}",
+                name(source)
+            ),
+            Event::RepairedByComparison { place, source } => format!(
+                "repaired: {place}, from the replica on {}",
+                name(source)
+            ),
+            Event::NoSpace { wanted_mib, error } => format!(
+                "no space: {wanted_mib} MiB can't be reserved for writes under way and to come: {error}"
+            ),
+            Event::SpaceBack => "space is back: writes are taken again".into(),
+            Event::CheckpointFailed { error } => format!("checkpoint failed, will be tried again: {error}"),
+            Event::Unable { reason } => format!("UNABLE: {reason}"),
+            Event::Able => "ABLE: the disk lets this replica take part again".into(),
+            Event::RecordsGivenUp => "its records are given up, so that the journal can recycle: it will be compared whole".into(),
+            Event::RecordsOfClosedGivenUp => "its records are given up, so that the journal can recycle: once it can be opened, it will be compared whole".into(),
+            Event::JournalLost { error } => format!("JOURNAL LOST: {error}"),
+            Event::Stopped { reason } => format!("STOPPED: {reason}"),
+            Event::NotMade { reason } => format!(
+                "the replica could not be made, will be tried again: {reason}"
+            ),
+            Event::MadeAnew { reason } => format!("the replica is made anew: {reason}"),
+            Event::NotRemoved { error } => format!("its files could not be removed: {error}"),
+        }
+    }
+}
+
+fn set_changed(left: &str, came: &str, protected: bool) -> String {
+    let protected = match protected {
+        true => "each site holds every acknowledged write",
+        false => "UNPROTECTED: not each site holds every acknowledged write now",
+    };
+    match (left, came) {
+        (left, "") => format!("left the in-sync set: {left}; {protected}"),
+        ("", came) => format!("in sync again: {came}; {protected}"),
+        (left, came) => format!("in sync now: {came}, not any more: {left}; {protected}"),
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "{} blocks in bytes {} to {}",
+            self.blocks, self.first_byte, self.last_byte
+        )
+    }
+}
