@@ -4,7 +4,6 @@ pub mod pages;
 
 use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable, now_ms};
 use crate::diagnosis;
-use crate::domains::driver::UpdatesWaiting;
 use crate::founding::meeting::Founding;
 use crate::generation::{Change, Generation};
 use crate::limits::needs::Needs;
@@ -17,6 +16,7 @@ use crate::rollback::Alarms;
 use crate::serve::DataPath;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
+use crate::updates_waiting::UpdatesWaiting;
 use isthmus_api::{KvdbView, LinkAction, NodeProblem, NodeRuntime};
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, Lineage, NodeTerms, Request, RequestId, starts_counted,

@@ -1,7 +1,7 @@
 //! `isthmusd`: one node of an Isthmus cluster, and `quickstart`, a whole one on this machine.
 //!
-//! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`cluster`], [`proposing`], [`serve`] (the data
-//! path's seam), [`replicas`] (the data path), [`forwarding`] (of a node without a store), [`api`], [`domains`], [`failover`],
+//! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`cluster`], [`serve`] (the data
+//! path's seam), [`replicas`] (the data path), [`forwarding`] (of a node without a store), [`api`], [`control`] (what a leader does by itself), [`reports`],
 //! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`new_node`], [`renewal`].
 
 mod api;
@@ -9,10 +9,9 @@ mod boot;
 mod clock;
 mod cluster;
 mod config_check;
+mod control;
 mod data_thread;
 mod diagnosis;
-mod domains;
-mod failover;
 mod forwarding;
 mod founding;
 mod generation;
@@ -26,17 +25,17 @@ mod new_node;
 mod parts;
 mod peers;
 mod prerequisites;
-mod proposing;
 mod quickstart;
 mod random;
 mod renewal;
 mod replicas;
+mod reports;
 mod rollback;
 mod run;
 mod serve;
 mod standard_output;
 mod store;
-mod upgrade;
+mod updates_waiting;
 
 use anyhow::Context as _;
 use clap::{CommandFactory, Parser, Subcommand};

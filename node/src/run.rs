@@ -7,7 +7,6 @@ use crate::api::access::now_ms;
 use crate::api::{routes, server};
 use crate::cluster::{Cluster, OwnState};
 use crate::data_thread::DataThread;
-use crate::domains::driver::{self, UpdatesWaiting};
 use crate::forwarding::Diskless;
 use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
@@ -25,11 +24,14 @@ use crate::rollback::{Alarm, Alarms, Lookout, Sequel};
 use crate::serve::{DataPath, NoReplicas};
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
-use crate::{failover, membership, prerequisites, random, upgrade};
+use crate::updates_waiting::UpdatesWaiting;
+use crate::{control, membership, prerequisites, random};
 use anyhow::Context;
 use isthmus_api::LinkAction;
 use isthmus_catalog::{Level, NodeTerms, starts_counted};
 use isthmus_config::{Config, FailoverPolicy, LatencyAction, NodeRole};
+use isthmus_control::moves::RELOCATION_TIME_MAX;
+use isthmus_control::{Policy, Settings};
 use isthmus_disk::{DirectoryLock, FileDisk};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
@@ -189,26 +191,13 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         lookout.objection(),
     ));
     parts.run(
-        "the driver of domain updates",
-        driver::drive(
-            Arc::clone(&cluster),
-            config.timing.lease(),
+        "the loop of the controllers",
+        control::run(
+            cluster,
+            control_settings(config),
             random::number()?,
             waiting,
         ),
-    );
-    parts.run(
-        "the driver of upgrades",
-        upgrade::drive(Arc::clone(&cluster), random::number()?),
-    );
-    let policy = isthmus_catalog::failover::Policy {
-        automatic: config.failover.policy == FailoverPolicy::Automatic,
-        after: Duration::from_millis(config.failover.after_ms),
-        auto_activate: config.failover.auto_activate,
-    };
-    parts.run(
-        "the driver of failovers",
-        failover::driver::drive(cluster, policy, random::number()?),
     );
 
     let ended = tokio::select! {
@@ -247,6 +236,19 @@ pub fn terms(config: &Config) -> NodeTerms {
     NodeTerms {
         newest: Level::NEWEST,
         lease_ms: u32::try_from(config.timing.lease_ms).unwrap_or(u32::MAX),
+    }
+}
+
+/// What this node decides by while it leads.
+fn control_settings(config: &Config) -> Settings {
+    Settings {
+        lease: config.timing.lease(),
+        policy: Policy {
+            automatic: config.failover.policy == FailoverPolicy::Automatic,
+            after: Duration::from_millis(config.failover.after_ms),
+            auto_activate: config.failover.auto_activate,
+        },
+        move_time_max: RELOCATION_TIME_MAX,
     }
 }
 

@@ -2,12 +2,13 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `operator` (domains go and come), `policy` (lost ones go without it), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `operator` (domains go and come), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `settling` (everything heals, and must become well).
 
 mod clients;
 mod clones;
+mod control;
 mod faults;
 mod generations;
 mod kvdb;
@@ -17,7 +18,6 @@ mod node;
 mod nodes;
 mod operator;
 mod outlet;
-mod policy;
 mod rollbacks;
 mod settling;
 mod versions;
@@ -67,10 +67,10 @@ enum Event {
     Client(usize),
     /// The operator asks for something.
     Wish(usize),
-    /// What domain updates wait for is looked at.
-    DomainUpdates,
-    /// What the failover policy asked for has come to its end.
-    PolicyAnswered,
+    /// kvdb's leader looks at what is to do.
+    Control,
+    /// What a controller asked for has come to its end.
+    Answered(isthmus_control::Turn),
     /// A fault strikes.
     Fault(usize),
     /// The links are as fast as they were.
@@ -188,6 +188,7 @@ pub struct Simulation {
     links: Links,
     kvdb: Kvdb,
     operator: Operator,
+    control: Option<control::Control>,
     generations: Generations,
     witness_store: Store,
     rollbacks: rollbacks::Rollbacks,
@@ -228,6 +229,7 @@ impl Simulation {
             nodes,
             kvdb,
             operator: Operator::default(),
+            control: None,
             generations: Generations::default(),
             witness_store: Store::new(Incarnation(3), 1),
             rollbacks: rollbacks::Rollbacks::default(),
@@ -259,7 +261,7 @@ impl Simulation {
         self.schedule.after(1, Event::Look);
         self.begin_clients();
         self.plan_wishes();
-        self.schedule.after(1, Event::DomainUpdates);
+        self.schedule.after(1, Event::Control);
         self.plan_faults();
         self.schedule.at(self.scenario.faults_end(), Event::Settle);
     }
@@ -314,8 +316,8 @@ impl Simulation {
             Event::Kvdb(event) => self.at_kvdb(event),
             Event::Client(client) => self.client_looks(client),
             Event::Wish(index) => self.wish(index),
-            Event::DomainUpdates => self.carry_domain_updates_on(),
-            Event::PolicyAnswered => self.operator.policy.is_answered(),
+            Event::Control => self.look_as_leader(),
+            Event::Answered(turn) => self.go_on_with(turn),
             Event::Fault(index) => self.fault(index),
             Event::LinkFast => self.links.slower_by = 0,
             Event::DiskFast(node) => self.set_slowness(node, 1),

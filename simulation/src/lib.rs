@@ -6,11 +6,10 @@
 //! seeds; in the others it is an atomic stand-in with worse delays ([`cluster`], `kvdb`). quinn, TLS, NBD and the kernel's disk are
 //! replaced; real processes in `tests/` cover these.
 //!
-//! What else stands in for `isthmusd`, by its rules: who carries domain updates on and proves a fence (`cluster/operator.rs`, for
-//! `node/src/domains`); the operator who names replicas after a forced generation (`cluster/generations.rs`, for `node/src/api/recovery.rs`); and
+//! What else stands in for `isthmusd`, by its rules: the operator who names replicas after a forced generation (`cluster/generations.rs`, for `node/src/api/recovery.rs`); and
 //! how a node hears of a newer generation: a moment after its start instead of in the handshake of a connection, and always, since the operator's
 //! word that all others are off is true here. What makes the new generation (`isthmus_kvdb::force`, the catalog, the members that follow) is what
-//! ships. The failover policy is what ships, too; who looks for it is in `cluster/policy.rs`. Not in it: nodes without a store, nodes that leave the cluster or come to it.
+//! ships. So are the controllers (`cluster/control.rs`). Not in it: nodes without a store, nodes that leave the cluster or come to it.
 //!
 //! Reading order: [`scenario`] (what a seed decides), [`cluster`] (the simulated world and its loop), [`group`] (kvdb), [`content`] (how a sector tells who
 //! wrote it), [`checkers`] (what must hold), [`timeline`] (what is left for people to read).

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 19] = [
+const ARROWS: [(&str, &[&str]); 20] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -45,6 +45,10 @@ const ARROWS: [(&str, &[&str]); 19] = [
             "isthmus-mutation",
         ],
     ),
+    (
+        "isthmus-control",
+        &["isthmus-engine", "isthmus-catalog", "isthmus-mutation"],
+    ),
     ("isthmus-manual", &[]),
     ("domain-ctl", &["isthmus-api", "isthmus-manual"]),
     ("isthmus-csi-interface", &[]),
@@ -59,7 +63,14 @@ const ARROWS: [(&str, &[&str]); 19] = [
 ];
 
 /// Crates that are synchronous and threadless: no runtime, no sockets, no clock.
-const BELOW_THE_RIM: [&str; 5] = ["engine", "journal", "volume", "kvdb/catalog", "host"];
+const BELOW_THE_RIM: [&str; 6] = [
+    "engine",
+    "journal",
+    "volume",
+    "kvdb/catalog",
+    "host",
+    "control",
+];
 
 fn members() -> Vec<PathBuf> {
     let text = fs::read_to_string(workspace().join("Cargo.toml")).unwrap();

@@ -2,7 +2,7 @@
 //!
 //! A command that breaks a rule is *refused*, the same way on every node; it never panics (invariant I10), and nothing has
 //! changed then. Reading order: [`record`] says what is kept, [`command`] what may be asked, [`apply`] what a command does,
-//! [`plan`] what a deactivation would do, [`failover`] when its leader asks for one by itself, [`voters`] who votes in kvdb,
+//! [`plan`] what a deactivation would do, [`voters`] who votes in kvdb,
 //! [`level`] what all nodes know, [`evidence`] what proves a store current, [`check`] what
 //! holds of every catalog, [`codec`] its bytes, [`volumes`] how one is found, [`difference`] whom a commit concerns.
 
@@ -12,7 +12,6 @@ pub mod codec;
 pub mod command;
 pub mod difference;
 pub mod evidence;
-pub mod failover;
 pub mod level;
 pub mod plan;
 pub mod record;

@@ -1,10 +1,12 @@
-//! The seam between the admin API (and the domain updates' driver) and the cluster.
+//! The seam between the admin API (and the controllers' loop) and the cluster.
 
 use crate::cluster::pages::Span;
 use crate::generation::Change;
 use crate::limits::placing::{Objections, Question};
+use crate::reports::{process, report};
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
-use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId, starts_counted};
+use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
+use isthmus_control::Reports;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transport::Obstacle;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,26 +39,34 @@ pub struct Observation {
 impl Observation {
     /// What the node says about its replica of a volume, if it answered just now. Nodes list them in the order of their ids.
     pub fn replica(&self, volume: VolumeId) -> Option<&VolumeRuntime> {
-        let replicas = &self.runtime.as_ref().filter(|_| self.answers)?.volumes;
+        let replicas = &self.said()?.volumes;
         let found = replicas.binary_search_by_key(&volume.0, |replica| replica.volume);
         replicas.get(found.ok()?)
     }
 
-    /// What the node says, if it answered just now and its process is the one that the catalog counts on. One whose disk was replaced is not; nor
-    /// is one that was started anew and whose start the catalog has not noted: it may have lost with its kernel's memory what the catalog
-    /// takes it to hold, and it serves nothing before. Nor is one that has not compared its replicas with the catalog's marks yet (I13).
+    /// What the node says, if it answered just now and its process is the one that the catalog counts on.
     pub fn registered(&self, catalog: &Catalog, node: NodeId) -> Option<&NodeRuntime> {
-        let record = catalog.nodes.get(&node)?;
-        let (incarnation, starts) = (record.incarnation?, starts_counted(record.starts));
-        let runtime = self.runtime.as_ref().filter(|_| self.answers)?;
-        let is_known = incarnation.to_string() == runtime.incarnation && starts == runtime.starts;
-        let is_compared = catalog.evidence.marks.is_empty() || runtime.acted_on_revision > 0;
-        (is_known && is_compared).then_some(runtime)
+        self.said()
+            .filter(|said| process(catalog, node, said).is_registered(catalog, node))
+    }
+
+    /// What the node says, if it answered just now.
+    pub fn said(&self) -> Option<&NodeRuntime> {
+        self.runtime.as_ref().filter(|_| self.answers)
     }
 }
 
 /// What every node was last heard to say.
 pub type Observations = BTreeMap<NodeId, Observation>;
+
+/// What those say that answered just now, for a controller.
+pub fn reports(catalog: &Catalog, observations: &Observations) -> Reports {
+    let said = observations.iter().filter_map(|(node, seen)| {
+        let heard_at_ms = seen.heard_at_ms.unwrap_or_else(now_ms);
+        Some((*node, report(catalog, *node, seen.said()?, heard_at_ms)))
+    });
+    said.collect()
+}
 
 /// What is shown says whether it is confirmed, so it does not wait long.
 pub const SHOWN_WITHIN: Duration = Duration::from_secs(1);

@@ -2,8 +2,8 @@
 
 use crate::api::access::{Observations, Unavailable};
 use crate::api::errors::HttpError;
-use crate::failover::watch::can_serve;
-use isthmus_api::{KvdbView, NodeProblemKind, NodeRuntime, Observed, VolumeRuntime};
+use crate::reports::{can_serve, process};
+use isthmus_api::{KvdbView, Observed, VolumeRuntime};
 use isthmus_catalog::{
     Catalog, DeactivationPlan, DomainRecord, DomainState, NodeRecord, Refusal, VolumeRecord,
 };
@@ -180,14 +180,9 @@ pub fn volume_named<'a>(
 
 /// The nodes that answered just now, with the stores that the catalog knows.
 pub fn answering(catalog: &Catalog, observations: &Observations) -> BTreeSet<NodeId> {
-    // Without its kvdb a node can neither vote nor take volumes over.
-    let has_kvdb = |said: &NodeRuntime| {
-        said.problems
-            .iter()
-            .all(|it| it.kind != NodeProblemKind::KvdbStopped)
-    };
-    let counted = observations
-        .iter()
-        .filter(|(id, seen)| seen.registered(catalog, **id).is_some_and(has_kvdb));
+    let counted = observations.iter().filter(|(id, seen)| {
+        seen.said()
+            .is_some_and(|said| process(catalog, **id, said).takes_part(catalog, **id))
+    });
     counted.map(|(id, _)| *id).collect()
 }

@@ -11,7 +11,7 @@ use crate::api::places::node_named;
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
 use crate::api::{input, links, room};
-use crate::failover::watch::can_serve;
+use crate::reports::can_serve;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;

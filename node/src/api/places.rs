@@ -8,7 +8,7 @@ use crate::api::input;
 use crate::api::modify::{Asked, asked, shown};
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
-use crate::failover::watch::can_serve;
+use crate::reports::can_serve;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};

@@ -134,13 +134,6 @@ pub fn clock_time(ms: u64) -> String {
     format!("{hours:02}:{minutes:02}:{:02} UTC", seconds % 60)
 }
 
-/// `14:02:11.093 UTC`.
-pub fn clock_time_ms(ms: u64) -> String {
-    let to_the_second = clock_time(ms);
-    let clock = to_the_second.trim_end_matches(" UTC");
-    format!("{clock}.{:03} UTC", ms % 1000)
-}
-
 /// All that is known of the replica of `volume` on `node`.
 pub fn replica(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId) -> Replica {
     let state = state(facts, id, volume, node);

@@ -4,8 +4,8 @@
 use crate::cluster::OwnState;
 use crate::cluster::pages::Span;
 use crate::diagnosis;
-use crate::failover::watch::can_serve;
 use crate::peers::SERVICE_PLACING;
+use crate::reports::can_serve;
 use crate::store::space;
 use bytes::Bytes;
 use isthmus_api::NodeProblem;

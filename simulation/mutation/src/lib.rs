@@ -120,11 +120,13 @@ pub enum Mutation {
     ForgetOriginal,
     /// The only voter of kvdb never asks those again that were silent at its start (I13).
     LeadOnAlone,
+    /// A silent site counts as fenced once its grants are no longer renewed, before they have run out (I8).
+    FenceWithoutLease,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 56] = [
+    pub const ALL: [Mutation; 57] = [
         Mutation::AcknowledgeBeforePeers,
         Mutation::ShrinkWithoutCommit,
         Mutation::AcknowledgeDuringShrink,
@@ -181,6 +183,7 @@ impl Mutation {
         Mutation::MarkIdleVolumes,
         Mutation::ForgetOriginal,
         Mutation::LeadOnAlone,
+        Mutation::FenceWithoutLease,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

@@ -63,7 +63,7 @@ impl Simulation {
             return;
         }
         self.summary.forced += 1;
-        self.operator.forget_updates();
+        self.control = None;
         let now = self.schedule.now();
         self.generations.patience_ends = now + self.random.below(PATIENCE);
         for (volume, record) in &before.volumes {

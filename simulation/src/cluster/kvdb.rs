@@ -131,7 +131,7 @@ impl Simulation {
         }
     }
 
-    /// The operator, or whoever leads kvdb, asks for something.
+    /// The operator asks for something.
     pub(super) fn ask_kvdb(&mut self, command: Command) {
         if self.kvdb.replicated.is_some() {
             self.ask_group(command);
@@ -157,7 +157,7 @@ impl Simulation {
         }
     }
 
-    /// What the node that leads kvdb has confirmed of the catalog, for whoever carries domain updates on there.
+    /// What the node that leads kvdb has confirmed of the catalog, for its controllers.
     pub(super) fn leaders_catalog(&mut self) -> Option<Arc<Catalog>> {
         if self.kvdb.replicated.is_some() {
             self.groups_leaders_catalog()

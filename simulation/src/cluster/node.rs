@@ -168,18 +168,6 @@ impl Node {
         self.host.is_some() && self.paused.is_none()
     }
 
-    /// Whether its host says that it serves nothing.
-    pub fn serves_nothing(&self, now: u64) -> bool {
-        self.host.as_ref().is_some_and(|host| {
-            host.status(self.clock.at(now)).iter().all(|status| {
-                matches!(
-                    status.standing,
-                    Standing::Idle | Standing::Following { .. } | Standing::Unable(_)
-                )
-            })
-        })
-    }
-
     /// Takes the process away with its disk, and leaves an empty one.
     pub fn set_host_aside(&mut self) -> Option<Box<SimulatedHost>> {
         let host = self.host.take()?;

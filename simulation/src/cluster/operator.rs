@@ -1,48 +1,19 @@
-//! The operator, who deactivates and activates sites at any time, also the wrong one, also against what was asked just before; and the
-//! domain updates that this begins, each of which ends only with its proof, by the rules of `isthmusd`'s driver.
+//! The operator, who deactivates and activates sites at any time, also the wrong one, also against what was asked just before.
 
+use super::control::LOOK;
 use super::node::{Node, id_of};
-use super::policy::Policy;
 use super::{Event, Simulation};
 use crate::scenario::{WITNESS, Wish};
-use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
-use isthmus_catalog::{
-    Catalog, Command, DomainState, Handover, UpdateAction, UpdateStatus, VolumePolicy,
-};
+use crate::schedule::{MICROSECOND, SECOND};
+use isthmus_catalog::{Catalog, Command, DomainState, VolumePolicy};
 use isthmus_engine::{BLOCK_BYTES, DomainId, Epoch, NodeId, Seq, Standing, VolumeId};
-use std::collections::{BTreeMap, BTreeSet};
-
-const LOOK: u64 = 100 * MILLISECOND;
-/// How long a move lasts.
-const MOVE: u64 = 3 * SECOND;
-
-/// What is known of a domain update under way, on the node that leads kvdb.
-#[derive(Debug)]
-struct Update {
-    revision: u64,
-    ending: BTreeSet<VolumeId>,
-    ending_since: Option<u64>,
-}
+use std::collections::BTreeSet;
 
 /// The operator's side of the cluster.
 #[derive(Debug, Default)]
 pub(super) struct Operator {
-    /// By the update's name.
-    updates: BTreeMap<String, Update>,
-    /// Where each volume is being moved, and since when that is known.
-    moves: BTreeMap<VolumeId, (NodeId, u64)>,
-    /// What is done without it.
-    pub policy: Policy,
     /// Faults are over: everything is to be active.
     pub heals: bool,
-}
-
-impl Operator {
-    /// What was known of domain updates was known of another generation's.
-    pub fn forget_updates(&mut self) {
-        self.updates.clear();
-        self.moves.clear();
-    }
 }
 
 impl Simulation {
@@ -121,23 +92,6 @@ impl Simulation {
         found.map(|(volume, _)| *volume)
     }
 
-    /// What `isthmusd`'s leader does about moves: they end after a while, whatever came of them.
-    fn end_moves(&mut self, catalog: &Catalog) {
-        let now = self.schedule.now();
-        let wanted = &catalog.relocations;
-        self.operator
-            .moves
-            .retain(|volume, (to, _)| wanted.get(volume).is_some_and(|now| now.to == *to));
-        for (volume, relocation) in wanted {
-            let to = relocation.to;
-            let (_, since) = *self.operator.moves.entry(*volume).or_insert((to, now));
-            if now - since >= MOVE {
-                let volume = *volume;
-                self.ask_kvdb(Command::EndRelocation { volume, to });
-            }
-        }
-    }
-
     /// As `isthmusd` asks: where a loss is accepted, it says which of the replicas that are left holds the most.
     fn deactivate(&mut self, domain: DomainId, accept_data_loss: bool) {
         let answering = self.answering();
@@ -198,115 +152,12 @@ impl Simulation {
         answering
     }
 
-    pub(super) fn carry_domain_updates_on(&mut self) {
-        self.schedule.after(LOOK, Event::DomainUpdates);
-        let Some(catalog) = self.leaders_catalog() else {
-            return;
-        };
-        let under_way: Vec<_> = catalog
-            .updates
-            .iter()
-            .filter(|update| {
-                matches!(
-                    update.status,
-                    UpdateStatus::Pending | UpdateStatus::InProgress
-                )
-            })
-            .cloned()
-            .collect();
-        self.operator
-            .updates
-            .retain(|name, _| under_way.iter().any(|update| update.name == *name));
-        for record in under_way {
-            let fresh = Update {
-                revision: catalog.revision,
-                ending: BTreeSet::new(),
-                ending_since: None,
-            };
-            let mut update = self.operator.updates.remove(&record.name).unwrap_or(fresh);
-            let domain = record.domain;
-            let command = match record.action {
-                UpdateAction::Deactivate => {
-                    self.is_fenced(&catalog, domain, &mut update)
-                        .then(|| Command::Deactivated {
-                            domain,
-                            proof: "simulated".to_owned(),
-                        })
-                }
-                UpdateAction::Activate => self
-                    .has_caught_up(domain, update.revision)
-                    .then_some(Command::Activated { domain }),
-            };
-            self.operator.updates.insert(record.name, update);
-            if let Some(command) = command
-                && self.votes_have_moved(&catalog)
-            {
-                self.ask_kvdb(command);
-            }
-        }
-        self.look_after_sites(&catalog);
-        self.end_moves(&catalog);
-        self.name_replicas(&catalog);
+    /// Does what the cluster leaves to an operator.
+    pub(super) fn operator_looks(&mut self, catalog: &Catalog) {
+        self.name_replicas(catalog);
         if self.operator.heals {
-            self.activate_all(&catalog);
+            self.activate_all(catalog);
         }
-    }
-
-    /// The same proof as `node/src/domains/fence.rs`: every node of the domain says that it serves nothing, or a giver of each
-    /// volume outside has acted on the deactivation, and a lease has passed since.
-    fn is_fenced(&self, catalog: &Catalog, domain: DomainId, update: &mut Update) -> bool {
-        let now = self.schedule.now();
-        let inside: Vec<&Node> = (self.nodes.iter())
-            .filter(|node| node.domain == domain)
-            .collect();
-        let acted =
-            |node: &Node| node.answers() && node.reaches_kvdb && node.acted_on >= update.revision;
-        if inside
-            .iter()
-            .all(|node| acted(node) && node.serves_nothing(now))
-        {
-            return true;
-        }
-        let is_inside = |id: NodeId| inside.iter().any(|node| node.id == id);
-        for (volume, record) in &catalog.volumes {
-            if update.ending.contains(volume) {
-                continue;
-            }
-            let opened_elsewhere = record.opened
-                && record
-                    .primary
-                    .is_some_and(|primary| !is_inside(primary.node));
-            let mut givers = record
-                .granted_set
-                .iter()
-                .filter(|replica| !is_inside(replica.node))
-                .peekable();
-            let nobody_gives = givers.peek().is_none();
-            if !opened_elsewhere
-                && record.handover != Handover::Released
-                && !nobody_gives
-                && !givers.any(|replica| self.nodes.by_id(replica.node).is_some_and(acted))
-            {
-                return false;
-            }
-            update.ending.insert(*volume);
-        }
-        let since = *update.ending_since.get_or_insert(now);
-        // The witness leads, by its own clock.
-        let rate =
-            1_000_000u64.saturating_add_signed(self.scenario.world.drift_millionths[WITNESS]);
-        let waited = (now - since) / 1_000 * rate / 1_000;
-        waited >= self.lease_waited_for(catalog).lease_of_giver().as_nanos() as u64
-    }
-
-    fn has_caught_up(&self, domain: DomainId, revision: u64) -> bool {
-        let mut nodes = self
-            .nodes
-            .iter()
-            .filter(|node| node.domain == domain)
-            .peekable();
-        nodes.peek().is_none()
-            || nodes.all(|node| node.answers() && node.reaches_kvdb && node.acted_on >= revision)
     }
 
     fn activate_all(&mut self, catalog: &Catalog) {

@@ -157,8 +157,7 @@ impl Simulation {
         }
         self.originals.clear();
         self.checkers.all_went_back();
-        self.operator.forget_updates();
-        self.policy_begins_anew();
+        self.control = None;
         self.rewind_kvdb(&oldest.catalog);
     }
 

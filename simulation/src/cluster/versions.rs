@@ -6,11 +6,11 @@ use crate::group::Version;
 use crate::scenario::{Micros, VersionsPlan, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
-use isthmus_catalog::{Catalog, Command, Level, NodeReport, starts_counted};
-use isthmus_engine::{NodeId, Settings};
+use isthmus_catalog::{Catalog, Level};
+use isthmus_control::{Detail, level};
+use isthmus_engine::Settings;
 use isthmus_host::Lane;
 use isthmus_host::wire::without_lease;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long it takes an operator to see that a node hears nothing, at most.
@@ -51,16 +51,11 @@ impl Simulation {
         }
     }
 
-    /// The lease that the witness, which leads here, waits for: as `node/src/domains/driver.rs` has it.
-    pub(super) fn lease_waited_for(&self, catalog: &Catalog) -> Settings {
-        let own = match self.scenario.world.versions {
-            None => self.scenario.world.settings(),
-            Some(_) => self.settings_of(self.kvdb.version(WITNESS)),
-        };
-        let longest = catalog.lease_max().unwrap_or_default();
-        Settings {
-            lease: own.lease.max(longest),
-            ..own
+    /// The lease in a node's configuration.
+    pub(super) fn lease_of(&self, member: usize) -> Duration {
+        match self.scenario.world.versions {
+            None => self.scenario.world.settings().lease,
+            Some(_) => self.settings_of(self.kvdb.version(member)).lease,
         }
     }
 
@@ -86,32 +81,16 @@ impl Simulation {
             return;
         };
         let catalog = std::sync::Arc::clone(self.kvdb.catalog());
-        let reports = self.reports(asked, &catalog);
-        if let Err(refusal) = catalog.check_rise(Level::NEWEST, &reports) {
+        let reports = self.reports(asked, Detail::Nodes);
+        let versions = level::versions(&catalog, &reports);
+        if let Err(refusal) = catalog.check_rise(Level::NEWEST, &versions) {
             self.note("operator", || format!("the upgrade goes on: {refusal}"));
             return;
         }
-        let to = catalog.plan_level(&reports).to;
-        let command = Box::new(Command::RaiseLevel { to, reports });
+        let command = Box::new(level::rise(&catalog, &reports));
         let rise = KvdbEvent::Rise { asked, command };
         self.schedule
             .after(late_us * MICROSECOND, Event::Kvdb(rise));
-    }
-
-    /// As `node/src/upgrade.rs` has them: what those say that answer, and whose start is noted.
-    fn reports(&self, asked: usize, catalog: &Catalog) -> BTreeMap<NodeId, NodeReport> {
-        let members = 0..self.scenario.world.nodes();
-        let said = members.filter_map(|member| {
-            let node = NodeId(member as u32 + 1);
-            let record = catalog.nodes.get(&node)?;
-            let (incarnation, starts) = self.kvdb.start_said_to(asked, member)?;
-            let starts = starts_counted(starts);
-            let is_known =
-                record.incarnation == Some(incarnation) && starts_counted(record.starts) == starts;
-            let terms = self.kvdb.version(member).terms();
-            is_known.then_some((node, NodeReport { starts, terms }))
-        });
-        said.collect()
     }
 
     pub(super) fn level_rises(&mut self, catalog: &Catalog) {

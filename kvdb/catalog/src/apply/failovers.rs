@@ -3,7 +3,9 @@
 use super::Outcome;
 use crate::command::Refusal;
 use crate::level::Level;
-use crate::record::{Catalog, FailoverReport, FailoverVolume, VolumeRecord};
+use crate::record::{
+    Catalog, DomainState, FailoverReport, FailoverVolume, UpdateStatus, VolumeRecord,
+};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +33,22 @@ fn nodes(replicas: &BTreeSet<ReplicaId>) -> BTreeSet<NodeId> {
 }
 
 impl Catalog {
+    /// Whether the domain is inactive by a deactivation of the policy's, and not an operator's: only then does the policy take it back.
+    #[must_use]
+    pub fn is_failed_over_by_policy(&self, domain: DomainId) -> bool {
+        let record = self.domains.get(&domain);
+        let is_inactive = record.is_some_and(|record| record.state == DomainState::Inactive);
+        let mut updates = self.updates.iter().rev();
+        let last = updates
+            .find(|update| update.domain == domain)
+            .filter(|update| update.status == UpdateStatus::Successful);
+        is_inactive
+            && last.is_some_and(|update| {
+                let mut reports = self.failovers.iter();
+                reports.any(|report| report.automatic && report.name == update.name)
+            })
+    }
+
     /// Notes what the deactivation of `domain` under this name has changed.
     pub(super) fn report_failover(
         &mut self,

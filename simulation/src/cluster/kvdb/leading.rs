@@ -1,13 +1,17 @@
 //! Which node leads kvdb, and what it hears of the others.
 
+use super::super::node::{Node, id_of};
 use super::super::{Event as Happening, Simulation};
 use super::Event;
-use super::replicated::{Asked, Replicated};
+use super::replicated::Asked;
 use crate::scenario::WITNESS;
-use isthmus_catalog::failover::Hearing;
-use isthmus_catalog::{Catalog, Command};
-use isthmus_engine::{NodeId, Standing, Time, VolumeId};
+use crate::schedule::MILLISECOND;
+use isthmus_catalog::{Catalog, Command, starts_counted};
+use isthmus_control::report::answering;
+use isthmus_control::{Detail, Process, ReplicaReport, Report, Reports, Turn};
+use isthmus_engine::{Epoch, NodeId, Standing, Time, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The node that leads kvdb.
 pub(in super::super) struct Leader {
@@ -16,37 +20,28 @@ pub(in super::super) struct Leader {
     pub life: u64,
     /// Its clock.
     pub now: Time,
-    pub hearing: Hearing,
+    /// The stand-in has none.
+    voters: Option<BTreeSet<NodeId>>,
 }
 
-type Sessions = BTreeMap<NodeId, Option<BTreeSet<NodeId>>>;
-
-fn id_of(member: usize) -> NodeId {
-    NodeId(member as u32 + 1)
-}
-
-impl Replicated {
-    /// The leader, its life, who votes, and the nodes that answer it, each with its sessions.
-    fn leader(&self) -> Option<(usize, u64, BTreeSet<NodeId>, Sessions)> {
-        let leader = self.group.leader()?;
-        let voters = self.group.metrics(leader)?.voters;
-        let answers = |member: &usize| *member == leader || self.group.can_ask(leader, *member);
-        let sessions = (0..self.group.members()).filter(answers).map(|member| {
-            let others = self.group.sessions_of(member).map(id_of);
-            (id_of(member), Some(others.collect()))
-        });
-        Some((leader, self.group.life(leader), voters, sessions.collect()))
+impl Leader {
+    /// Who votes. The stand-in's votes are always where they should be.
+    pub fn voters(&self, catalog: &Catalog, reports: &Reports) -> BTreeSet<NodeId> {
+        let wanted = || catalog.voters(&answering(catalog, reports), &BTreeSet::new());
+        self.voters.clone().unwrap_or_else(wanted)
     }
 }
 
 impl Simulation {
-    /// Who leads kvdb, if anybody does.
-    pub(in super::super) fn leader(&mut self, catalog: &Catalog) -> Option<Leader> {
-        let (member, life, voters, sessions) = match self.kvdb.is_stand_in() {
-            true => self.leader_of_stand_in(),
-            false => self
-                .with_group(|replicated| replicated.leader())
-                .flatten()?,
+    /// Who leads kvdb, if anybody does. The stand-in is where the witness is.
+    pub(in super::super) fn leader(&self) -> Option<Leader> {
+        let (member, life, voters) = match self.kvdb.replicated.as_ref() {
+            None => (WITNESS, 0, None),
+            Some(kvdb) => {
+                let member = kvdb.group.leader()?;
+                let voters = kvdb.group.metrics(member)?.voters;
+                (member, kvdb.group.life(member), Some(voters))
+            }
         };
         let now = self.schedule.now();
         let rate = self.scenario.world.drift_millionths[WITNESS];
@@ -55,60 +50,97 @@ impl Simulation {
             Some(node) => node.clock.at(now),
             None => Time(now / 1_000 * rate / 1_000),
         };
-        let answering = sessions.keys().copied();
-        let answering = answering.filter(|id| self.is_as_kvdb_knows_it(catalog, *id));
-        let answering = answering.collect();
-        let hearing = Hearing {
-            unable: self.unable_replicas(),
-            voters,
-            sessions,
-            answering,
-        };
         Some(Leader {
             member,
             life,
             now,
-            hearing,
+            voters,
         })
     }
 
-    /// Replicas that say that they are not able to serve.
-    fn unable_replicas(&self) -> BTreeSet<(NodeId, VolumeId)> {
+    /// What those say whom a member can ask.
+    pub(in super::super) fn reports(&self, asker: usize, detail: Detail) -> Reports {
         let now = self.schedule.now();
-        let mut unable = BTreeSet::new();
-        for node in self.nodes.iter().filter(|node| node.answers()) {
-            let said = node.host.iter();
-            for status in said.flat_map(|host| host.status(node.clock.at(now))) {
-                if matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_)) {
-                    unable.insert((node.id, status.volume));
-                }
+        let members = 0..self.scenario.world.nodes();
+        let said = members
+            .filter(|member| self.can_ask(asker, *member))
+            .map(|member| {
+                let node = self
+                    .nodes
+                    .get(member)
+                    .filter(|_| detail == Detail::Replicas);
+                let report = Report {
+                    process: self.process_of(member),
+                    heard_at_ms: now / MILLISECOND,
+                    // No run lasts the day after which it matters.
+                    uptime: Duration::ZERO,
+                    terms: Some(self.kvdb.version(member).terms()),
+                    sessions: Some(self.peers_of(member)),
+                    replicas: node.map(|node| replicas(node, now)).unwrap_or_default(),
+                };
+                (id_of(member), report)
+            });
+        said.collect()
+    }
+
+    fn can_ask(&self, asker: usize, member: usize) -> bool {
+        match &self.kvdb.replicated {
+            Some(kvdb) => asker == member || kvdb.group.can_ask(asker, member),
+            None => self
+                .nodes
+                .get(member)
+                .is_none_or(|node| node.answers() && node.reaches_kvdb),
+        }
+    }
+
+    fn process_of(&self, member: usize) -> Process {
+        let node = self.nodes.get(member);
+        let store = node.map_or(&self.witness_store, |node| &node.store);
+        let ((incarnation, starts), applied, has_kvdb) = match &self.kvdb.replicated {
+            None => (
+                (store.incarnation, store.starts),
+                self.kvdb.catalog().revision,
+                true,
+            ),
+            Some(kvdb) => (
+                kvdb.group.started(member),
+                kvdb.group.catalog(member).map_or(0, |it| it.revision),
+                kvdb.group
+                    .metrics(member)
+                    .is_some_and(|it| it.stopped.is_none()),
+            ),
+        };
+        Process {
+            incarnation: Some(incarnation),
+            starts: starts_counted(starts),
+            acted_on_revision: node.map_or(applied, |node| node.acted_on),
+            has_kvdb,
+        }
+    }
+
+    /// Those to which a member believes to have a session.
+    fn peers_of(&self, member: usize) -> BTreeSet<NodeId> {
+        match (&self.kvdb.replicated, self.nodes.get(member)) {
+            (Some(kvdb), _) => kvdb.group.sessions_of(member).map(id_of).collect(),
+            (None, Some(node)) => {
+                let peers = node.sessions.keys().copied();
+                peers.chain([WITNESS]).map(id_of).collect()
             }
+            (None, None) => self
+                .nodes
+                .indexes()
+                .filter(|node| self.can_ask(WITNESS, *node))
+                .map(id_of)
+                .collect(),
         }
-        unable
     }
 
-    /// The stand-in is where the witness is; one node of each domain votes, as it were.
-    fn leader_of_stand_in(&self) -> (usize, u64, BTreeSet<NodeId>, Sessions) {
-        let reaches = |node: usize| self.nodes[node].answers() && self.nodes[node].reaches_kvdb;
-        let reached: BTreeSet<usize> = (self.nodes.indexes())
-            .filter(|node| reaches(*node))
-            .collect();
-        let mut sessions = Sessions::new();
-        for node in &reached {
-            let others = self.nodes[*node].sessions.keys().copied();
-            let others = others.chain([WITNESS]).map(id_of);
-            sessions.insert(id_of(*node), Some(others.collect()));
-        }
-        let others = reached.iter().copied().map(id_of);
-        sessions.insert(id_of(WITNESS), Some(others.collect()));
-        let voters = [0, 1, WITNESS].map(id_of).into();
-        (WITNESS, 0, voters, sessions)
-    }
-
-    /// The node that leads asks for something; the policy hears when that has come to its end.
-    pub(in super::super) fn ask_as_leader(&mut self, member: usize, command: Command) {
+    /// The node that leads asks for something; the turn goes on when that has come to its end.
+    pub(in super::super) fn ask_as_leader(&mut self, member: usize, turn: Turn, command: Command) {
         if !self.kvdb.is_stand_in() {
-            self.propose_at(member, Asked::Policy, command);
+            if !self.propose_at(member, Asked::Control(turn), command) {
+                self.schedule.after(1, Happening::Answered(turn));
+            }
             return;
         }
         let delay = self.kvdb_delay();
@@ -119,6 +151,36 @@ impl Simulation {
             answer,
         };
         self.schedule.after(delay, Happening::Kvdb(apply));
-        self.schedule.after(delay, Happening::PolicyAnswered);
+        self.schedule.after(delay, Happening::Answered(turn));
     }
+}
+
+/// As `node/src/replicas/report.rs` tells them.
+fn replicas(node: &Node, now: u64) -> BTreeMap<VolumeId, ReplicaReport> {
+    let Some(host) = &node.host else {
+        return BTreeMap::new();
+    };
+    let open = host.status(node.clock.at(now)).into_iter().map(|status| {
+        let report = ReplicaReport {
+            epoch: match status.epoch_is_durable {
+                true => status.epoch,
+                false => Epoch::default(),
+            },
+            committed: status.committed,
+            may_serve: matches!(
+                status.standing,
+                Standing::Promoting { .. } | Standing::Serving { .. }
+            ),
+            welcomed: status.welcomed,
+            is_broken: matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_)),
+            has_fault: status.fault.is_some(),
+        };
+        (status.volume, report)
+    });
+    let broken = ReplicaReport {
+        is_broken: true,
+        ..ReplicaReport::default()
+    };
+    let closed = host.closed().keys().map(|volume| (*volume, broken));
+    open.chain(closed).collect()
 }

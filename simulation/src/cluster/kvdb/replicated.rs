@@ -12,7 +12,8 @@ use crate::group::{Group, GroupPlan, MEMBERS_MAX, Output, WiresPlan};
 use crate::scenario::{Scenario, VersionsPlan, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use isthmus_catalog::{Answer, Catalog, Command};
-use isthmus_engine::{Incarnation, NodeId, Proposal, Time, VolumeId};
+use isthmus_control::Turn;
+use isthmus_engine::{Incarnation, Proposal, Time, VolumeId};
 use isthmus_journal::Shape;
 use isthmus_simulated_disk::{Random, Temper};
 use std::collections::BTreeMap;
@@ -50,12 +51,12 @@ pub(super) enum Asked {
         node: usize,
         begun: Time,
     },
-    /// The operator's wishes, and steps of domain updates.
+    /// The operator's wishes.
     Command,
-    /// Whoever carries domain updates on.
+    /// The leader, for its controllers.
     Leader,
-    /// The failover policy.
-    Policy,
+    /// A controller.
+    Control(Turn),
     /// Marks need no answer.
     Nobody,
 }
@@ -213,7 +214,7 @@ impl Replicated {
         self.tokens += 1;
         if matches!(
             asked,
-            Asked::Proposal { .. } | Asked::Command | Asked::Policy
+            Asked::Proposal { .. } | Asked::Command | Asked::Control(_)
         ) {
             self.in_doubt.retain(|_, until| *until > now);
             self.in_doubt.insert(self.tokens, now + DOUBT);
@@ -366,7 +367,7 @@ impl Simulation {
                         let delay = self.random.below(MILLISECOND);
                         self.send_to(node, delay, Input::Answer { volume, done });
                     }
-                    Some(Asked::Policy) => self.operator.policy.is_answered(),
+                    Some(Asked::Control(turn)) => self.schedule.after(1, Happening::Answered(turn)),
                     _ => {}
                 }
             }
@@ -396,11 +397,11 @@ impl Simulation {
                         let still_leads = replicated.group.leader() == Some(member);
                         replicated.leaders_catalog = result.filter(|_| still_leads);
                         if replicated.leaders_catalog.is_none() {
-                            self.policy_begins_anew();
+                            self.leader_doubts();
                         }
                     }
                     Some(
-                        Asked::Proposal { .. } | Asked::Command | Asked::Policy | Asked::Nobody,
+                        Asked::Proposal { .. } | Asked::Command | Asked::Control(_) | Asked::Nobody,
                     )
                     | None => {}
                 }
@@ -526,7 +527,7 @@ impl Simulation {
             replicated.group.stop(index, power_lost);
             let waits = |asked: &Asked| match asked {
                 Asked::Proposal { node, .. } | Asked::Confirm { node, .. } => *node == index,
-                Asked::Command | Asked::Leader | Asked::Policy | Asked::Nobody => false,
+                Asked::Command | Asked::Leader | Asked::Control(_) | Asked::Nobody => false,
             };
             replicated.asked.retain(|_, asked| !waits(asked));
         });
@@ -584,7 +585,7 @@ impl Simulation {
         }
     }
 
-    /// As `node/src/domains/driver.rs` does: whoever leads reads, and acts on what that read has seen.
+    /// As `node/src/control.rs` does: whoever leads reads, and acts on what that read has seen.
     pub(super) fn groups_leaders_catalog(&mut self) -> Option<Arc<Catalog>> {
         let now = self.schedule.now();
         self.with_group(|replicated| {
@@ -600,27 +601,6 @@ impl Simulation {
             seen
         })
         .flatten()
-    }
-
-    /// Whether kvdb's votes are where the catalog wants them.
-    pub(in super::super) fn votes_have_moved(&self, catalog: &Catalog) -> bool {
-        let Some(replicated) = &self.kvdb.replicated else {
-            return true;
-        };
-        let Some(leader) = replicated.group.leader() else {
-            return false;
-        };
-        let Some(metrics) = replicated.group.metrics(leader) else {
-            return false;
-        };
-        let answering = (0..replicated.group.members())
-            .filter(|member| {
-                let reaches = (self.nodes.get(*member)).is_none_or(|node| node.reaches_kvdb);
-                replicated.group.answers(*member) && reaches
-            })
-            .map(|member| NodeId(member as u32 + 1))
-            .collect();
-        catalog.voters(&answering, &metrics.voters) == metrics.voters
     }
 
     fn befall_witness(&mut self, fault: WitnessEnding) {

@@ -240,7 +240,7 @@ impl Simulation {
         }
     }
 
-    /// The operator, or whoever leads kvdb, asks for something.
+    /// The operator asks for something.
     pub(super) fn ask_stand_in(&mut self, command: Command) {
         let delay = self.kvdb_delay();
         self.schedule.after(

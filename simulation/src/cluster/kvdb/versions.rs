@@ -3,7 +3,6 @@
 use super::Kvdb;
 use crate::group::Version;
 use isthmus_catalog::Catalog;
-use isthmus_engine::Incarnation;
 
 impl Kvdb {
     /// Says what a node's next process runs.
@@ -31,13 +30,6 @@ impl Kvdb {
         replicated.is_some_and(|kvdb| {
             kvdb.group.answers(member) && !kvdb.group.version(member).is_released()
         })
-    }
-
-    /// The store and start that a node says to be at, if the other one hears it.
-    pub fn start_said_to(&self, asked: usize, member: usize) -> Option<(Incarnation, u64)> {
-        let group = &self.replicated.as_ref()?.group;
-        let is_heard = asked == member || group.can_ask(asked, member);
-        is_heard.then(|| group.started(member))
     }
 
     /// Checks a catalog in which the level has risen.

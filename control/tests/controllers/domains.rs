@@ -1,11 +1,10 @@
-use crate::api::access::Observations;
-use crate::api::tests::{apply, formed, heard, runtime};
-use crate::domains::step::{Step, UPDATE_TIME_MAX, Update, View};
-use isthmus_api::{VolumeRole, VolumeRuntime};
+use crate::cluster::{apply, formed, report};
 use isthmus_catalog::{
     Answer, Catalog, Command, DomainUpdate, NodeRecord, UpdateEnd, VolumePolicy,
 };
-use isthmus_engine::{DomainId, Incarnation, NodeId, ReplicaId, Time, VolumeId};
+use isthmus_control::domains::step::{Step, UPDATE_TIME_MAX, Update};
+use isthmus_control::{Process, ReplicaReport, Reports, View};
+use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, Time, VolumeId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ const LEASE: Duration = Duration::from_secs(3);
 const START: Time = Time(1_000_000_000_000);
 
 /// a1 serves demo, then site-a is deactivated.
-fn deactivating() -> (Catalog, DomainUpdate) {
+pub fn deactivating() -> (Catalog, DomainUpdate) {
     let mut catalog = formed();
     let policy = VolumePolicy::default();
     let create = Command::CreateVolume {
@@ -73,10 +72,10 @@ fn one_more(catalog: &Catalog, name: &str) -> (NodeId, Box<NodeRecord>) {
     (NodeId(4), Box::new(record))
 }
 
-fn observations(nodes: &[u32]) -> Observations {
+pub fn reports(nodes: &[u32]) -> Reports {
     nodes
         .iter()
-        .map(|node| (NodeId(*node), heard(runtime(*node))))
+        .map(|node| (NodeId(*node), report(*node)))
         .collect()
 }
 
@@ -84,7 +83,7 @@ fn step(
     update: &mut Update,
     catalog: &Catalog,
     record: &DomainUpdate,
-    seen: &Observations,
+    seen: &Reports,
     voters: &[u32],
     after: Duration,
 ) -> Step {
@@ -93,10 +92,9 @@ fn step(
         &View {
             catalog,
             voters: &voters,
-            observations: seen,
+            reports: seen,
             now: START + after,
             now_ms: 1_795_341_840_000 + u64::try_from(after.as_millis()).unwrap(),
-            lease: LEASE,
         },
         record,
     )
@@ -112,14 +110,9 @@ fn waits(step: &Step, word: &str) {
 #[test]
 fn a_dead_sites_fence_is_proven_by_the_lease_from_when_its_giver_had_heard() {
     let (catalog, record) = deactivating();
-    let mut update = Update::new(&catalog, START);
-    let mut seen = observations(&[2, 3]);
-    seen.get_mut(&NodeId(2))
-        .unwrap()
-        .runtime
-        .as_mut()
-        .unwrap()
-        .acted_on_revision = 1;
+    let mut update = Update::new(&catalog, START, LEASE);
+    let mut seen = reports(&[2, 3]);
+    seen.get_mut(&NodeId(2)).unwrap().process.acted_on_revision = 1;
     waits(
         &step(
             &mut update,
@@ -131,7 +124,7 @@ fn a_dead_sites_fence_is_proven_by_the_lease_from_when_its_giver_had_heard() {
         ),
         "b1 must have heard",
     );
-    let seen = observations(&[2, 3]);
+    let seen = reports(&[2, 3]);
     let heard = Duration::from_secs(61);
     waits(
         &step(&mut update, &catalog, &record, &seen, &[2], heard),
@@ -163,19 +156,17 @@ fn proof(step: Step) -> String {
 fn the_proof_says_which_epochs_the_survivors_hold() {
     let (catalog, record) = deactivating();
     let epoch = catalog.volumes[&VolumeId(1)].epoch;
-    let mut update = Update::new(&catalog, START);
-    let mut seen = observations(&[1, 2, 3]);
-    let hold = |seen: &mut Observations, number| {
-        let survivor = seen.get_mut(&NodeId(2)).unwrap().runtime.as_mut().unwrap();
-        survivor.volumes = vec![VolumeRuntime {
-            role: VolumeRole::Secondary,
-            may_serve: false,
-            epoch: (0, number),
-            ..replica()
-        }];
+    let mut update = Update::new(&catalog, START, LEASE);
+    let mut seen = reports(&[1, 2, 3]);
+    let hold = |seen: &mut Reports, number| {
+        let replica = ReplicaReport {
+            epoch: Epoch { number, ..epoch },
+            ..ReplicaReport::default()
+        };
+        seen.get_mut(&NodeId(2)).unwrap().replicas = [(VolumeId(1), replica)].into();
     };
     hold(&mut seen, epoch.number - 1);
-    let look = |update: &mut Update, seen: &Observations| {
+    let look = |update: &mut Update, seen: &Reports| {
         step(update, &catalog, &record, seen, &[2], Duration::ZERO)
     };
     waits(&look(&mut update, &seen), "b1 takes the new epochs");
@@ -191,22 +182,22 @@ fn the_proof_says_which_epochs_the_survivors_hold() {
 #[test]
 fn only_the_word_of_who_kvdb_knows_proves_anything() {
     let (catalog, record) = deactivating();
-    let look = |seen: &Observations, after| {
-        let mut update = Update::new(&catalog, START);
+    let look = |seen: &Reports, after| {
+        let mut update = Update::new(&catalog, START, LEASE);
         step(&mut update, &catalog, &record, seen, &[2], Duration::ZERO);
         step(&mut update, &catalog, &record, seen, &[2], after)
     };
     let of_another_store = |node: u32| {
-        let mut runtime = runtime(node);
-        runtime.incarnation = Incarnation(77).to_string();
-        heard(runtime)
+        let mut report = report(node);
+        report.process.incarnation = Some(Incarnation(77));
+        report
     };
     // Another process than the one that served says that it serves nothing.
-    let mut seen = observations(&[1, 2, 3]);
+    let mut seen = reports(&[1, 2, 3]);
     seen.insert(NodeId(1), of_another_store(1));
     waits(&look(&seen, Duration::ZERO), "run out");
     // Another one than the giver says that it has acted: on some other cluster's news, perhaps.
-    let mut seen = observations(&[2, 3]);
+    let mut seen = reports(&[2, 3]);
     seen.insert(NodeId(2), of_another_store(2));
     waits(&look(&seen, LEASE * 2), "b1 must have heard");
 }
@@ -220,9 +211,9 @@ fn time_proves_nothing_of_a_node_that_never_registered() {
         record: record_of,
     };
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
-    let seen = observations(&[1, 2, 3]);
+    let seen = reports(&[1, 2, 3]);
     let look = |catalog: &Catalog| {
-        let mut update = Update::new(catalog, START);
+        let mut update = Update::new(catalog, START, LEASE);
         step(&mut update, catalog, &record, &seen, &[2], Duration::ZERO);
         step(&mut update, catalog, &record, &seen, &[2], LEASE * 2)
     };
@@ -254,12 +245,12 @@ fn a_silent_primary_elsewhere_may_still_take_what_the_domains_nodes_forward() {
         apply(&mut catalog, 21, promote),
         Answer::Refused(_)
     ));
-    let look = |seen: &Observations| {
-        let mut update = Update::new(&catalog, START);
+    let look = |seen: &Reports| {
+        let mut update = Update::new(&catalog, START, LEASE);
         step(&mut update, &catalog, &record, seen, &[2], Duration::ZERO)
     };
-    waits(&look(&observations(&[1, 3])), "b1 must have heard");
-    let is_done = look(&observations(&[1, 2, 3]));
+    waits(&look(&reports(&[1, 3])), "b1 must have heard");
+    let is_done = look(&reports(&[1, 2, 3]));
     assert!(matches!(is_done, Step::End(_)), "{is_done:?}");
 }
 
@@ -268,46 +259,29 @@ fn a_site_whose_node_was_declared_off_needs_no_wait() {
     let (mut catalog, record) = deactivating();
     let fence = Command::FenceNode { node: NodeId(1) };
     assert_eq!(apply(&mut catalog, 20, fence), Answer::Done);
-    let mut update = Update::new(&catalog, START);
-    let seen = observations(&[2, 3]);
+    let mut update = Update::new(&catalog, START, LEASE);
+    let seen = reports(&[2, 3]);
     let done = step(&mut update, &catalog, &record, &seen, &[2], Duration::ZERO);
     assert_eq!(proof(done), "a1 is off, as an operator said");
 }
 
 /// a1's, as it serves.
-fn replica() -> VolumeRuntime {
-    VolumeRuntime {
-        volume: VolumeId(1).0,
-        epoch: (0, 1),
-        role: VolumeRole::Primary,
+fn replica() -> ReplicaReport {
+    ReplicaReport {
         may_serve: true,
-        committed_seq: 0,
-        last_epoch: (0, 0),
-        last_seq: 0,
-        whole: true,
-        moved_bytes: 0,
-        clients: 1,
-        welcomed: false,
-        absent: Vec::new(),
-        reason: String::new(),
-        frozen_since_ms: None,
-        grants: Vec::new(),
-        disk: isthmus_api::DiskState::default(),
+        ..ReplicaReport::default()
     }
 }
 
 #[test]
 fn a_site_that_says_that_it_serves_nothing_needs_no_wait() {
     let (catalog, record) = deactivating();
-    let mut update = Update::new(&catalog, START);
-    let mut seen = observations(&[1, 2, 3]);
+    let mut update = Update::new(&catalog, START, LEASE);
+    let mut seen = reports(&[1, 2, 3]);
     seen.get_mut(&NodeId(1))
         .unwrap()
-        .runtime
-        .as_mut()
-        .unwrap()
-        .volumes
-        .push(replica());
+        .replicas
+        .insert(VolumeId(1), replica());
     waits(
         &step(&mut update, &catalog, &record, &seen, &[2], Duration::ZERO),
         "run out",
@@ -316,7 +290,7 @@ fn a_site_that_says_that_it_serves_nothing_needs_no_wait() {
         &mut update,
         &catalog,
         &record,
-        &observations(&[1, 2, 3]),
+        &reports(&[1, 2, 3]),
         &[2],
         Duration::ZERO,
     );
@@ -335,24 +309,22 @@ fn a_diskless_node_holds_no_fence_up_once_those_who_could_serve_it_have_heard() 
         record: record_of,
     };
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
-    let heard_of_it = |seen: &mut Observations, node: u32, revision| {
-        let observation = seen.get_mut(&NodeId(node)).unwrap();
-        observation.runtime.as_mut().unwrap().acted_on_revision = revision;
+    let heard_of_it = |seen: &mut Reports, node: u32, revision| {
+        let report = seen.get_mut(&NodeId(node)).unwrap();
+        report.process.acted_on_revision = revision;
     };
-    let look = |seen: &Observations| {
-        let mut update = Update::new(&catalog, START);
+    let look = |seen: &Reports| {
+        let mut update = Update::new(&catalog, START, LEASE);
         step(&mut update, &catalog, &record, seen, &[2], Duration::ZERO)
     };
     // The diskless node is silent, and the primary at the other site has not heard: it may take its requests still.
-    let mut seen = observations(&[1, 2, 3]);
+    let mut seen = reports(&[1, 2, 3]);
     heard_of_it(&mut seen, 2, 1);
     waits(&look(&seen), "b1 must have heard");
     heard_of_it(&mut seen, 2, u64::MAX);
     assert!(matches!(look(&seen), Step::End(_)), "{:?}", look(&seen));
     // It says itself that it has acted: what it sent before may still be taken there.
-    let mut worker = runtime(1);
-    worker.node = 4;
-    seen.insert(NodeId(4), heard(worker));
+    seen.insert(NodeId(4), report(4));
     heard_of_it(&mut seen, 2, 1);
     waits(&look(&seen), "b1 must have heard");
     heard_of_it(&mut seen, 2, u64::MAX);
@@ -374,17 +346,14 @@ fn a_node_with_a_store_holds_a_fence_up_while_what_it_forwards_may_be_served() {
         starts: 1,
     };
     assert_eq!(apply(&mut catalog, 21, started), Answer::Done);
-    let mut seen = observations(&[1, 2, 3]);
-    let mut beside = runtime(1);
-    beside.node = 4;
-    beside.incarnation = Incarnation(4).to_string();
-    seen.insert(NodeId(4), heard(beside));
-    let hears = |seen: &mut Observations, revision| {
-        let observation = seen.get_mut(&NodeId(2)).unwrap();
-        observation.runtime.as_mut().unwrap().acted_on_revision = revision;
+    let mut seen = reports(&[1, 2, 3]);
+    seen.insert(NodeId(4), report(4));
+    let hears = |seen: &mut Reports, revision| {
+        let report = seen.get_mut(&NodeId(2)).unwrap();
+        report.process.acted_on_revision = revision;
     };
-    let look = |seen: &Observations| {
-        let mut update = Update::new(&catalog, START);
+    let look = |seen: &Reports| {
+        let mut update = Update::new(&catalog, START, LEASE);
         step(&mut update, &catalog, &record, seen, &[2], Duration::ZERO)
     };
     hears(&mut seen, 1);
@@ -402,23 +371,22 @@ fn who_can_serve_nothing_holds_no_update_up() {
         record: record_of,
     };
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
-    let look = |catalog: &Catalog, record: &DomainUpdate, change: fn(&mut Observations)| {
-        let mut update = Update::new(catalog, START);
-        let mut seen = observations(&[1, 2, 3]);
+    let look = |catalog: &Catalog, record: &DomainUpdate, change: fn(&mut Reports)| {
+        let mut update = Update::new(catalog, START, LEASE);
+        let mut seen = reports(&[1, 2, 3]);
         change(&mut seen);
         step(&mut update, catalog, record, &seen, &[2], Duration::ZERO)
     };
-    fn said(seen: &mut Observations, node: u32) -> &mut isthmus_api::NodeRuntime {
-        let runtime = seen.get_mut(&NodeId(node)).unwrap().runtime.as_mut();
-        runtime.unwrap()
+    fn said(seen: &mut Reports, node: u32) -> &mut Process {
+        &mut seen.get_mut(&NodeId(node)).unwrap().process
     }
     // The witness has stopped to follow kvdb, or a new disk is in a node that has not registered with it.
-    let witness_is_late = |seen: &mut Observations| said(seen, 3).acted_on_revision = 1;
+    let witness_is_late = |seen: &mut Reports| said(seen, 3).acted_on_revision = 1;
     let is_done = look(&catalog, &record, witness_is_late);
     assert!(matches!(is_done, Step::End(_)), "{is_done:?}");
-    let is_new = |seen: &mut Observations| {
+    let is_new = |seen: &mut Reports| {
         said(seen, 2).acted_on_revision = 1;
-        said(seen, 2).incarnation = "77".to_owned();
+        said(seen, 2).incarnation = Some(Incarnation(77));
     };
     let is_done = look(&catalog, &record, is_new);
     assert!(matches!(is_done, Step::End(_)), "{is_done:?}");
@@ -427,8 +395,8 @@ fn who_can_serve_nothing_holds_no_update_up() {
 #[test]
 fn a_deactivation_is_not_done_before_the_votes_have_moved() {
     let (catalog, record) = deactivating();
-    let mut update = Update::new(&catalog, START);
-    let seen = observations(&[1, 2, 3]);
+    let mut update = Update::new(&catalog, START, LEASE);
+    let seen = reports(&[1, 2, 3]);
     waits(
         &step(
             &mut update,
@@ -484,30 +452,25 @@ fn an_activation_waits_for_a_node_that_has_caught_up_and_for_the_votes() {
         },
     );
     let record = catalog.updates.back().unwrap().clone();
-    let mut update = Update::new(&catalog, START);
+    let mut update = Update::new(&catalog, START, LEASE);
     waits(
         &step(
             &mut update,
             &catalog,
             &record,
-            &observations(&[2, 3]),
+            &reports(&[2, 3]),
             &[2],
             Duration::ZERO,
         ),
         "start a1",
     );
-    let mut seen = observations(&[1, 2, 3]);
-    seen.get_mut(&NodeId(1))
-        .unwrap()
-        .runtime
-        .as_mut()
-        .unwrap()
-        .acted_on_revision = 1;
+    let mut seen = reports(&[1, 2, 3]);
+    seen.get_mut(&NodeId(1)).unwrap().process.acted_on_revision = 1;
     waits(
         &step(&mut update, &catalog, &record, &seen, &[2], Duration::ZERO),
         "a1 catches up",
     );
-    let seen = observations(&[1, 2, 3]);
+    let seen = reports(&[1, 2, 3]);
     waits(
         &step(&mut update, &catalog, &record, &seen, &[2], Duration::ZERO),
         "votes move",
@@ -532,8 +495,8 @@ fn an_activation_does_not_wait_for_the_votes_of_nodes_that_do_not_answer() {
     apply(&mut catalog, 14, Command::Deactivated { domain, proof });
     apply(&mut catalog, 15, Command::Activate { domain });
     let record = catalog.updates.back().unwrap().clone();
-    let mut update = Update::new(&catalog, START);
-    let seen = observations(&[1, 3]);
+    let mut update = Update::new(&catalog, START, LEASE);
+    let seen = reports(&[1, 3]);
     let mut vote = |voters: &[u32]| {
         let after = Duration::from_secs(1);
         step(&mut update, &catalog, &record, &seen, voters, after)

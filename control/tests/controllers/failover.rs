@@ -1,9 +1,9 @@
-use super::watch::{GOAL_SILENCE_MAX, RELOCATION_TIME_MAX, View, Watch};
-use crate::api::access::Observations;
-use crate::api::tests::{NODES, apply, formed, heard, runtime};
-use isthmus_api::{VolumeRole, VolumeRuntime};
-use isthmus_catalog::failover::{Findings, Policy};
+use crate::cluster::{NODES, apply, formed, report};
 use isthmus_catalog::{Answer, Catalog, Command, NodeRecord, VolumePolicy};
+use isthmus_control::moves::{GOAL_SILENCE_MAX, Moves, RELOCATION_TIME_MAX};
+use isthmus_control::policy::Sites;
+use isthmus_control::positions::Positions;
+use isthmus_control::{Controller, Findings, Policy, ReplicaReport, Reports, View};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, Time, VolumeId};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,8 +24,9 @@ const MANUAL: Policy = Policy {
 /// A cluster whose volume `demo` is served by a1.
 struct World {
     catalog: Catalog,
-    watch: Watch,
-    seen: Observations,
+    sites: Option<Sites>,
+    moves: Moves,
+    seen: Reports,
     voters: BTreeSet<NodeId>,
     requests: u64,
 }
@@ -41,8 +42,9 @@ impl World {
     fn new() -> World {
         let mut world = World {
             catalog: formed(),
-            watch: Watch::default(),
-            seen: Observations::new(),
+            sites: None,
+            moves: Moves::new(RELOCATION_TIME_MAX),
+            seen: Reports::new(),
             voters: NODES.map(|(id, ..)| NodeId(id)).into(),
             requests: 100,
         };
@@ -81,51 +83,43 @@ impl World {
     /// These nodes answer, and have sessions with each other.
     fn answer(&mut self, nodes: &[u32]) {
         self.seen.clear();
-        for (id, ..) in NODES {
-            let mut observation = heard(runtime(id));
-            observation.answers = nodes.contains(&id);
-            if let Some(runtime) = &mut observation.runtime {
-                let others = nodes.iter().copied().filter(|other| *other != id);
-                runtime.sessions = Some(others.collect());
-            }
-            self.seen.insert(NodeId(id), observation);
+        for id in nodes {
+            let mut report = report(*id);
+            let others = nodes.iter().copied().filter(|other| other != id);
+            report.sessions = Some(others.map(NodeId).collect());
+            self.seen.insert(NodeId(*id), report);
         }
     }
 
-    fn volume(&mut self, node: u32, change: impl FnOnce(&mut VolumeRuntime)) {
-        let observation = self.seen.get_mut(&NodeId(node)).unwrap();
-        let mut volume = VolumeRuntime {
-            volume: 1,
-            epoch: (0, 2),
-            role: VolumeRole::Secondary,
-            may_serve: false,
-            committed_seq: 0,
-            last_epoch: (0, 0),
-            last_seq: 0,
-            whole: true,
-            clients: 0,
-            welcomed: false,
-            absent: Vec::new(),
-            moved_bytes: 0,
-            reason: String::new(),
-            frozen_since_ms: None,
-            grants: Vec::new(),
-            disk: isthmus_api::DiskState::default(),
-        };
-        change(&mut volume);
-        observation.runtime.as_mut().unwrap().volumes = vec![volume];
+    fn volume(&mut self, node: u32, change: impl FnOnce(&mut ReplicaReport)) {
+        let replicas = &mut self.seen.get_mut(&NodeId(node)).unwrap().replicas;
+        change(replicas.entry(VolumeId(1)).or_default());
     }
 
+    /// The commands and notes of all three controllers. The policy is that of the first look.
     fn look(&mut self, after: Duration, policy: Policy) -> Findings {
-        let answering = crate::api::facts::answering(&self.catalog, &self.seen);
         let view = View {
             catalog: &self.catalog,
             voters: &self.voters,
-            observations: &self.seen,
-            answering: &answering,
+            reports: &self.seen,
             now: START + after,
+            now_ms: 0,
         };
-        self.watch.look(&view, policy)
+        let sites = self.sites.get_or_insert_with(|| Sites::new(policy));
+        let controllers: [&mut dyn Controller; 3] = [sites, &mut self.moves, &mut Positions];
+        let mut all = Findings::default();
+        for controller in controllers {
+            if controller.needs(view.catalog).is_none() {
+                continue;
+            }
+            let mut findings = controller.look(&view);
+            if findings == Findings::again_after(Duration::ZERO) {
+                findings = controller.look(&view);
+            }
+            all.commands.extend(findings.commands);
+            all.notes.extend(findings.notes);
+        }
+        all
     }
 
     fn is_idle(&mut self, after: Duration) -> bool {
@@ -167,9 +161,9 @@ fn a_site_that_the_witness_hears_is_left_alone() {
     let mut world = World::new();
     world.answer(&[2, 3]);
     // It says so, or its version does not say what it hears.
-    for sessions in [Some(vec![1, 2]), None] {
+    for sessions in [Some([1, 2].map(NodeId).into()), None] {
         let witness = world.seen.get_mut(&NodeId(3)).unwrap();
-        witness.runtime.as_mut().unwrap().sessions = sessions;
+        witness.sessions = sessions;
         assert!(world.is_idle(Duration::ZERO));
         assert!(world.is_idle(AFTER * 10));
     }
@@ -188,14 +182,13 @@ fn a_site_of_which_only_a_diskless_node_is_left_is_lost_unless_that_one_hears_th
         record: Box::new(worker),
     });
     world.answer(&[2, 3]);
-    let mut worker = runtime(1);
-    worker.node = 4;
-    worker.sessions = Some(vec![1, 2, 3]);
-    world.seen.insert(NodeId(4), heard(worker));
+    let mut worker = report(4);
+    worker.sessions = Some([1, 2, 3].map(NodeId).into());
+    world.seen.insert(NodeId(4), worker);
     assert!(world.is_idle(Duration::ZERO));
     assert!(world.is_idle(AFTER * 10));
     let worker = world.seen.get_mut(&NodeId(4)).unwrap();
-    worker.runtime.as_mut().unwrap().sessions = Some(vec![2, 3]);
+    worker.sessions = Some([2, 3].map(NodeId).into());
     assert!(world.is_idle(AFTER * 20));
     assert!(fails_over(&world.look(AFTER * 21, AUTOMATIC)));
 }
@@ -218,7 +211,7 @@ fn a_sign_of_life_and_a_new_leader_start_the_time_anew() {
     world.answer(&[2, 3]);
     assert!(world.is_idle(AFTER / 2 + Duration::from_secs(1)));
     assert!(world.is_idle(AFTER));
-    world.watch = Watch::default();
+    world.sites = None;
     assert!(world.is_idle(AFTER * 2));
     assert!(fails_over(&world.look(AFTER * 3, AUTOMATIC)));
 }
@@ -248,11 +241,11 @@ fn a_site_that_alone_has_the_writes_is_left_alone_and_that_is_said_once() {
 fn a_site_is_left_alone_while_the_other_ones_replica_can_not_serve() {
     let mut world = World::new();
     world.answer(&[2, 3]);
-    world.volume(2, |volume| volume.role = VolumeRole::Unable);
+    world.volume(2, |volume| volume.is_broken = true);
     assert!(world.is_idle(Duration::ZERO));
     let findings = world.look(AFTER, AUTOMATIC);
     assert!(findings.commands.is_empty() && findings.notes.len() == 1);
-    world.volume(2, |volume| volume.role = VolumeRole::Secondary);
+    world.volume(2, |volume| volume.is_broken = false);
     assert_eq!(world.look(AFTER, AUTOMATIC).commands.len(), 1);
 }
 
@@ -319,9 +312,7 @@ fn a_site_comes_back_with_the_nodes_that_can_hold_its_volumes() {
     });
     // a2 holds nothing of demo: with it alone the site would lack a replica.
     world.answer(&[2, 3]);
-    let mut a2 = runtime(1);
-    a2.node = 4;
-    world.seen.insert(NodeId(4), heard(a2));
+    world.seen.insert(NodeId(4), report(4));
     assert!(world.is_idle(Duration::ZERO));
     assert!(world.is_idle(AFTER * 2));
     // a1 does, and needs nobody beside it.
@@ -343,7 +334,7 @@ fn a_failovers_report_gets_the_positions_of_the_survivors() {
         answering: [NodeId(2), NodeId(3)].into(),
     });
     assert!(world.look(Duration::ZERO, MANUAL).commands.is_empty());
-    world.volume(2, |volume| volume.committed_seq = 7);
+    world.volume(2, |volume| volume.committed.0 = 7);
     let findings = world.look(Duration::ZERO, MANUAL);
     let [(command @ Command::NoteFailover { positions, .. }, _)] = &findings.commands[..] else {
         panic!("{findings:?}")
@@ -401,7 +392,7 @@ fn a_move_to_a_silent_node_is_off() {
 #[test]
 fn a_move_to_a_replica_that_can_not_serve_is_off() {
     let mut world = moving();
-    world.volume(2, |volume| volume.role = VolumeRole::Unable);
+    world.volume(2, |volume| volume.is_broken = true);
     assert!(world.is_idle(Duration::ZERO));
     let findings = world.look(GOAL_SILENCE_MAX, MANUAL);
     assert!(ends_move(&findings, "can't serve"), "{findings:?}");

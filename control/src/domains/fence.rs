@@ -10,12 +10,11 @@
 //!
 //! The proof is shown with what the survivors hold: the newer epochs by which whatever the domain's nodes still send is refused (I4).
 
-use crate::api::access::Observations;
-use crate::api::replicas::clock_time_ms;
-use crate::domains::step::View;
-use isthmus_api::{NodeRuntime, VolumeRole};
+use crate::controller::View;
+use crate::report::Report;
 use isthmus_catalog::{Catalog, DomainRole, Handover, VolumeRecord};
 use isthmus_engine::{DomainId, Epoch, NodeId, Time, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -42,6 +41,8 @@ impl FenceProof {
 pub struct Fence {
     /// The catalog's revision when this leader saw the deactivation: at least that of its commit.
     revision: u64,
+    /// For how long this leader's own grants last.
+    lease: Duration,
     /// Volumes for which only the lease has to run out.
     ending: BTreeSet<VolumeId>,
     /// Since when that is so for all volumes.
@@ -52,9 +53,10 @@ pub struct Fence {
 
 impl Fence {
     /// Begins to prove the fence of a deactivation that was seen at this revision.
-    pub fn new(revision: u64) -> Fence {
+    pub fn new(revision: u64, lease: Duration) -> Fence {
         Fence {
             revision,
+            lease,
             ending: BTreeSet::new(),
             ending_since: None,
             proven_since: None,
@@ -66,7 +68,7 @@ impl Fence {
     /// # Errors
     /// What the proof waits for, in words.
     pub fn prove(&mut self, view: &View<'_>, domain: DomainId) -> Result<FenceProof, String> {
-        let (catalog, observations) = (view.catalog, view.observations);
+        let catalog = view.catalog;
         let Some(record) = catalog.domains.get(&domain) else {
             return Err("the domain is unknown".to_owned());
         };
@@ -75,7 +77,7 @@ impl Fence {
                 text: "a witness serves nothing".to_owned(),
             });
         }
-        self.check_forwarders(catalog, domain, observations)?;
+        self.check_forwarders(view, domain)?;
         let nodes: BTreeSet<NodeId> = catalog.nodes_with_store(domain).map(|(id, _)| id).collect();
         let (mut ends, mut silent) = (Vec::new(), Vec::new());
         for node in &nodes {
@@ -100,12 +102,11 @@ impl Fence {
         if view.catalog.declared_off.contains(&node) {
             return Some(format!("{name} is off, as an operator said"));
         }
-        let observation = view.observations.get(&node)?;
-        let runtime = observation.registered(view.catalog, node)?;
-        let serves_nothing = runtime.acted_on_revision >= self.revision
-            && runtime.volumes.iter().all(|volume| !volume.may_serve);
+        let report = view.registered(node)?;
+        let serves_nothing = report.process.acted_on_revision >= self.revision
+            && report.replicas.values().all(|replica| !replica.may_serve);
         serves_nothing.then(|| {
-            let at = clock_time_ms(observation.heard_at_ms.unwrap_or(view.now_ms));
+            let at = clock_time_ms(report.heard_at_ms);
             format!("{name} said at {at} that it serves nothing")
         })
     }
@@ -123,12 +124,17 @@ impl Fence {
             if self.ending.contains(id) {
                 continue;
             }
-            self.check_givers(catalog, volume, nodes, view.observations)?;
+            self.check_givers(view, volume, nodes)?;
             self.ending.insert(*id);
         }
         let since = *self.ending_since.get_or_insert(view.now);
+        // Whoever serves in the domain may have a longer one than this node.
+        let lease = self.lease.max(catalog.lease_max().unwrap_or_default());
         // The giver's clock may be 1 % slower than the holder's: the bound on drift that the design states.
-        let wait = view.lease + view.lease / 100;
+        let wait = match Mutation::FenceWithoutLease.is_on() {
+            true => Duration::ZERO,
+            false => lease + lease / 100,
+        };
         let waited = view.now.since(since);
         if waited < wait {
             return Err(format!(
@@ -160,10 +166,10 @@ impl Fence {
             .iter()
             .filter(|(id, _)| !nodes.contains(id) && view.catalog.in_active_domain(**id));
         for (id, node) in outside {
-            let observation = view.observations.get(id);
-            let runtime = observation.and_then(|seen| seen.registered(view.catalog, *id));
-            let Some(runtime) = runtime else { continue };
-            let (epochs, is_late) = epochs_of(view.catalog, runtime);
+            let Some(report) = view.registered(*id) else {
+                continue;
+            };
+            let (epochs, is_late) = epochs_of(view.catalog, report);
             if is_late && !is_over {
                 return Err(format!("{} takes the new epochs", node.name));
             }
@@ -176,12 +182,8 @@ impl Fence {
 
     /// Whether nobody outside of the domain takes requests any more that its nodes forward. What they forward to a primary in the domain ends
     /// with that one's right; a primary outside sends their clients away when it acts on the deactivation.
-    fn check_forwarders(
-        &self,
-        catalog: &Catalog,
-        domain: DomainId,
-        observations: &Observations,
-    ) -> Result<(), String> {
+    fn check_forwarders(&self, view: &View<'_>, domain: DomainId) -> Result<(), String> {
+        let catalog = view.catalog;
         let is_forwarded = |volume: &VolumeRecord| {
             let mut nodes = catalog.nodes.iter();
             // What such a node says of itself does not count: what it sent before may be on its way.
@@ -200,9 +202,8 @@ impl Fence {
             .filter(|(id, record)| **id != domain && record.role == DomainRole::Data);
         let mut outside = data_domains.flat_map(|(id, _)| catalog.nodes_with_store(*id));
         let may_take_them = |node: NodeId| {
-            let observation = observations.get(&node);
-            match observation.and_then(|seen| seen.registered(catalog, node)) {
-                Some(runtime) => runtime.acted_on_revision < self.revision,
+            match view.registered(node) {
+                Some(report) => report.process.acted_on_revision < self.revision,
                 // Who says nothing may serve on what it is the primary of.
                 None => {
                     let serves = |volume: &&VolumeRecord| {
@@ -221,11 +222,11 @@ impl Fence {
     /// Whether no grant for a primary in the domain is renewed any more.
     fn check_givers(
         &self,
-        catalog: &Catalog,
+        view: &View<'_>,
         volume: &VolumeRecord,
         nodes: &BTreeSet<NodeId>,
-        observations: &Observations,
     ) -> Result<(), String> {
+        let catalog = view.catalog;
         let opened_elsewhere = volume.opened
             && volume
                 .primary
@@ -242,10 +243,9 @@ impl Fence {
             return Ok(()); // The set lay in the domain: its primary needed kvdb's grant, which ended with the commit.
         }
         let acted = |node: NodeId| {
-            let observation = observations.get(&node);
-            let runtime = observation.and_then(|seen| seen.registered(catalog, node));
+            let report = view.registered(node);
             catalog.declared_off.contains(&node)
-                || runtime.is_some_and(|runtime| runtime.acted_on_revision >= self.revision)
+                || report.is_some_and(|report| report.process.acted_on_revision >= self.revision)
         };
         if givers.clone().any(|replica| acted(replica.node)) {
             return Ok(());
@@ -283,18 +283,16 @@ fn check_known(catalog: &Catalog, silent: &[NodeId]) -> Result<(), String> {
 }
 
 /// The epochs that a node's replicas hold, with how many volumes are at each; and whether one that takes part is not at the newest yet.
-fn epochs_of(catalog: &Catalog, runtime: &NodeRuntime) -> (BTreeMap<Epoch, usize>, bool) {
+fn epochs_of(catalog: &Catalog, report: &Report) -> (BTreeMap<Epoch, usize>, bool) {
     let (mut epochs, mut is_late) = (BTreeMap::new(), false);
-    for volume in &runtime.volumes {
-        let Some(record) = catalog.volumes.get(&VolumeId(volume.volume)) else {
+    for (volume, replica) in &report.replicas {
+        let Some(record) = catalog.volumes.get(volume) else {
             continue;
         };
-        let (generation, number) = volume.epoch;
-        let epoch = Epoch { generation, number };
-        if epoch >= record.epoch {
-            *epochs.entry(epoch).or_default() += 1;
+        if replica.epoch >= record.epoch {
+            *epochs.entry(replica.epoch).or_default() += 1;
         } else {
-            is_late |= !matches!(volume.role, VolumeRole::Unable | VolumeRole::Stopped);
+            is_late |= !replica.is_broken;
         }
     }
     (epochs, is_late)
@@ -312,4 +310,10 @@ fn listed(epochs: &BTreeMap<Epoch, usize>) -> String {
     };
     let listed: Vec<String> = epochs.iter().map(words).collect();
     listed.join(" and ")
+}
+
+/// `14:02:11.093 UTC`.
+fn clock_time_ms(ms: u64) -> String {
+    let (hours, minutes, seconds) = (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1000 % 60);
+    format!("{hours:02}:{minutes:02}:{seconds:02}.{:03} UTC", ms % 1000)
 }

@@ -1,19 +1,25 @@
-//! The failover policy: which sites kvdb's leader gives up, and takes back, without an operator. Pure: it is told what the nodes hear of each
-//! other, and says what to ask of kvdb.
+//! The failover policy: which sites kvdb's leader gives up, and takes back, without an operator.
+//!
+//! ```text
+//! nobody has heard any node of a data domain for `after` ──▶ FailOver ──▶ (as every deactivation: `domains`)
+//! it was failed over so, and its nodes answer for `after` ──▶ Activate, where `auto_activate` says so
+//! ```
 //!
 //! Nothing here is needed for safety: a failover is a deactivation like any other, refused by kvdb where a volume would lose anything, and its
-//! fence is proven the same way. A new leader counts every time anew, with a new [`Watch`].
+//! fence is proven the same way. A new leader counts every time anew.
 
-use crate::command::Command;
-use crate::plan::DeactivationPlan;
-use crate::record::{Catalog, DomainRole, DomainState, UpdateStatus};
-use isthmus_engine::{DomainId, NodeId, Time, VolumeId};
+use crate::controller::{Controller, Detail, Findings, View};
+use crate::report::ReplicaReport;
+use isthmus_catalog::{Catalog, Command, DeactivationPlan, DomainRole, DomainState};
+use isthmus_engine::{DomainId, NodeId, Time};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+const PERIOD: Duration = Duration::from_millis(200);
+
 /// What the policy says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
     /// Whether a lost data domain is deactivated without an operator.
     pub automatic: bool,
@@ -23,31 +29,12 @@ pub struct Policy {
     pub auto_activate: bool,
 }
 
-/// What is known of the nodes now, on the one that leads kvdb.
-#[derive(Clone, Debug, Default)]
-pub struct Hearing {
-    /// Who votes in kvdb.
-    pub voters: BTreeSet<NodeId>,
-    /// The nodes that answer, each with those to which it has a session; `None` where it does not say.
-    pub sessions: BTreeMap<NodeId, Option<BTreeSet<NodeId>>>,
-    /// Those of them that answer with the stores that kvdb counts on.
-    pub answering: BTreeSet<NodeId>,
-    /// Replicas that say that they are not able to serve.
-    pub unable: BTreeSet<(NodeId, VolumeId)>,
-}
-
-/// What to do, and what to tell people.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Findings {
-    /// For kvdb, each with the reason.
-    pub commands: Vec<(Command, String)>,
-    /// For the log.
-    pub notes: Vec<String>,
-}
-
-/// What this leader has seen so far.
+/// Carries the policy out.
 #[derive(Debug, Default)]
-pub struct Watch {
+pub struct Sites {
+    policy: Policy,
+    /// Whether an active site was silent at the last look: only then do replicas matter.
+    is_one_silent: bool,
     /// Since when nobody has heard any node of a domain.
     silent: BTreeMap<DomainId, Time>,
     /// Since when enough nodes of a domain answer to hold its replicas.
@@ -56,38 +43,44 @@ pub struct Watch {
     kept: BTreeMap<DomainId, String>,
 }
 
-impl Watch {
-    /// Looks again, at `now` of this machine.
-    pub fn look(
-        &mut self,
-        catalog: &Catalog,
-        hearing: &Hearing,
-        now: Time,
-        policy: Policy,
-    ) -> Findings {
-        let mut findings = Findings::default();
-        if policy.automatic {
-            self.look_for_lost_domains(catalog, hearing, now, policy, &mut findings);
+impl Controller for Sites {
+    fn needs(&self, _: &Catalog) -> Option<Detail> {
+        self.policy.automatic.then_some(match self.is_one_silent {
+            true => Detail::Replicas,
+            false => Detail::Nodes,
+        })
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Findings {
+        let has_replicas = std::mem::replace(&mut self.is_one_silent, is_one_silent(view));
+        if self.is_one_silent && !has_replicas {
+            return Findings::again_after(Duration::ZERO);
         }
-        if policy.automatic && policy.auto_activate {
-            self.look_for_returned_domains(catalog, hearing, now, policy, &mut findings);
+        let mut findings = Findings::again_after(PERIOD);
+        self.look_for_lost_domains(view, &mut findings);
+        if self.policy.auto_activate {
+            self.look_for_returned_domains(view, &mut findings);
         }
         findings
     }
+}
 
-    fn look_for_lost_domains(
-        &mut self,
-        catalog: &Catalog,
-        hearing: &Hearing,
-        now: Time,
-        policy: Policy,
-        findings: &mut Findings,
-    ) {
+impl Sites {
+    /// One that has seen nothing yet.
+    pub fn new(policy: Policy) -> Sites {
+        Sites {
+            policy,
+            ..Sites::default()
+        }
+    }
+
+    fn look_for_lost_domains(&mut self, view: &View<'_>, findings: &mut Findings) {
+        let (catalog, now) = (view.catalog, view.now);
         let data = catalog.domains.iter().filter(|(_, domain)| {
             domain.role == DomainRole::Data && domain.state == DomainState::Active
         });
         let lost: BTreeSet<DomainId> = data
-            .filter(|(id, _)| is_lost(catalog, hearing, **id))
+            .filter(|(id, _)| is_lost(view, **id))
             .map(|(id, _)| *id)
             .collect();
         if !Mutation::ForgetSignsOfLife.is_on() {
@@ -97,11 +90,14 @@ impl Watch {
         for id in lost {
             let since = *self.silent.entry(id).or_insert(now);
             let silence = now.since(since);
-            if silence < policy.after {
+            if silence < self.policy.after {
                 continue;
             }
-            let answering = hearing.answering.clone();
-            let can_serve = |node, volume| !hearing.unable.contains(&(node, volume));
+            let answering = view.answering();
+            let can_serve = |node, volume| {
+                view.replica(node, volume)
+                    .is_none_or(ReplicaReport::can_serve)
+            };
             match catalog.plan_deactivation(id, &answering, can_serve) {
                 Ok(DeactivationPlan {
                     stops_kvdb: Some(refusal),
@@ -140,25 +136,18 @@ impl Watch {
         }
     }
 
-    fn look_for_returned_domains(
-        &mut self,
-        catalog: &Catalog,
-        hearing: &Hearing,
-        now: Time,
-        policy: Policy,
-        findings: &mut Findings,
-    ) {
+    fn look_for_returned_domains(&mut self, view: &View<'_>, findings: &mut Findings) {
+        let (catalog, now) = (view.catalog, view.now);
         let returned: BTreeSet<DomainId> = (catalog.domains.keys())
             .filter(|id| {
-                catalog.is_failed_over_by_policy(**id)
-                    && can_hold_its_replicas(catalog, hearing, **id)
+                catalog.is_failed_over_by_policy(**id) && can_hold_its_replicas(view, **id)
             })
             .copied()
             .collect();
         self.back.retain(|id, _| returned.contains(id));
         for id in returned {
             let since = *self.back.entry(id).or_insert(now);
-            if now.since(since) >= policy.after {
+            if now.since(since) >= self.policy.after {
                 let why = "failover policy: auto_activate".to_owned();
                 findings
                     .commands
@@ -168,35 +157,25 @@ impl Watch {
     }
 }
 
-impl Catalog {
-    /// Whether the domain is inactive by a deactivation of the policy's, and not an operator's: only then does the policy take it back.
-    #[must_use]
-    pub fn is_failed_over_by_policy(&self, domain: DomainId) -> bool {
-        let record = self.domains.get(&domain);
-        let is_inactive = record.is_some_and(|record| record.state == DomainState::Inactive);
-        let mut updates = self.updates.iter().rev();
-        let last = updates
-            .find(|update| update.domain == domain)
-            .filter(|update| update.status == UpdateStatus::Successful);
-        is_inactive
-            && last.is_some_and(|update| {
-                let mut reports = self.failovers.iter();
-                reports.any(|report| report.automatic && report.name == update.name)
-            })
-    }
+/// Whether no node of some active site answers.
+fn is_one_silent(view: &View<'_>) -> bool {
+    view.catalog.domains.iter().any(|(id, domain)| {
+        (domain.role, domain.state) == (DomainRole::Data, DomainState::Active)
+            && !nodes_of(view.catalog, *id).any(|node| view.reports.contains_key(&node))
+    })
 }
 
 /// Whether it is known that nobody hears any node of the domain: all voters outside it answer, and none of them, nor any other node that
 /// answers, has a session with one.
-fn is_lost(catalog: &Catalog, hearing: &Hearing, domain: DomainId) -> bool {
-    let nodes: BTreeSet<NodeId> = nodes_of(catalog, domain).collect();
-    let sessions = &hearing.sessions;
-    let mut voters = hearing.voters.iter();
-    let voters_answer = voters.all(|voter| nodes.contains(voter) || sessions.contains_key(voter));
+fn is_lost(view: &View<'_>, domain: DomainId) -> bool {
+    let nodes: BTreeSet<NodeId> = nodes_of(view.catalog, domain).collect();
+    let mut voters = view.voters.iter();
+    let voters_answer =
+        voters.all(|voter| nodes.contains(voter) || view.reports.contains_key(voter));
     // Who does not say what it hears, may hear it.
     let is_heard = |node: &NodeId| {
-        let mut heard = sessions.values();
-        sessions.contains_key(node)
+        let mut heard = view.reports.values().map(|report| &report.sessions);
+        view.reports.contains_key(node)
             || heard.any(|heard| heard.as_ref().is_none_or(|heard| heard.contains(node)))
     };
     voters_answer && !nodes.is_empty() && !nodes.iter().any(is_heard)
@@ -204,13 +183,13 @@ fn is_lost(catalog: &Catalog, hearing: &Hearing, domain: DomainId) -> bool {
 
 /// Whether some of its nodes answer, and with them one that holds a replica of each volume that has any there: then the domain can be whole, and
 /// one dead node of several keeps nobody out.
-fn can_hold_its_replicas(catalog: &Catalog, hearing: &Hearing, domain: DomainId) -> bool {
-    let nodes: BTreeSet<NodeId> = nodes_of(catalog, domain).collect();
-    let answering: BTreeSet<NodeId> = nodes.intersection(&hearing.answering).copied().collect();
+fn can_hold_its_replicas(view: &View<'_>, domain: DomainId) -> bool {
+    let nodes: BTreeSet<NodeId> = nodes_of(view.catalog, domain).collect();
+    let answering: BTreeSet<NodeId> = nodes.intersection(&view.answering()).copied().collect();
     let is_held = |replicas: &BTreeSet<NodeId>| {
         replicas.is_disjoint(&nodes) || !replicas.is_disjoint(&answering)
     };
-    let mut volumes = catalog.volumes.values();
+    let mut volumes = view.catalog.volumes.values();
     !answering.is_empty() && volumes.all(|volume| is_held(&volume.replicas))
 }
 

@@ -11,11 +11,10 @@
 //! Invariant: `Deactivated` is proposed only with a [`fence::FenceProof`] (design: "a fence is *proven* before the
 //! command says done").
 //!
-//! Reading order: [`driver`] (acts), [`step`] (decides, pure), [`fence`] (proves, pure).
+//! Reading order: [`updates`] (the controller), [`step`] (decides for one update), [`fence`] (proves).
 
-pub mod driver;
 pub mod fence;
 pub mod step;
+pub mod updates;
 
-#[cfg(test)]
-mod tests;
+pub use updates::Domains;

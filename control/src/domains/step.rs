@@ -1,31 +1,13 @@
-//! The next step of a domain update: pure.
+//! The next step of a domain update.
 
-use crate::api::access::Observations;
-use crate::api::facts::answering;
+use crate::controller::View;
 use crate::domains::fence::Fence;
 use isthmus_catalog::{Catalog, DomainUpdate, UpdateAction, UpdateEnd};
-use isthmus_engine::{NodeId, Time};
-use std::collections::BTreeSet;
+use isthmus_engine::Time;
 use std::time::Duration;
 
 /// How long one leader tries before it gives an update up: long enough for a node to be started by hand.
 pub const UPDATE_TIME_MAX: Duration = Duration::from_secs(600);
-
-/// What the step is decided by.
-pub struct View<'a> {
-    /// The confirmed catalog.
-    pub catalog: &'a Catalog,
-    /// Who votes in kvdb now.
-    pub voters: &'a BTreeSet<NodeId>,
-    /// What the nodes say.
-    pub observations: &'a Observations,
-    /// This machine's time.
-    pub now: Time,
-    /// Wall-clock time in ms since 1970, for people.
-    pub now_ms: u64,
-    /// For how long a grant lasts.
-    pub lease: Duration,
-}
 
 /// An update that this leader works on.
 #[derive(Debug)]
@@ -45,12 +27,12 @@ pub enum Step {
 }
 
 impl Update {
-    /// An update that this leader sees for the first time.
-    pub fn new(catalog: &Catalog, now: Time) -> Update {
+    /// An update that this leader sees for the first time. Its own grants last for `lease`.
+    pub fn new(catalog: &Catalog, now: Time, lease: Duration) -> Update {
         Update {
             revision: catalog.revision,
             since: now,
-            fence: Fence::new(catalog.revision),
+            fence: Fence::new(catalog.revision, lease),
         }
     }
 
@@ -95,13 +77,11 @@ impl Update {
         // Where all nodes are diskless there is nothing that has to catch up.
         let (mut answers, mut silent) = (nodes.peek().is_none(), Vec::new());
         for (id, node) in nodes {
-            let observation = view.observations.get(&id);
-            let Some(runtime) = observation.and_then(|seen| seen.registered(view.catalog, id))
-            else {
+            let Some(report) = view.registered(id) else {
                 silent.push(node.name.as_str());
                 continue;
             };
-            if runtime.acted_on_revision < self.revision {
+            if report.process.acted_on_revision < self.revision {
                 return Err(format!("{} catches up with kvdb", node.name));
             }
             answers = true;
@@ -119,7 +99,7 @@ impl Update {
 
 /// Whether nobody votes who should not, and everybody does who should and answers: who does not can't be waited for, and gets its vote when it is back.
 fn votes_moved(view: &View<'_>) -> Result<(), String> {
-    let answering = answering(view.catalog, view.observations);
+    let answering = view.answering();
     let wanted = view.catalog.voters(&answering, view.voters);
     let mut missing = wanted.difference(view.voters);
     if view.voters.is_subset(&wanted) && !missing.any(|node| answering.contains(node)) {

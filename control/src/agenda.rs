@@ -1,0 +1,172 @@
+//! All controllers of one leader, and whose turn it is.
+//!
+//! ```text
+//! begin ──▶ (the catalog is confirmed, the nodes are asked) ──▶ look ──▶ (its commands are proposed) ──▶ end
+//!                          └── no majority ──▶ doubt ──▶ end
+//! ```
+//!
+//! The caller does what is in brackets. A controller has one turn at a time, and the turns of different ones overlap: one that waits for
+//! nodes or for kvdb delays no other.
+
+use crate::controller::{Controller, Detail, Findings, View};
+use crate::domains::Domains;
+use crate::level::Rise;
+use crate::moves::Moves;
+use crate::policy::{Policy, Sites};
+use crate::positions::Positions;
+use isthmus_catalog::Catalog;
+use isthmus_engine::Time;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// New work in the catalog, and a change of the leader, are noticed within this time.
+pub const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// What the leader's configuration says.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// For how long its own grants last.
+    pub lease: Duration,
+    /// What is done about lost sites.
+    pub policy: Policy,
+    /// How long a moved volume waits for a client at its goal.
+    pub move_time_max: Duration,
+}
+
+/// Names a controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// [`Domains`].
+    Domains,
+    /// [`Sites`].
+    Sites,
+    /// [`Moves`].
+    Moves,
+    /// [`Positions`].
+    Positions,
+    /// [`Rise`].
+    Level,
+}
+
+impl Topic {
+    /// All of them, in their order.
+    pub const ALL: [Topic; 5] = [
+        Topic::Domains,
+        Topic::Sites,
+        Topic::Moves,
+        Topic::Positions,
+        Topic::Level,
+    ];
+
+    fn controller(self, settings: &Settings) -> Box<dyn Controller> {
+        match self {
+            Topic::Domains => Box::new(Domains::new(settings.lease)),
+            Topic::Sites => Box::new(Sites::new(settings.policy)),
+            Topic::Moves => Box::new(Moves::new(settings.move_time_max)),
+            Topic::Positions => Box::new(Positions),
+            Topic::Level => Box::new(Rise),
+        }
+    }
+}
+
+/// One look of one controller, with what comes before and after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Turn {
+    /// Whose it is.
+    pub topic: Topic,
+    /// What the nodes are to be asked.
+    pub detail: Detail,
+    begun: Time,
+}
+
+/// The controllers of a node while it leads. Whoever leads again makes a new one, and so starts every wait anew.
+#[derive(Debug)]
+pub struct Agenda {
+    settings: Settings,
+    items: [Item; Topic::ALL.len()],
+}
+
+#[derive(Debug)]
+struct Item {
+    controller: Box<dyn Controller>,
+    due: Time,
+    turn: Option<Turn>,
+    waits: BTreeMap<String, String>,
+}
+
+impl Agenda {
+    /// All are due, and have seen nothing.
+    pub fn new(settings: Settings) -> Agenda {
+        let items = Topic::ALL.map(|topic| Item {
+            controller: topic.controller(&settings),
+            due: Time(0),
+            turn: None,
+            waits: BTreeMap::new(),
+        });
+        Agenda { settings, items }
+    }
+
+    /// Begins the turns that are due. The catalog need not be confirmed.
+    pub fn begin(&mut self, catalog: &Catalog, now: Time) -> Vec<Turn> {
+        let mut turns = Vec::new();
+        for (topic, item) in Topic::ALL.into_iter().zip(&mut self.items) {
+            if item.turn.is_some() || now < item.due {
+                continue;
+            }
+            item.due = now + PAUSE_MAX;
+            let Some(detail) = item.controller.needs(catalog) else {
+                item.controller = topic.controller(&self.settings);
+                item.waits.clear();
+                continue;
+            };
+            item.turn = Some(Turn {
+                topic,
+                detail,
+                begun: now,
+            });
+            turns.extend(item.turn);
+        }
+        turns
+    }
+
+    /// Lets the controller decide. A turn of an earlier agenda decides nothing.
+    pub fn look(&mut self, turn: Turn, view: &View<'_>) -> Findings {
+        let item = &mut self.items[turn.topic as usize];
+        // The confirmed catalog may be newer. A node that was not asked for its replicas must not pass for one that serves none.
+        if item.turn != Some(turn) || item.controller.needs(view.catalog) > Some(turn.detail) {
+            return Findings::default();
+        }
+        let findings = item.controller.look(view);
+        item.due = turn.begun + findings.again_after;
+        item.waits.clone_from(&findings.waits);
+        findings
+    }
+
+    /// No majority has confirmed the catalog for this controller.
+    pub fn doubt(&mut self, topic: Topic) {
+        let item = &mut self.items[topic as usize];
+        if !item.controller.outlasts_doubt() {
+            item.controller = topic.controller(&self.settings);
+        }
+    }
+
+    /// Ends a turn: kvdb has answered all its commands, or was given up on.
+    pub fn end(&mut self, turn: Turn) {
+        self.items[turn.topic as usize]
+            .turn
+            .take_if(|open| *open == turn);
+    }
+
+    /// How long until [`Agenda::begin`] is to be called again, if no turn ends before.
+    pub fn pause(&self, now: Time) -> Duration {
+        let resting = self.items.iter().filter(|item| item.turn.is_none());
+        resting
+            .map(|item| item.due.since(now))
+            .fold(PAUSE_MAX, Duration::min)
+    }
+
+    /// What a controller waited for at its last look.
+    pub fn waits(&self, topic: Topic) -> &BTreeMap<String, String> {
+        &self.items[topic as usize].waits
+    }
+}

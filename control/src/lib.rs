@@ -1,0 +1,19 @@
+//! What kvdb's leader decides by itself (decision 40). Pure: the catalog, what the nodes report and the time come in; commands for kvdb, and
+//! when to look again, go out. `isthmusd` and the simulator run the same.
+//!
+//! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
+//! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`].
+
+pub mod agenda;
+pub mod controller;
+pub mod domains;
+pub mod level;
+pub mod moves;
+pub mod policy;
+pub mod positions;
+pub mod report;
+
+pub use agenda::{Agenda, Settings, Topic, Turn};
+pub use controller::{Controller, Detail, Findings, View};
+pub use policy::Policy;
+pub use report::{Process, ReplicaReport, Report, Reports};

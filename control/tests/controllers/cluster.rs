@@ -1,0 +1,96 @@
+//! Two data nodes and a witness.
+
+use isthmus_catalog::{
+    Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, RequestId,
+};
+use isthmus_control::{Process, Report};
+use isthmus_engine::{DomainId, Incarnation, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub const NODES: [(u32, &str, &str); 3] = [
+    (1, "a1", "site-a"),
+    (2, "b1", "site-b"),
+    (3, "w1", "witness"),
+];
+
+/// Of a node that is well, and has acted on everything.
+pub fn report(node: u32) -> Report {
+    Report {
+        process: Process {
+            incarnation: Some(Incarnation(u64::from(node))),
+            starts: 1,
+            acted_on_revision: u64::MAX,
+            has_kvdb: true,
+        },
+        heard_at_ms: 1,
+        uptime: Duration::from_secs(1),
+        terms: None,
+        sessions: Some(BTreeSet::new()),
+        replicas: BTreeMap::new(),
+    }
+}
+
+pub fn apply(catalog: &mut Catalog, number: u64, command: Command) -> Answer {
+    let cause = Cause {
+        who: "test".to_owned(),
+        why: String::new(),
+        at_ms: 1_000,
+    };
+    catalog.apply(&isthmus_catalog::Request {
+        id: RequestId { client: 1, number },
+        cause,
+        command,
+    })
+}
+
+/// A formed cluster whose nodes have registered.
+pub fn formed() -> Catalog {
+    let mut catalog = Catalog::default();
+    let domains = NODES.map(|(id, _, domain)| {
+        let role = if id == 3 {
+            DomainRole::Witness
+        } else {
+            DomainRole::Data
+        };
+        let record = DomainRecord {
+            name: domain.to_owned(),
+            role,
+            state: DomainState::Active,
+            since_ms: 1_000,
+            created_ms: 1_000,
+        };
+        (DomainId(id), record)
+    });
+    let nodes = NODES.map(|(id, name, _)| {
+        let record = NodeRecord {
+            name: name.to_owned(),
+            domain: DomainId(id),
+            peer_address: format!("127.0.0.1:{}", 9539 + id),
+            api_address: format!("127.0.0.1:{}", 9439 + id),
+            nbd_address: (id != 3).then(|| format!("127.0.0.1:{}", 10808 + id)),
+            incarnation: None,
+            starts: 0,
+        };
+        (NodeId(id), record)
+    });
+    let form = Command::Form {
+        cluster_name: "test".to_owned(),
+        cluster_id: 7,
+        domains: domains.to_vec(),
+        nodes: nodes.to_vec(),
+    };
+    assert_eq!(apply(&mut catalog, 1, form), Answer::Done);
+    for (id, ..) in NODES {
+        let started = Command::NodeStarted {
+            node: NodeId(id),
+            incarnation: Incarnation(u64::from(id)),
+            starts: 1,
+        };
+        assert!(!matches!(
+            apply(&mut catalog, 1 + u64::from(id), started),
+            Answer::Refused(_)
+        ));
+    }
+    catalog
+}

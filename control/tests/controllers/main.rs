@@ -1,0 +1,9 @@
+//! The controllers, driven by catalogs, reports and times that are written by hand.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+
+mod agenda;
+mod cluster;
+mod domains;
+mod failover;
+mod level;

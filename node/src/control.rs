@@ -1,0 +1,101 @@
+//! The one loop that runs all controllers while this node leads kvdb. They decide ([`isthmus_control`]); here the cluster is asked for them,
+//! and [`proposer`] brings their commands to kvdb.
+//!
+//! The loop waits for no peer and no commit. Each such wait is a task, one at a time for each controller, so a slow one delays no other.
+
+mod proposer;
+
+use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms, reports};
+use crate::clock;
+use crate::cluster::pages::Span;
+use crate::updates_waiting::UpdatesWaiting;
+use isthmus_catalog::Catalog;
+use isthmus_control::agenda::PAUSE_MAX;
+use isthmus_control::{Agenda, Detail, Reports, Settings, Topic, Turn, View};
+use isthmus_engine::NodeId;
+use proposer::Proposer;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// How far a turn has come.
+enum Progress {
+    Seen(Turn, Arc<Catalog>, Reports),
+    Unconfirmed(Turn),
+    Proposed(Turn),
+}
+
+/// Runs until it is dropped. `client` is a random number of this process, used for nothing else.
+pub async fn run<A: ClusterAccess>(
+    cluster: Arc<A>,
+    settings: Settings,
+    client: u64,
+    waiting: UpdatesWaiting,
+) {
+    let proposer = Arc::new(Proposer::new(Arc::clone(&cluster), client));
+    let mut tasks = JoinSet::new();
+    let mut leading: Option<Agenda> = None;
+    let mut pause = PAUSE_MAX;
+    loop {
+        let progress = tokio::select! {
+            // No task is cancelled, and a panic ends the process.
+            Some(joined) = tasks.join_next() => joined.ok(),
+            () = sleep(pause) => None,
+        };
+        let kvdb = cluster.kvdb();
+        if kvdb.leader != Some(cluster.this_node().0) {
+            (leading, pause) = (None, PAUSE_MAX);
+            waiting.set(&BTreeMap::new());
+            continue;
+        }
+        let agenda = leading.get_or_insert_with(|| Agenda::new(settings));
+        match progress {
+            Some(Progress::Seen(turn, catalog, reports)) => {
+                let view = View {
+                    catalog: &catalog,
+                    voters: &kvdb.voters.into_iter().map(NodeId).collect(),
+                    reports: &reports,
+                    now: clock::now(),
+                    now_ms: now_ms(),
+                };
+                let findings = agenda.look(turn, &view);
+                for note in findings.notes {
+                    tracing::warn!("{note}");
+                }
+                let proposer = Arc::clone(&proposer);
+                tasks.spawn(async move {
+                    for (command, why) in findings.commands {
+                        proposer.propose(&catalog, &why, command).await;
+                    }
+                    Progress::Proposed(turn)
+                });
+            }
+            Some(Progress::Unconfirmed(turn)) => {
+                agenda.doubt(turn.topic);
+                agenda.end(turn);
+            }
+            Some(Progress::Proposed(turn)) => agenda.end(turn),
+            None => {}
+        }
+        for turn in agenda.begin(&cluster.local(), clock::now()) {
+            tasks.spawn(see(Arc::clone(&cluster), turn));
+        }
+        waiting.set(agenda.waits(Topic::Domains));
+        pause = agenda.pause(clock::now());
+    }
+}
+
+async fn see<A: ClusterAccess>(cluster: Arc<A>, turn: Turn) -> Progress {
+    let span = match turn.detail {
+        Detail::Nodes => Span::NONE,
+        Detail::Replicas => Span::ALL,
+    };
+    let (catalog, observations) =
+        tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe_some(span));
+    let Ok(catalog) = catalog else {
+        return Progress::Unconfirmed(turn);
+    };
+    let reports = reports(&catalog, &observations);
+    Progress::Seen(turn, catalog, reports)
+}

@@ -1,0 +1,63 @@
+//! What a node asks of kvdb by itself: each wish once, with its name and reason for the audit trail.
+
+use crate::api::access::{ClusterAccess, Unavailable, now_ms};
+use isthmus_catalog::{Answer, Catalog, Cause, Command, RequestId};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Asks, and counts what it has asked.
+pub struct Proposer<A> {
+    cluster: Arc<A>,
+    client: u64,
+    requests: AtomicU64,
+}
+
+impl<A: ClusterAccess> Proposer<A> {
+    /// One that is called `client`: a random number of this process, used for nothing else.
+    pub fn new(cluster: Arc<A>, client: u64) -> Proposer<A> {
+        Proposer {
+            cluster,
+            client,
+            requests: AtomicU64::new(0),
+        }
+    }
+
+    /// Has a command applied, by the name that this node has in the catalog.
+    /// If that fails, its controller finds it again.
+    pub async fn propose(&self, catalog: &Catalog, why: &str, command: Command) {
+        let id = RequestId {
+            client: self.client,
+            number: self.requests.fetch_add(1, Ordering::Relaxed) + 1,
+        };
+        let cause = Cause {
+            who: catalog.node_name(self.cluster.this_node()),
+            why: why.to_owned(),
+            at_ms: now_ms(),
+        };
+        let answer = self.cluster.propose(id, cause, command.clone()).await;
+        log(&command, why, answer);
+    }
+}
+
+fn log(command: &Command, why: &str, answer: Result<Answer, Unavailable>) {
+    use tracing::{info, warn};
+    match command {
+        Command::EndUpdate { update, end } => match answer {
+            Ok(Answer::Refused(refusal)) => warn!(update, %refusal, "domain update's step refused"),
+            Ok(_) => info!(update, ?end, "domain update ends"),
+            Err(unavailable) => info!(update, %unavailable, "domain update's step is tried again"),
+        },
+        Command::RaiseLevel { .. } => match answer {
+            Ok(Answer::Refused(refusal)) => warn!(%refusal, "the cluster's level stays"),
+            Ok(_) => info!("the cluster's level has risen: {why}"),
+            Err(unavailable) => info!(%unavailable, "the cluster's level is looked at again"),
+        },
+        _ => match answer {
+            Ok(Answer::Refused(refusal)) => {
+                warn!(?command, %refusal, "kvdb refused what its leader found")
+            }
+            Ok(_) => info!(?command, why, "done by kvdb's leader"),
+            Err(unavailable) => info!(?command, %unavailable, "not done, and looked at again"),
+        },
+    }
+}

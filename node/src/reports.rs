@@ -1,0 +1,54 @@
+//! What a node says in the API's types, as the controllers take it.
+
+use isthmus_api::{NodeProblemKind, NodeRuntime, VolumeRole, VolumeRuntime};
+use isthmus_catalog::{Catalog, Level, NodeTerms};
+use isthmus_control::{Process, ReplicaReport, Report};
+use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
+use std::time::Duration;
+
+/// All that a node has said.
+pub fn report(catalog: &Catalog, node: NodeId, said: &NodeRuntime, heard_at_ms: u64) -> Report {
+    let (sessions, replicas) = (said.sessions.as_ref(), said.volumes.iter());
+    Report {
+        process: process(catalog, node, said),
+        heard_at_ms,
+        uptime: Duration::from_secs(said.uptime_seconds),
+        terms: said.terms.map(|terms| NodeTerms {
+            newest: Level(terms.level),
+            lease_ms: terms.lease_ms,
+        }),
+        sessions: sessions.map(|peers| peers.iter().copied().map(NodeId).collect()),
+        replicas: replicas
+            .map(|said| (VolumeId(said.volume), replica(said)))
+            .collect(),
+    }
+}
+
+/// Who has said it.
+pub fn process(catalog: &Catalog, node: NodeId, said: &NodeRuntime) -> Process {
+    let known = catalog.nodes.get(&node).and_then(|node| node.incarnation);
+    let mut problems = said.problems.iter();
+    Process {
+        incarnation: known.filter(|known| known.to_string() == said.incarnation),
+        starts: said.starts,
+        acted_on_revision: said.acted_on_revision,
+        has_kvdb: problems.all(|problem| problem.kind != NodeProblemKind::KvdbStopped),
+    }
+}
+
+/// Whether a replica's disk lets it serve.
+pub fn can_serve(said: &VolumeRuntime) -> bool {
+    replica(said).can_serve()
+}
+
+fn replica(said: &VolumeRuntime) -> ReplicaReport {
+    let (generation, number) = said.epoch;
+    ReplicaReport {
+        epoch: Epoch { generation, number },
+        committed: Seq(said.committed_seq),
+        may_serve: said.may_serve,
+        welcomed: said.welcomed,
+        is_broken: matches!(said.role, VolumeRole::Unable | VolumeRole::Stopped),
+        has_fault: said.disk.fault.is_some(),
+    }
+}
