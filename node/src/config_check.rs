@@ -1,6 +1,6 @@
 //! `isthmusd config check`: what is in a file, what is wrong with it, and what may be.
 
-use crate::api::access::now_ms;
+use crate::clock::now_ms;
 use crate::standard_output::say;
 use crate::{diagnosis, prerequisites};
 use isthmus_api::NodeProblemKind;

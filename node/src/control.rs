@@ -5,9 +5,10 @@
 
 mod proposer;
 
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms, reports};
+use crate::api::access::{ClusterAccess, SHOWN_WITHIN, reports};
 use crate::clock;
-use crate::cluster::pages::Span;
+use crate::clock::now_ms;
+use crate::pages::Span;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_catalog::Catalog;
 use isthmus_control::agenda::PAUSE_MAX;

@@ -17,16 +17,15 @@
 //!
 //! * A client's end is where it came: the primary asks there whether it lives, before it takes what an earlier client may have sent (decision 31).
 //!
-//! Modules in reading order: `places` (where to ask), `exports` (the volumes that are forwarded), `diskless` (the data path of a node without a store), `clients` (who is forwarded), `taking` (the primary's side), `watching` (whether a forwarded client lives).
+//! Modules in reading order: `places` (where to ask), `exports` (the volumes that are forwarded), `diskless` (the data path of a node without a store), `clients` (who is forwarded), `watching` (whether a forwarded client lives). The primary's side is `replicas::taking`.
 
 mod clients;
 mod diskless;
 mod exports;
 mod places;
-mod taking;
 mod watching;
 
 pub use clients::Clients;
 pub use diskless::Diskless;
 pub use exports::ForwardedExports;
-pub use taking::Taker;
+pub use watching::ForwardedEnd;

@@ -7,8 +7,8 @@
 //! Each generation has a folder of its own for kvdb's part of the store. It is made whole first; what changes the generation is one
 //! write of the page that names it.
 
+use crate::random;
 use crate::store::{self, Store};
-use crate::{random, run};
 use anyhow::Context;
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Refusal, Request, RequestId};
 use isthmus_engine::NodeId;
@@ -156,7 +156,7 @@ pub fn apply(folder: &Path, store: &mut Store, change: Change) -> anyhow::Result
                 }
             };
             let made = isthmus_kvdb::force(
-                run::open_disk(folder)?,
+                crate::store::open_disk(folder)?,
                 &store.kvdb_folder(),
                 &store::kvdb_folder(&lineage),
                 store.node,

@@ -13,8 +13,8 @@ mod window;
 
 pub use window::Limits;
 
-use crate::api::access::now_ms;
-use crate::neighbours::Known;
+use crate::clock::now_ms;
+use crate::peers::Known;
 use crate::peers::{Outlet, SERVICE_PROBE};
 use crate::serve::DataPath;
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! `isthmusd`: one node of an Isthmus cluster, and `quickstart`, a whole one on this machine.
 //!
-//! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`cluster`], [`serve`] (the data
+//! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`peers`], [`switchboard`], [`own_state`], [`cluster`], [`serve`] (the data
 //! path's seam), [`replicas`] (the data path), [`forwarding`] (of a node without a store), [`api`], [`control`] (what a leader does by itself), [`reports`],
 //! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`new_node`], [`renewal`].
 
@@ -10,8 +10,11 @@ mod clock;
 mod cluster;
 mod config_check;
 mod control;
+mod counters;
 mod data_thread;
+mod detour;
 mod diagnosis;
+mod export_name;
 mod forwarding;
 mod founding;
 mod generation;
@@ -19,9 +22,12 @@ mod limits;
 mod links;
 mod logging;
 mod membership;
+mod memory;
 mod metrics;
 mod neighbours;
 mod new_node;
+mod own_state;
+mod pages;
 mod parts;
 mod peers;
 mod prerequisites;
@@ -32,9 +38,11 @@ mod replicas;
 mod reports;
 mod rollback;
 mod run;
+mod series;
 mod serve;
 mod standard_output;
 mod store;
+mod switchboard;
 mod updates_waiting;
 
 use anyhow::Context as _;
@@ -161,7 +169,7 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
         Command::Config {
             command: ConfigCommand::NewNode(wanted),
         } => new_node::write(&wanted),
-        Command::Metrics => say(&metrics::table::document()),
+        Command::Metrics => say(&series::document()),
         Command::Completion { shell } => {
             say(&isthmus_manual::completion(Arguments::command(), shell))
         }

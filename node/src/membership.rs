@@ -1,11 +1,12 @@
 //! How a node becomes a member: one node forms the cluster ([`crate::founding`] says which), those that it did not know of add themselves, each registers its start (I12).
 
+use crate::clock::now_ms;
 use crate::founding::meeting::Founding;
 use crate::generation;
 use crate::links::Links;
 use crate::rollback::age_of_copy;
-use crate::run::{own_cause, terms};
 use crate::store::Store;
+use isthmus_catalog::NodeTerms;
 use isthmus_catalog::{
     Answer, BootId, Command, DomainRecord, DomainRole, DomainState, Finding, Level, LockId,
     NodeRecord, Refusal, Start,
@@ -230,7 +231,7 @@ fn members(
     BTreeMap<DomainId, DomainRecord>,
     BTreeMap<NodeId, NodeRecord>,
 ) {
-    let now_ms = crate::api::access::now_ms();
+    let now_ms = crate::clock::now_ms();
     let domains = config.domains.iter().map(|domain| {
         let record = DomainRecord {
             name: domain.name.clone(),
@@ -261,5 +262,22 @@ fn record(config: &Config, member: &Member) -> NodeRecord {
         nbd_address: member.nbd_address.map(|address| address.to_string()),
         incarnation: None,
         starts: 0,
+    }
+}
+
+/// What the cluster has to know of this node.
+pub fn terms(config: &Config) -> NodeTerms {
+    NodeTerms {
+        newest: Level::NEWEST,
+        lease_ms: u32::try_from(config.timing.lease_ms).unwrap_or(u32::MAX),
+    }
+}
+
+/// Wall-clock cause of what a node does by itself.
+pub fn own_cause(config: &Config, why: &str) -> isthmus_catalog::Cause {
+    isthmus_catalog::Cause {
+        who: config.node.clone(),
+        why: why.to_owned(),
+        at_ms: now_ms(),
     }
 }

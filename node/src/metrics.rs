@@ -7,18 +7,16 @@
 //! The page is bounded: so many volumes have series of their own, the others are counted together; and it is made once a second at most,
 //! whoever asks.
 //!
-//! Reading order: [`table`] (every series there is), [`events`], [`sample`] (what is known now), [`page`] (its text), [`listener`].
+//! Reading order: [`crate::series`] (every series there is), [`crate::counters`], [`sample`] (what is known now), [`page`] (its text), [`listener`].
 
-pub mod events;
 pub mod listener;
 pub mod page;
 pub mod sample;
-pub mod table;
 
 #[cfg(test)]
 mod tests;
 
-use crate::cluster::OwnState;
+use crate::own_state::OwnState;
 use metrics_exporter_prometheus::PrometheusHandle;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

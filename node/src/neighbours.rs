@@ -2,27 +2,14 @@
 //! node comes, goes, or moves.
 
 use crate::links::Links;
+use crate::peers::Known;
+use crate::peers::Neighbour;
 use isthmus_catalog::{Catalog, DomainRole};
 use isthmus_config::{Config, Member, Role};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;
 use isthmus_transport::Transport;
-use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// What is to be known of one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Neighbour {
-    /// Its name.
-    pub name: String,
-    /// Where it is reached: `host:port`.
-    pub address: String,
-    /// Whether volumes may have replicas at both ends of the link to it, in different data domains.
-    pub across: bool,
-}
-
-/// All of them, by their ids.
-pub type Known = BTreeMap<NodeId, Neighbour>;
 
 /// The other nodes of the cluster. Clones are the same.
 #[derive(Clone)]

@@ -1,10 +1,8 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` and `proposals` (kvdb), `detour` (kvdb's news, also by a peer), `export_name` and `exports` (NBD), `freezes` and `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `exports` (NBD), `taking` (forwarded clients), `freezes` and `report` (what it says about itself).
 
-pub mod detour;
-pub mod export_name;
 pub mod exports;
 mod freezes;
 mod host_loop;
@@ -13,12 +11,16 @@ mod outputs;
 mod proposals;
 pub mod questions;
 mod report;
+mod taking;
 
 use crate::clock;
-use crate::cluster::pages::Span;
-use crate::forwarding::{Clients, ForwardedExports, Taker};
+use crate::detour;
+use crate::forwarding::{Clients, ForwardedExports};
+use crate::pages::Span;
 use crate::peers::Outlet;
+use crate::replicas::taking::Taker;
 use crate::rollback::Alarms;
+use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage};
 use crate::store::Store;
 use anyhow::Context;
@@ -44,8 +46,6 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// Clients of a node at a time: a few for each of a thousand volumes.
-pub const CLIENTS_MAX: usize = 4096;
 /// How long the volumes get to be released when the node stops.
 const STOP_WITHIN: Duration = Duration::from_secs(3);
 

@@ -2,9 +2,9 @@
 //!
 //! A process has one incarnation from its start to its end. So a store that went back takes a new one, and the node starts anew.
 
-use crate::api::access::now_ms;
-use crate::replicas::questions::knows_this_start;
+use crate::clock::now_ms;
 use crate::store::Store;
+use crate::store::knows_this_start;
 use isthmus_catalog::{Finding, Renewal};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;

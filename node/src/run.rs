@@ -3,9 +3,9 @@
 //! Order of starting: what is needed is there ([`prerequisites`]), lock, store (this start is counted before anything else), the API's socket (a port in use is found before
 //! anything is made), kvdb, data path, transport, membership, API. Order of stopping: the reverse.
 
-use crate::api::access::now_ms;
 use crate::api::{routes, server};
-use crate::cluster::{Cluster, OwnState};
+use crate::cluster::Cluster;
+use crate::counters;
 use crate::data_thread::DataThread;
 use crate::forwarding::Diskless;
 use crate::founding::meeting::Founding;
@@ -13,26 +13,31 @@ use crate::founding::plan::Plan;
 use crate::founding::record::Record;
 use crate::generation::{self, Generation};
 use crate::limits::needs::Needs;
-use crate::limits::{memory, open_files, threads};
+use crate::limits::{open_files, threads};
 use crate::links::{Actions, Limits, Links};
-use crate::metrics::{Metrics, events, listener};
+use crate::membership::terms;
+use crate::memory;
+use crate::metrics::{Metrics, listener};
 use crate::neighbours::Neighbours;
+use crate::own_state::OwnState;
 use crate::parts::{self, Parts, revival};
-use crate::peers::{KvdbPeers, Outlet, Switchboard};
+use crate::peers::{KvdbPeers, Outlet};
 use crate::replicas::{OpenDirectory, Replicas};
 use crate::rollback::{Alarm, Alarms, Lookout, Sequel};
 use crate::serve::{DataPath, NoReplicas};
+use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
+use crate::switchboard::Switchboard;
 use crate::updates_waiting::UpdatesWaiting;
 use crate::{control, membership, prerequisites, random};
 use anyhow::Context;
 use isthmus_api::LinkAction;
-use isthmus_catalog::{Level, NodeTerms, starts_counted};
+use isthmus_catalog::{Level, starts_counted};
 use isthmus_config::{Config, FailoverPolicy, LatencyAction, NodeRole};
 use isthmus_control::moves::RELOCATION_TIME_MAX;
 use isthmus_control::{Policy, Settings};
-use isthmus_disk::{DirectoryLock, FileDisk};
+use isthmus_disk::DirectoryLock;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
@@ -231,14 +236,6 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     ended
 }
 
-/// What the cluster has to know of this node.
-pub fn terms(config: &Config) -> NodeTerms {
-    NodeTerms {
-        newest: Level::NEWEST,
-        lease_ms: u32::try_from(config.timing.lease_ms).unwrap_or(u32::MAX),
-    }
-}
-
 /// What this node decides by while it leads.
 fn control_settings(config: &Config) -> Settings {
     Settings {
@@ -278,10 +275,10 @@ async fn start_metrics(
     own: &Arc<OwnState>,
     parts: &mut Parts,
 ) -> anyhow::Result<Arc<Metrics>> {
-    let noted = events::start(&config.node)?;
+    let noted = counters::start(&config.node)?;
     parts.run(
         "the count of elections",
-        events::count_elections(own.kvdb.clone()),
+        counters::count_elections(own.kvdb.clone()),
     );
     let volumes = config.metrics.volumes as usize;
     let metrics = Arc::new(Metrics::new(Arc::clone(own), noted, volumes));
@@ -333,11 +330,6 @@ fn format(data_dir: &Path, folder: &str) -> anyhow::Result<()> {
     }
     isthmus_kvdb::format(&mut open_disk(data_dir)?, folder, random::number()?)?;
     Ok(())
-}
-
-pub fn open_disk(data_dir: &Path) -> anyhow::Result<FileDisk> {
-    FileDisk::open(data_dir, Arc::new(|| {}))
-        .with_context(|| format!("can't use {}", data_dir.display()))
 }
 
 async fn start_data_path(
@@ -401,13 +393,4 @@ fn start_transport(
         Arc::new(switchboard),
         data.handle(),
     )?))
-}
-
-/// Wall-clock cause of what a node does by itself.
-pub fn own_cause(config: &Config, why: &str) -> isthmus_catalog::Cause {
-    isthmus_catalog::Cause {
-        who: config.node.clone(),
-        why: why.to_owned(),
-        at_ms: now_ms(),
-    }
 }

@@ -1,6 +1,6 @@
 //! The data path as the rest of the node sees it: volumes, their clients, and the frames between replicas.
 
-use crate::cluster::pages::Span;
+use crate::pages::Span;
 use bytes::Bytes;
 use isthmus_api::VolumeRuntime;
 use isthmus_engine::{NodeId, VolumeId};
@@ -93,3 +93,6 @@ impl DataPath for NoReplicas {
         Box::pin(async {})
     }
 }
+
+/// Clients of a node at a time: a few for each of a thousand volumes.
+pub const CLIENTS_MAX: usize = 4096;

@@ -12,12 +12,15 @@ pub mod space;
 
 use crate::random;
 use anyhow::{Context, bail};
+use isthmus_catalog::Catalog;
 use isthmus_catalog::{Finding, Lineage, Renewal, Start, starts_counted};
+use isthmus_disk::FileDisk;
 use isthmus_engine::{Incarnation, NodeId};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"ISTHSTOR";
 const VERSION: u32 = 1;
@@ -334,6 +337,19 @@ fn decode(page: &[u8]) -> Option<Store> {
         cluster: number(32)?,
         node: NodeId(short(40)?),
         formatted: short(44)? == 1,
+    })
+}
+
+pub fn open_disk(data_dir: &Path) -> anyhow::Result<FileDisk> {
+    FileDisk::open(data_dir, Arc::new(|| {}))
+        .with_context(|| format!("can't use {}", data_dir.display()))
+}
+
+/// Whether kvdb has noted this start of the node.
+pub fn knows_this_start(catalog: &Catalog, store: &Store) -> bool {
+    let known = catalog.nodes.get(&store.node);
+    known.is_some_and(|node| {
+        node.incarnation == Some(store.incarnation) && node.starts == store.starts
     })
 }
 

@@ -1,14 +1,17 @@
 //! The seam between the admin API (and the controllers' loop) and the cluster.
 
-use crate::cluster::pages::Span;
+use crate::clock::now_ms;
 use crate::generation::Change;
-use crate::limits::placing::{Objections, Question};
+use crate::pages::Span;
 use crate::reports::{process, report};
+use isthmus_api::NodeProblem;
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
 use isthmus_control::Reports;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transport::Obstacle;
+use serde::Deserialize;
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -133,10 +136,14 @@ pub trait ClusterAccess: Send + Sync + 'static {
     fn change_generation(&self, change: Change) -> bool;
 }
 
-/// Wall-clock time in ms since 1970, for people.
-pub fn now_ms() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |duration| {
-        u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-    })
+/// What is asked.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Question {
+    /// Whether there is room for another replica.
+    Room,
+    /// Whether the replica of this volume was made, if the node is to hold one.
+    Made(VolumeId),
 }
+
+/// What stands against it at each node that has answered.
+pub type Objections = BTreeMap<NodeId, Vec<NodeProblem>>;

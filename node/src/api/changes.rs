@@ -1,6 +1,6 @@
 //! Handlers that change something: each makes one command for kvdb, which applies it once per request id.
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN, now_ms};
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::input::Why;
@@ -8,6 +8,7 @@ use crate::api::reads;
 use crate::api::room;
 use crate::api::routes::Api;
 use crate::api::{input, links, survivors};
+use crate::clock::now_ms;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;

@@ -1,6 +1,6 @@
 //! Handlers that say where a volume is used: published to a node by an orchestrator, and moved from one site to the other.
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN, now_ms};
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::api::changes::{find, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
@@ -8,6 +8,7 @@ use crate::api::input;
 use crate::api::modify::{Asked, asked, shown};
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
+use crate::clock::now_ms;
 use crate::reports::can_serve;
 use axum::Json;
 use axum::body::Bytes;

@@ -1,12 +1,13 @@
 //! Handlers that change nothing.
 
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms};
+use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::routes::Api;
+use crate::api::routes::CONTENT_TYPE;
 use crate::api::{domains, explain, failovers, links, nodes, seen, verdict, volumes};
-use crate::cluster::pages::Span;
-use crate::metrics::listener::CONTENT_TYPE;
+use crate::clock::now_ms;
+use crate::pages::Span;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};

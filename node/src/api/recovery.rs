@@ -1,13 +1,14 @@
 //! Handlers for when kvdb has lost its majority for good: what it was saved as, going on without the others, and naming the replica of a
 //! volume that counts.
 
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN, now_ms};
+use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
 use crate::api::changes::{operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::input;
 use crate::api::reads;
 use crate::api::routes::Api;
+use crate::clock::now_ms;
 use crate::generation::Change;
 use crate::random;
 use axum::Json;

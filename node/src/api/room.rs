@@ -2,10 +2,11 @@
 //! objects to nothing: volumes can be created while a site is down.
 
 use crate::api::access::ClusterAccess;
+use crate::api::access::Objections;
+use crate::api::access::Question;
 use crate::api::changes::earlier;
 use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
-use crate::limits::placing::{Objections, Question};
 use axum::http::StatusCode;
 use isthmus_api::{ApiError, CreateVolume};
 use isthmus_catalog::{DomainRole, DomainState, RequestId};

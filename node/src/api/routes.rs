@@ -202,3 +202,6 @@ fn is_loopback(host: &str) -> bool {
             .parse::<IpAddr>()
             .is_ok_and(|address| address.is_loopback())
 }
+
+/// What the text of the metrics is.
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

@@ -6,10 +6,11 @@ mod explaining;
 mod links;
 mod recovering;
 
+use crate::api::access::Objections;
+use crate::api::access::Question;
 use crate::api::access::{ClusterAccess, Observation, Observations, SHOWN_WITHIN, Unavailable};
 use crate::api::routes::{OPENAPI, router};
 use crate::generation::Change;
-use crate::limits::placing::{Objections, Question};
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, StatusCode};
 use isthmus_api::description::Description;

@@ -1,6 +1,7 @@
 //! What a node asks of kvdb by itself: each wish once, with its name and reason for the audit trail.
 
-use crate::api::access::{ClusterAccess, Unavailable, now_ms};
+use crate::api::access::{ClusterAccess, Unavailable};
+use crate::clock::now_ms;
 use isthmus_catalog::{Answer, Catalog, Cause, Command, RequestId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,9 +1,10 @@
 //! The data path of a diskless node: an NBD server that forwards.
 
 use super::exports::ForwardedExports;
-use crate::cluster::pages::Span;
+use crate::detour;
+use crate::pages::Span;
 use crate::peers::Outlet;
-use crate::replicas::{CLIENTS_MAX, detour};
+use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState};
 use crate::store::Store;
 use anyhow::Context;

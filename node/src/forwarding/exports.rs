@@ -18,8 +18,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::replicas::export_name::{self, Found};
-use crate::replicas::exports::{entries, info};
+use crate::export_name::entries;
+use crate::export_name::info;
+use crate::export_name::{self, Found};
 
 /// How often a client is forwarded anew because the two nodes did not know of the same epoch, or the other one went away meanwhile.
 const TRIES_MAX: usize = 40;

@@ -1,8 +1,9 @@
 //! What NBD clients get of open files and memory. A want of threads or space turns no client away: it needs none to read, overwrite or trim.
 
 use super::needs::Needs;
-use super::{memory, open_files};
+use super::open_files;
 use crate::diagnosis;
+use crate::memory;
 use isthmus_api::NodeProblem;
 use isthmus_config::{Config, NodeRole};
 use isthmus_nbd::Room;

@@ -1,8 +1,8 @@
 //! What a node needs of each limit: to start, and to take something new.
 
-use super::memory::{self, Memory};
 use super::{open_files, threads};
 use crate::diagnosis;
+use crate::memory::{self, Memory};
 use crate::store::space::Space;
 use isthmus_api::NodeProblem;
 use isthmus_config::{Config, NodeRole};

@@ -1,7 +1,7 @@
 //! Writes a line, or leaves it out.
 
 use super::limit::{Limit, PERIOD};
-use crate::metrics::events;
+use crate::counters;
 use isthmus_api::text;
 use parking_lot::Mutex;
 use std::fmt::{self, Write as _};
@@ -64,7 +64,7 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let Some(left_out) = self.admit(event) else {
-            events::note_line_left_out();
+            counters::note_line_left_out();
             return Ok(());
         };
         let mut line = String::new();

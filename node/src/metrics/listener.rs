@@ -1,6 +1,7 @@
 //! Where only `GET /metrics` is answered, over plain HTTP, on whatever address the configuration names.
 
 use crate::api::intake;
+use crate::api::routes::CONTENT_TYPE;
 use crate::metrics::Metrics;
 use axum::Router;
 use axum::extract::State;
@@ -12,8 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// What the text is.
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// How long making the page may take.
 const PAGE_WITHIN: Duration = Duration::from_secs(5);
 

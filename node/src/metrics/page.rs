@@ -2,7 +2,7 @@
 //! can't take as they are (decision 20).
 
 use crate::metrics::sample::{Row, Sample};
-use crate::metrics::table::{self as series, ALL, Kind, Series};
+use crate::series::{self, ALL, Kind, Series};
 use isthmus_host::{EpochChange, Histogram};
 use isthmus_transport::PeerStats;
 use metrics::{Key, KeyName, Label, Level, Metadata, Recorder};

@@ -1,8 +1,8 @@
 //! What is known now: asked of the host, of kvdb, of the links and of the disk.
 
-use crate::api::access::now_ms;
-use crate::cluster::OwnState;
+use crate::clock::now_ms;
 use crate::links::LinkFigures;
+use crate::own_state::OwnState;
 use crate::store::space::Space;
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, Standing, VolumeId};

@@ -1,10 +1,10 @@
 //! The page against the table, and the table against what refers to it.
 
+use crate::counters::NOTED;
 use crate::links::LinkFigures;
-use crate::metrics::events::NOTED;
 use crate::metrics::page;
 use crate::metrics::sample::{OTHERS, Row, Sample};
-use crate::metrics::table::{self, ALL, Series};
+use crate::series::{self, ALL, Series};
 use crate::store::space::Space;
 use isthmus_api::LinkState;
 use isthmus_host::Figures;
@@ -146,8 +146,10 @@ fn is_there(name: &str) -> bool {
              name: known, kind, ..
          }| {
             let suffixes: &[&str] = match kind {
-                table::Kind::Histogram => &["_bucket", "_sum", "_count"],
-                table::Kind::Counter | table::Kind::FractionalCounter | table::Kind::Gauge => &[""],
+                series::Kind::Histogram => &["_bucket", "_sum", "_count"],
+                series::Kind::Counter | series::Kind::FractionalCounter | series::Kind::Gauge => {
+                    &[""]
+                }
             };
             suffixes
                 .iter()
@@ -228,7 +230,7 @@ fn each_alarm_has_its_place_in_the_runbook() {
 fn the_documents_are_what_the_code_says() {
     assert_eq!(
         file("docs/metrics.md"),
-        table::document(),
+        series::document(),
         "isthmusd metrics > docs/metrics.md"
     );
     assert_eq!(

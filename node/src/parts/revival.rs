@@ -2,10 +2,10 @@
 //!
 //! Not at once: the same cause may have met the other site, and a node that serves is worth more than one that can't start.
 
-use crate::cluster::OwnState;
-use crate::cluster::pages::Span;
 use crate::limits::clients;
 use crate::limits::needs::KVDB_SEGMENT_BYTES;
+use crate::own_state::OwnState;
+use crate::pages::Span;
 use isthmus_api::FaultKind;
 use std::fs::{self, File};
 use std::io;

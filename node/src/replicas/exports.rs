@@ -1,9 +1,10 @@
 //! Volumes as NBD exports: the export's name is the volume's.
 
-use super::export_name;
 use super::inputs::{Attached, Input, Inputs, Served, Ticket};
+use crate::export_name;
+use crate::export_name::entries;
+use crate::export_name::info;
 use crate::forwarding::ForwardedExports;
-use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_kvdb::Kvdb;
@@ -54,28 +55,6 @@ impl NodeExports {
             info: info(found.record),
             is_held: found.record.replicas.contains(&self.node),
         })
-    }
-}
-
-/// The volumes as they are listed.
-pub fn entries(catalog: &Catalog) -> Vec<ExportEntry> {
-    let volumes = catalog.volumes.values();
-    volumes
-        .map(|record| ExportEntry {
-            name: record.name.clone(),
-            description: info(record).description,
-        })
-        .collect()
-}
-
-/// A volume's size and manner, as the catalog has them.
-pub fn info(record: &VolumeRecord) -> ExportInfo {
-    ExportInfo {
-        bytes: record.bytes,
-        block_bytes_min: record.block_bytes,
-        block_bytes_preferred: BLOCK_BYTES as u32,
-        read_only: false,
-        description: format!("Isthmus volume {}", record.name),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Everything that reaches the host's loop.
 
-use crate::cluster::pages::Span;
+use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
 use isthmus_catalog::Catalog;

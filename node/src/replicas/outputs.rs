@@ -2,8 +2,8 @@
 
 use super::host_loop::HostLoop;
 use super::inputs::{AttachError, Attached, Client, Served, Ticket, answer};
-use crate::api::access::now_ms;
 use crate::clock;
+use crate::clock::now_ms;
 use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::{ClientError, Lane, Outcome, OutgoingFrame};

@@ -2,11 +2,10 @@
 
 use super::host_loop::HostLoop;
 use super::inputs::Input;
-use crate::api::access::now_ms;
 use crate::clock;
-use crate::metrics::events;
-use crate::store::Store;
-use isthmus_catalog::{Answer, Catalog, Cause, Command};
+use crate::clock::now_ms;
+use crate::counters;
+use isthmus_catalog::{Answer, Cause, Command};
 use isthmus_engine::VolumeId;
 use isthmus_host::Overwritten;
 use std::time::{Duration, Instant};
@@ -32,7 +31,7 @@ impl HostLoop {
         self.runtime.spawn(async move {
             let begun = Instant::now();
             let answer = kvdb.propose(command, cause).await;
-            events::note_commit(begun.elapsed(), answer.is_ok());
+            counters::note_commit(begun.elapsed(), answer.is_ok());
             let done = match answer {
                 Ok(Answer::Refused(refusal)) => {
                     tracing::debug!(%volume, %refusal, "kvdb refused");
@@ -110,12 +109,4 @@ impl HostLoop {
             inputs.send(Input::Confirmed { begun, catalog });
         });
     }
-}
-
-/// Whether kvdb has noted this start of the node.
-pub fn knows_this_start(catalog: &Catalog, store: &Store) -> bool {
-    let known = catalog.nodes.get(&store.node);
-    known.is_some_and(|node| {
-        node.incarnation == Some(store.incarnation) && node.starts == store.starts
-    })
 }

@@ -2,8 +2,8 @@
 
 use super::freezes::Freezes;
 use super::inputs::Ticket;
-use crate::api::access::now_ms;
-use crate::cluster::pages::Span;
+use crate::clock::now_ms;
+use crate::pages::Span;
 use crate::serve::DataPathState;
 use isthmus_api::{
     ByteRange, Comparison, DiskState, FaultKind, Grant, Overwritten, ReplicaFault, ReplicaProgress,

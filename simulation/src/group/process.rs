@@ -74,7 +74,7 @@ pub(super) enum Said {
     },
 }
 
-/// What a peer is asked for, as in `node/src/peers.rs`.
+/// What a peer is asked for, as in `node/src/switchboard.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Service {
     /// kvdb's own messages.

@@ -1,8 +1,8 @@
 //! kvdb's news, and the way around its leader ([`isthmus_kvdb::Detour`]) over this node's sessions.
 
-use super::questions::knows_this_start;
 use crate::peers::{Outlet, SERVICE_CATALOG, SERVICE_CONFIRM};
 use crate::store::Store;
+use crate::store::knows_this_start;
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;

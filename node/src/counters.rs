@@ -1,6 +1,6 @@
 //! What happens rarely is noted where it happens, through the `metrics` facade, into one recorder for the process.
 
-use crate::metrics::table::{
+use crate::series::{
     KVDB_COMMIT_SECONDS, KVDB_COMMITS_FAILED, KVDB_ELECTIONS, Kind, LOG_LEFT_OUT, Series,
 };
 use isthmus_kvdb::Kvdb;

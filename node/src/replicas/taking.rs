@@ -1,8 +1,9 @@
 //! The primary's side: clients that other nodes forward become clients of this node's NBD server.
 
-use super::watching::ForwardedEnd;
+use crate::export_name::info;
+use crate::forwarding::ForwardedEnd;
 use crate::peers::Outlet;
-use crate::replicas::exports::{VolumeExport, info};
+use crate::replicas::exports::VolumeExport;
 use crate::replicas::inputs::{AttachError, Forwarded, Input, Inputs, Served};
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::ClientError;

@@ -1,17 +1,18 @@
 //! What a node is asked about a new replica: before, whether it has room; afterwards, whether it has made it. While all is well, neither
 //! answer takes time in the number of volumes.
 
-use crate::cluster::OwnState;
-use crate::cluster::pages::Span;
+use crate::api::access::Objections;
+use crate::api::access::Question;
 use crate::diagnosis;
+use crate::own_state::OwnState;
+use crate::pages::Span;
 use crate::peers::SERVICE_PLACING;
 use crate::reports::can_serve;
 use crate::store::space;
 use bytes::Bytes;
 use isthmus_api::NodeProblem;
 use isthmus_engine::{NodeId, VolumeId};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -23,18 +24,6 @@ const MADE_WITHIN: Duration = Duration::from_secs(3);
 const LOOK_PAUSE: Duration = Duration::from_millis(2);
 /// Only at every so many looks the node goes through all its replicas, for one that has failed.
 const LOOKS_PER_SEARCH: u32 = 32;
-
-/// What is asked.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Question {
-    /// Whether there is room for another replica.
-    Room,
-    /// Whether the replica of this volume was made, if the node is to hold one.
-    Made(VolumeId),
-}
-
-/// What stands against it at each node that has answered.
-pub type Objections = BTreeMap<NodeId, Vec<NodeProblem>>;
 
 /// Asks these nodes at once.
 pub async fn ask(own: &Arc<OwnState>, nodes: BTreeSet<NodeId>, question: Question) -> Objections {

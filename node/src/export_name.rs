@@ -2,7 +2,10 @@
 //! volume at the same time. No volume's name has a `?`.
 
 use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_engine::BLOCK_BYTES;
 use isthmus_engine::VolumeId;
+use isthmus_nbd::ExportEntry;
+use isthmus_nbd::ExportInfo;
 use isthmus_nbd::{Refusal, RefusalKind};
 
 const SHARED: &str = "shared";
@@ -45,6 +48,28 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         record,
         shares: manner.is_some(),
     })
+}
+
+/// The volumes as they are listed.
+pub fn entries(catalog: &Catalog) -> Vec<ExportEntry> {
+    let volumes = catalog.volumes.values();
+    volumes
+        .map(|record| ExportEntry {
+            name: record.name.clone(),
+            description: info(record).description,
+        })
+        .collect()
+}
+
+/// A volume's size and manner, as the catalog has them.
+pub fn info(record: &VolumeRecord) -> ExportInfo {
+    ExportInfo {
+        bytes: record.bytes,
+        block_bytes_min: record.block_bytes,
+        block_bytes_preferred: BLOCK_BYTES as u32,
+        read_only: false,
+        description: format!("Isthmus volume {}", record.name),
+    }
 }
 
 #[cfg(test)]

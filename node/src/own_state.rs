@@ -1,0 +1,148 @@
+//! What this node says about itself.
+
+use crate::clock::now_ms;
+use crate::diagnosis;
+use crate::founding::meeting::Founding;
+use crate::generation::Generation;
+use crate::limits::needs::Needs;
+use crate::links::Links;
+use crate::neighbours::Neighbours;
+use crate::pages::Span;
+use crate::peers::Outlet;
+use crate::rollback::Alarms;
+use crate::serve::DataPath;
+use crate::store::Store;
+use crate::store::space::StoreSpace;
+use crate::updates_waiting::UpdatesWaiting;
+use isthmus_api::{KvdbView, NodeProblem, NodeRuntime};
+use isthmus_catalog::{NodeTerms, starts_counted};
+use isthmus_kvdb::{Admission, Kvdb};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// What this node says about itself.
+pub struct OwnState {
+    /// Its name.
+    pub name: String,
+    /// Its way to the others.
+    pub outlet: Outlet,
+    /// The others.
+    pub neighbours: Neighbours,
+    /// Its store.
+    pub store: Store,
+    /// Its generation of the cluster.
+    pub generation: Generation,
+    /// How its cluster comes to be, and which one that is.
+    pub founding: Arc<Founding>,
+    /// Since when it runs.
+    pub since: Instant,
+    /// kvdb here.
+    pub kvdb: Kvdb,
+    /// Its data path.
+    pub data_path: Arc<dyn DataPath>,
+    /// What its domain updates wait for, while it leads kvdb.
+    pub waiting: UpdatesWaiting,
+    /// What it needs of its machine.
+    pub needs: Needs,
+    /// Its data directory.
+    pub data_dir: PathBuf,
+    /// How much room its data directory has.
+    pub space: StoreSpace,
+    /// Its links to the other nodes.
+    pub links: Links,
+    /// What its version can do.
+    pub terms: NodeTerms,
+    /// Where to say that this process must not go on.
+    pub alarms: Alarms,
+}
+
+impl OwnState {
+    /// What this node says about itself now.
+    pub async fn runtime(&self, span: Span) -> NodeRuntime {
+        let state = self.data_path.state(span).await;
+        let space = self.space.now();
+        NodeRuntime {
+            node: self.store.node.0,
+            name: self.name.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            incarnation: self.store.incarnation.to_string(),
+            starts: starts_counted(self.store.starts),
+            uptime_seconds: self.since.elapsed().as_secs(),
+            observed_at_ms: now_ms(),
+            kvdb: self.kvdb_view(),
+            acted_on_revision: state.acted_on_revision,
+            volumes: state.volumes,
+            freezes: state.freezes,
+            sessions: Some(self.sessions()),
+            updates_waiting: self.waiting.list(),
+            store_bytes_total: space.map(|space| space.total_bytes),
+            store_bytes_free: space.map(|space| space.free_bytes),
+            links: self.links.runtime(&self.outlet),
+            problems: self.problems(),
+            terms: Some(isthmus_api::Terms {
+                level: self.terms.newest.0,
+                lease_ms: self.terms.lease_ms,
+            }),
+        }
+    }
+
+    fn problems(&self) -> Vec<NodeProblem> {
+        let (name, mut problems) = (&self.name, Vec::new());
+        if let Some(transport) = self.outlet.transport() {
+            problems.extend(diagnosis::certificate(name, transport.validity(), now_ms()));
+            let catalog = self.kvdb.catalog();
+            if let Some((agreed, own)) =
+                catalog.nodes.get(&self.store.node).zip(transport.address())
+            {
+                problems.extend(diagnosis::moved(name, &agreed.peer_address, own));
+            }
+        }
+        problems.extend(self.troubles());
+        problems
+    }
+
+    /// What kvdb can't write here, and the limits at which the node is.
+    pub fn troubles(&self) -> Vec<NodeProblem> {
+        let (name, kvdb) = (&self.name, self.kvdb.metrics());
+        let stopped = kvdb.stopped.map(|why| diagnosis::kvdb_stopped(name, &why));
+        let snapshot = (kvdb.snapshot_unwritten).map(|why| diagnosis::kvdb_snapshot(name, &why));
+        let shortages = self.needs.shortages(self.space.now());
+        stopped.or(snapshot).into_iter().chain(shortages).collect()
+    }
+
+    fn sessions(&self) -> Vec<u32> {
+        let Some(transport) = self.outlet.transport() else {
+            return Vec::new();
+        };
+        let peers = self.neighbours.now().into_keys();
+        let connected = peers.filter(|peer| transport.connected(*peer).is_some());
+        connected.map(|peer| peer.0).collect()
+    }
+
+    /// kvdb as this node sees it.
+    pub fn kvdb_view(&self) -> KvdbView {
+        let (metrics, generation) = (self.kvdb.metrics(), &self.generation);
+        let strangers = generation.strangers().into_iter();
+        KvdbView {
+            leader: metrics.leader.map(|node| node.0),
+            term: metrics.term,
+            voters: metrics.voters.iter().map(|node| node.0).collect(),
+            revision: self.kvdb.catalog().revision,
+            generation: generation.lineage().to_string(),
+            strangers: strangers
+                .map(|(node, lineage)| (node.0, lineage.to_string()))
+                .collect(),
+            of_other_cluster: (self.founding.elsewhere().iter())
+                .map(|node| node.0)
+                .collect(),
+            waits_for: self.founding.waits_for(),
+            outvoted: self.kvdb.admission() == Admission::Outvoted,
+            behind: self.kvdb.admission() == Admission::CatchingUp,
+            clones: (self.outlet.transport().iter())
+                .flat_map(|transport| transport.twins())
+                .map(|(node, address)| (node.0, address.to_string()))
+                .collect(),
+        }
+    }
+}

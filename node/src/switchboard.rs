@@ -1,0 +1,92 @@
+//! Who gets what peers send.
+
+use crate::cluster::placing;
+use crate::detour;
+use crate::own_state::OwnState;
+use crate::pages::Span;
+use crate::peers::{
+    SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_FOUNDING, SERVICE_KVDB,
+    SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
+};
+use crate::rollback::Alarm;
+use crate::serve::DataPath;
+use bytes::Bytes;
+use isthmus_engine::NodeId;
+use isthmus_kvdb::Kvdb;
+use isthmus_transport::{Answer, Handler, Lane, SessionId, Tunnel};
+use std::sync::Arc;
+use tokio::runtime::Handle;
+
+/// Hands what peers send to whom it is for.
+pub struct Switchboard {
+    /// kvdb of this node.
+    pub kvdb: Kvdb,
+    /// The data path of this node.
+    pub data_path: Arc<dyn DataPath>,
+    /// What this node says about itself.
+    pub own: Arc<OwnState>,
+    /// The node's runtime: the transport's own thread does nothing but move bytes.
+    pub runtime: Handle,
+}
+
+impl Handler for Switchboard {
+    fn session_up(&self, peer: NodeId, session: SessionId) {
+        tracing::info!(%peer, session = session.0, "session with a peer is up");
+        self.own.generation.is_ours(peer);
+        self.own.founding.is_ours(peer);
+        self.data_path.session_up(peer, session);
+    }
+
+    fn session_down(&self, peer: NodeId, session: SessionId) {
+        tracing::info!(%peer, session = session.0, "session with a peer is over");
+        self.data_path.session_down(peer, session);
+        let kvdb = self.kvdb.clone();
+        self.runtime
+            .spawn(async move { kvdb.session_over(peer).await });
+    }
+
+    fn other_generation(&self, peer: NodeId, lineage: Vec<u64>) {
+        self.own.generation.met(peer, lineage);
+    }
+
+    fn runs_twice(&self, told_by: NodeId) {
+        self.own.alarms.raise(Alarm::RunsTwice(told_by));
+    }
+
+    fn other_cluster(&self, peer: NodeId) {
+        self.own.founding.met_elsewhere(peer);
+    }
+
+    fn frame(&self, peer: NodeId, session: SessionId, lane: Lane, frame: Bytes) {
+        self.data_path.frame(peer, session, lane, frame);
+    }
+
+    fn tunnel(&self, peer: NodeId, tunnel: Tunnel) {
+        self.data_path.tunnel(peer, tunnel);
+    }
+
+    fn call(&self, peer: NodeId, service: u8, request: Bytes) -> Answer {
+        if service == SERVICE_PROBE {
+            return Box::pin(std::future::ready(Bytes::new()));
+        }
+        if service == SERVICE_CLIENT {
+            let data_path = Arc::clone(&self.data_path);
+            let number = request.first_chunk().copied().map(u64::from_le_bytes);
+            return Box::pin(async move { data_path.client(number.unwrap_or_default()).await });
+        }
+        let (kvdb, own) = (self.kvdb.clone(), Arc::clone(&self.own));
+        let answer = self.runtime.spawn(async move {
+            match service {
+                SERVICE_KVDB => kvdb.serve(peer, request).await,
+                SERVICE_RUNTIME => serde_json::to_vec(&own.runtime(Span::decode(&request)).await)
+                    .map_or_else(|_| Bytes::new(), Bytes::from),
+                SERVICE_CATALOG => detour::newer_catalog(&kvdb, &request),
+                SERVICE_CONFIRM => kvdb.confirmed_catalog().await,
+                SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,
+                SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
+                _ => Bytes::new(),
+            }
+        });
+        Box::pin(async move { answer.await.unwrap_or_default() })
+    }
+}
