@@ -120,7 +120,7 @@ impl VolumeStore {
         if self.map_pages_ready() < slots {
             return self.grow_map(slots, disk);
         }
-        let Some((first, count)) = self.slots.unallocated_run(GROWTH_SLOTS_MAX) else {
+        let Some((first, count)) = self.slots.unallocated_run(self.run_slots_max()) else {
             return self.grow_files(disk);
         };
         if self.allocate_slots(first, count, disk).is_err()
@@ -129,6 +129,14 @@ impl VolumeStore {
             return self.find_kept_space(error, disk);
         }
         Ok(())
+    }
+
+    /// Free slots that get their space at once. Thin slots leave many bare ones behind, so it follows what is in use.
+    fn run_slots_max(&self) -> u32 {
+        match self.is_small() {
+            true => GROWTH_SLOTS_MAX,
+            false => self.map.mapped().clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX),
+        }
     }
 
     /// The disk is full, as `error` says. But an earlier process may have reserved space in free slots, or not have come to giving it back: these
