@@ -52,8 +52,9 @@ impl<D: Disk, R> Host<D, R> {
             let has_forgotten = engine.is_serving()
                 && record.primary == Some(self.me)
                 && engine.log().committed() < mark.committed.last.seq;
-            // One that is ahead of this catalog may be copied over by now.
-            taken <= record.epoch
+            // One that is ahead of this catalog may be copied over by now. It can be ahead within an epoch, too: the set without it has opened since.
+            let is_joining = !engine.is_whole() && !record.in_sync.contains(&self.me);
+            (taken < record.epoch || (taken == record.epoch && !is_joining))
                 && mirror.knows_what_it_holds()
                 && (taken < mark.epoch || has_forgotten || !mirror.holds(mark.committed))
         });
