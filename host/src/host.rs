@@ -14,10 +14,10 @@ mod views;
 
 use crate::event::Event;
 use crate::lives::{Lives, owner_of};
-use crate::mirror::Mirror;
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
+use crate::replica::Replica;
 use crate::status::{FaultKind, VolumeStatus};
 use crate::turns::Turns;
 use crate::wire::Malformed;
@@ -76,7 +76,7 @@ pub struct Host<D: Disk, R> {
     journal_reserve: u64,
     unsettled: VecDeque<(Lsn, VolumeId)>,
     unwritten: VecDeque<(Lsn, VolumeId)>,
-    mirrors: BTreeMap<VolumeId, Mirror<R>>,
+    replicas: BTreeMap<VolumeId, Replica<R>>,
     schedule: Schedule,
     /// Replicas that could not be opened, with why.
     closed: BTreeMap<VolumeId, String>,
@@ -109,7 +109,7 @@ pub struct Host<D: Disk, R> {
 
 macro_rules! context {
     ($host:ident, $now:ident, $outputs:ident) => {
-        &mut $crate::mirror::Context {
+        &mut $crate::replica::Context {
             now: $now,
             journal: &mut $host.journal,
             unsettled: &mut $host.unsettled,
@@ -141,8 +141,8 @@ impl<D: Disk, R> Host<D, R> {
 
     /// The replicas, to look at.
     #[must_use]
-    pub fn mirrors(&self) -> &BTreeMap<VolumeId, Mirror<R>> {
-        &self.mirrors
+    pub fn replicas(&self) -> &BTreeMap<VolumeId, Replica<R>> {
+        &self.replicas
     }
 
     /// The disk, to look at, or to let its time pass.
@@ -157,7 +157,7 @@ impl<D: Disk, R> Host<D, R> {
     }
 
     fn wake_all(&mut self) {
-        self.schedule.wake_all(self.mirrors.keys().copied());
+        self.schedule.wake_all(self.replicas.keys().copied());
     }
 
     /// A session with a peer is up.
@@ -168,8 +168,8 @@ impl<D: Disk, R> Host<D, R> {
         for (volume, reason) in &self.closed {
             say_unable(*volume, reason, peer, outputs);
         }
-        for mirror in self.mirrors.values_mut() {
-            mirror.on_session_up(context!(self, now, outputs), peer);
+        for replica in self.replicas.values_mut() {
+            replica.on_session_up(context!(self, now, outputs), peer);
         }
     }
 
@@ -178,8 +178,8 @@ impl<D: Disk, R> Host<D, R> {
         self.sessions.remove(&peer);
         self.chores.forget_frames_of(peer);
         self.wake_all();
-        for mirror in self.mirrors.values_mut() {
-            mirror.on_session_down(context!(self, now, outputs), peer);
+        for replica in self.replicas.values_mut() {
+            replica.on_session_down(context!(self, now, outputs), peer);
         }
     }
 
@@ -188,8 +188,8 @@ impl<D: Disk, R> Host<D, R> {
     pub fn on_slow_peers(&mut self, now: Time, slow: &BTreeSet<NodeId>, outputs: &mut Outputs<R>) {
         self.slow.clone_from(slow);
         self.wake_all();
-        for mirror in self.mirrors.values_mut() {
-            mirror.on_slow_peers(context!(self, now, outputs), slow);
+        for replica in self.replicas.values_mut() {
+            replica.on_slow_peers(context!(self, now, outputs), slow);
         }
     }
 
@@ -212,8 +212,8 @@ impl<D: Disk, R> Host<D, R> {
         outputs: &mut Outputs<R>,
     ) -> Result<(), Malformed> {
         self.schedule.wake(volume);
-        match self.mirrors.get_mut(&volume) {
-            Some(mirror) => mirror.on_frame(context!(self, now, outputs), from, lane, frame),
+        match self.replicas.get_mut(&volume) {
+            Some(replica) => replica.on_frame(context!(self, now, outputs), from, lane, frame),
             None if self.chores.is_to_make(volume) => {
                 self.chores.keep_frame(volume, from, lane, frame);
                 Ok(())
@@ -241,8 +241,8 @@ impl<D: Disk, R> Host<D, R> {
         outputs: &mut Outputs<R>,
     ) {
         self.schedule.wake(volume);
-        match self.mirrors.get_mut(&volume) {
-            Some(mirror) => mirror.attach(context!(self, now, outputs), came_to, reply),
+        match self.replicas.get_mut(&volume) {
+            Some(replica) => replica.attach(context!(self, now, outputs), came_to, reply),
             None if self.chores.is_to_make(volume) => {
                 self.chores.keep_client(volume, came_to, reply)
             }
@@ -261,8 +261,8 @@ impl<D: Disk, R> Host<D, R> {
     /// A client that was attached is gone.
     pub fn detach(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.schedule.wake(volume);
-        if let Some(mirror) = self.mirrors.get_mut(&volume) {
-            mirror.detach(context!(self, now, outputs));
+        if let Some(replica) = self.replicas.get_mut(&volume) {
+            replica.detach(context!(self, now, outputs));
         }
     }
 
@@ -276,8 +276,8 @@ impl<D: Disk, R> Host<D, R> {
         outputs: &mut Outputs<R>,
     ) {
         self.schedule.wake(volume);
-        match self.mirrors.get_mut(&volume) {
-            Some(mirror) => mirror.submit(context!(self, now, outputs), reply, request),
+        match self.replicas.get_mut(&volume) {
+            Some(replica) => replica.submit(context!(self, now, outputs), reply, request),
             None => outputs
                 .replies
                 .push((reply, Outcome::Failed(ClientError::NoReplica))),
@@ -287,8 +287,8 @@ impl<D: Disk, R> Host<D, R> {
     /// kvdb has answered a proposal: done, or refused or not reached.
     pub fn on_answer(&mut self, now: Time, volume: VolumeId, done: bool, outputs: &mut Outputs<R>) {
         self.schedule.wake(volume);
-        if let Some(mirror) = self.mirrors.get_mut(&volume) {
-            mirror.on_answer(context!(self, now, outputs), done);
+        if let Some(replica) = self.replicas.get_mut(&volume) {
+            replica.on_answer(context!(self, now, outputs), done);
         }
     }
 
@@ -314,15 +314,15 @@ impl<D: Disk, R> Host<D, R> {
             .chain(self.schedule.awake())
             .collect();
         for volume in &active {
-            let Some(mirror) = self.mirrors.get_mut(volume) else {
+            let Some(replica) = self.replicas.get_mut(volume) else {
                 continue;
             };
             self.schedule.wake(*volume);
-            let epoch = mirror.engine().configuration().epoch;
+            let epoch = replica.engine().configuration().epoch;
             let record = catalog.and_then(|catalog| catalog.volumes.get(volume));
             let confirmed = record
                 .is_some_and(|record| record.epoch == epoch && record.primary == Some(self.me));
-            mirror.on_confirmed(context!(self, now, outputs), begun, confirmed);
+            replica.on_confirmed(context!(self, now, outputs), begun, confirmed);
         }
     }
 
@@ -333,7 +333,7 @@ impl<D: Disk, R> Host<D, R> {
         let scrub = scrub.filter(|_| self.scrub.bytes_per_second > 0);
         let awake = self.schedule.awake();
         awake
-            .filter_map(|volume| self.mirrors.get(&volume)?.deadline())
+            .filter_map(|volume| self.replicas.get(&volume)?.deadline())
             .chain(self.schedule.ticks.first())
             .chain(scrub.map(|due| due.max(self.next_scrub)))
             .chain(self.turns.deadline())
@@ -351,10 +351,10 @@ impl<D: Disk, R> Host<D, R> {
         self.call_turns(now, outputs);
         self.schedule.wake_due(now);
         self.each_awake(|host, volume| {
-            if let Some(mirror) = host.mirrors.get_mut(&volume)
-                && mirror.deadline().is_some_and(|deadline| deadline <= now)
+            if let Some(replica) = host.replicas.get_mut(&volume)
+                && replica.deadline().is_some_and(|deadline| deadline <= now)
             {
-                mirror.on_tick(context!(host, now, outputs));
+                replica.on_tick(context!(host, now, outputs));
             }
         });
         let mut at_once = true;
@@ -375,9 +375,9 @@ impl<D: Disk, R> Host<D, R> {
     /// Lets volumes begin that have waited for their turn to bring a replica back.
     fn call_turns(&mut self, now: Time, outputs: &mut Outputs<R>) {
         while let Some(volume) = self.turns.next_called(now) {
-            if let Some(mirror) = self.mirrors.get_mut(&volume) {
+            if let Some(replica) = self.replicas.get_mut(&volume) {
                 self.schedule.wake(volume);
-                mirror.tell_wanted(context!(self, now, outputs));
+                replica.tell_wanted(context!(self, now, outputs));
             }
         }
     }
@@ -394,13 +394,14 @@ impl<D: Disk, R> Host<D, R> {
     fn step_stores(&mut self, now: Time, outputs: &mut Outputs<R>) -> bool {
         let mut busy = false;
         self.each_awake(|host, volume| {
-            if let Some(mirror) = host.mirrors.get_mut(&volume) {
+            if let Some(replica) = host.replicas.get_mut(&volume) {
                 // Without a mark the members were never reconciled, and may differ.
-                if mirror.engine().is_short() && host.catalog.evidence.marks.contains_key(&volume) {
+                if replica.engine().is_short() && host.catalog.evidence.marks.contains_key(&volume)
+                {
                     outputs.went_back = Some(volume);
                     return;
                 }
-                busy |= mirror.step_store(context!(host, now, outputs), &mut host.disk);
+                busy |= replica.step_store(context!(host, now, outputs), &mut host.disk);
             }
         });
         busy
@@ -409,15 +410,15 @@ impl<D: Disk, R> Host<D, R> {
     /// Who has nothing to do for now is left alone until something is handed to it, or its time comes.
     fn let_sleep(&mut self) {
         for volume in self.schedule.take_awake() {
-            let Some(mirror) = self.mirrors.get(&volume) else {
+            let Some(replica) = self.replicas.get(&volume) else {
                 continue;
             };
-            self.schedule.ticks.set(volume, mirror.deadline());
-            let is_urgent = mirror.awaits_first_comparison();
+            self.schedule.ticks.set(volume, replica.deadline());
+            let is_urgent = replica.awaits_first_comparison();
             self.schedule
                 .scrubs
-                .set(volume, mirror.next_scrub().map(|at| (at, is_urgent)));
-            if mirror.is_awake() {
+                .set(volume, replica.next_scrub().map(|at| (at, is_urgent)));
+            if replica.is_awake() {
                 self.schedule.wake(volume);
             }
         }
@@ -433,32 +434,32 @@ impl<D: Disk, R> Host<D, R> {
                     self.journal_broke(now, &error, outputs);
                 }
             } else if let Some(volume) = self.tags.get(&id.tag()).copied()
-                && let Some(mirror) = self.mirrors.get_mut(&volume)
+                && let Some(replica) = self.replicas.get_mut(&volume)
             {
                 self.schedule.wake(volume);
-                mirror.on_disk(id, result);
+                replica.on_disk(id, result);
             }
         }
         self.completions = completions;
         if any {
             self.each_awake(|host, volume| {
-                if let Some(mirror) = host.mirrors.get_mut(&volume) {
-                    mirror.disk_may_take_more();
+                if let Some(replica) = host.replicas.get_mut(&volume) {
+                    replica.disk_may_take_more();
                 }
             });
         }
         let durable = self.journal.durable();
         for volume in settled(&mut self.unsettled, durable) {
             self.schedule.wake(volume);
-            if let Some(mirror) = self.mirrors.get_mut(&volume) {
-                mirror.on_durable(context!(self, now, outputs), durable);
+            if let Some(replica) = self.replicas.get_mut(&volume) {
+                replica.on_durable(context!(self, now, outputs), durable);
             }
         }
         let written = self.journal.written();
         for volume in settled(&mut self.unwritten, written) {
             self.schedule.wake(volume);
-            if let Some(mirror) = self.mirrors.get_mut(&volume) {
-                mirror.on_written(context!(self, now, outputs), written);
+            if let Some(replica) = self.replicas.get_mut(&volume) {
+                replica.on_written(context!(self, now, outputs), written);
             }
         }
         any
@@ -469,9 +470,9 @@ impl<D: Disk, R> Host<D, R> {
             return;
         }
         self.wake_all();
-        for mirror in self.mirrors.values_mut() {
+        for replica in self.replicas.values_mut() {
             let reason = format!("{error}; look at the disk, then restart the node");
-            mirror.fail(context!(self, now, outputs), FaultKind::Failing, reason);
+            replica.fail(context!(self, now, outputs), FaultKind::Failing, reason);
         }
     }
 
@@ -483,13 +484,13 @@ impl<D: Disk, R> Host<D, R> {
             .map(|(stream, _)| owner_of(stream).0);
         let pinning: Vec<VolumeId> = pinning.take(RECYCLERS_MAX).collect();
         for volume in pinning {
-            let Some(mirror) = self.mirrors.get_mut(&volume) else {
+            let Some(replica) = self.replicas.get_mut(&volume) else {
                 self.let_closed_go(volume, outputs);
                 continue;
             };
             self.schedule.wake(volume);
-            mirror.let_journal_recycle();
-            mirror.let_records_go(context!(self, now, outputs), &mut self.disk);
+            replica.let_journal_recycle();
+            replica.let_records_go(context!(self, now, outputs), &mut self.disk);
         }
     }
 
@@ -501,20 +502,20 @@ impl<D: Disk, R> Host<D, R> {
         }
         let durable = self.journal.durable();
         self.each_awake(|host, volume| {
-            let Some(mirror) = host.mirrors.get_mut(&volume) else {
+            let Some(replica) = host.replicas.get_mut(&volume) else {
                 return;
             };
-            mirror.checkpoint_if_due(context!(host, now, outputs));
-            mirror.on_durable(context!(host, now, outputs), durable);
-            mirror.take_deferred(context!(host, now, outputs));
-            mirror.begin_waiting(context!(host, now, outputs));
+            replica.checkpoint_if_due(context!(host, now, outputs));
+            replica.on_durable(context!(host, now, outputs), durable);
+            replica.take_deferred(context!(host, now, outputs));
+            replica.begin_waiting(context!(host, now, outputs));
             for _ in 0..ROUNDS_MAX {
-                if !mirror.wants_space() {
+                if !replica.wants_space() {
                     break;
                 }
-                mirror.look_at_space(context!(host, now, outputs), &mut host.disk);
-                mirror.take_deferred(context!(host, now, outputs));
-                mirror.begin_waiting(context!(host, now, outputs));
+                replica.look_at_space(context!(host, now, outputs), &mut host.disk);
+                replica.take_deferred(context!(host, now, outputs));
+                replica.begin_waiting(context!(host, now, outputs));
             }
         });
         // What that journalled or submitted starts now.
@@ -525,9 +526,9 @@ impl<D: Disk, R> Host<D, R> {
     /// What is known of each volume here.
     #[must_use]
     pub fn status(&self, now: Time) -> Vec<VolumeStatus> {
-        self.mirrors
+        self.replicas
             .values()
-            .map(|mirror| mirror.status(now))
+            .map(|replica| replica.status(now))
             .collect()
     }
 
@@ -545,7 +546,9 @@ impl<D: Disk, R> Host<D, R> {
 
     /// Makes a checkpoint of every volume, so that the next start is short.
     pub fn checkpoint_all(&mut self) {
-        self.mirrors.values_mut().for_each(Mirror::want_checkpoint);
+        self.replicas
+            .values_mut()
+            .for_each(Replica::want_checkpoint);
         self.wake_all();
     }
 }

@@ -2,19 +2,19 @@
 //! effects, and speaks the replicas' wire format. It is synchronous: facts come in as calls with the time, what is to be done outside
 //! (frames, replies to clients, questions to kvdb) goes out in [`Outputs`]. The simulator drives the same code as `isthmusd`.
 //!
-//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`mirror`] (one volume), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), [`host`], [`proposal`], [`status`], [`figures`].
+//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), [`host`], [`proposal`], [`status`], [`figures`].
 
 pub mod digest;
 pub mod event;
 pub mod figures;
 pub mod host;
 mod lives;
-pub mod mirror;
 pub mod output;
 mod pace;
 mod paths;
 pub mod proposal;
 mod questions;
+pub mod replica;
 pub mod status;
 mod turns;
 pub mod wire;

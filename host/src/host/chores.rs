@@ -7,9 +7,9 @@
 use super::Host;
 use super::tags::tag_after;
 use crate::event::Event;
-use crate::mirror::{MirrorError, Recovering, Stored};
 use crate::output::{Lane, Outputs};
 use crate::paths::folder;
+use crate::replica::{Recovering, ReplicaError, Stored};
 use bytes::Bytes;
 use isthmus_engine::{NodeId, Time, VolumeId};
 use isthmus_journal::Disk;
@@ -45,7 +45,7 @@ enum Finished {
 struct Made {
     volume: VolumeId,
     life: u16,
-    stored: Result<Stored, MirrorError>,
+    stored: Result<Stored, ReplicaError>,
 }
 
 impl<R> Chores<R> {
@@ -218,11 +218,11 @@ impl<D: Disk, R> Host<D, R> {
         } = made;
         self.chores.to_make.remove(&volume);
         match stored.and_then(|stored| Recovering::of(stored, self.me, self.settings)) {
-            Ok(mirror) => {
+            Ok(replica) => {
                 // Still the tag that the chore was given: nothing else takes one.
                 self.tags.insert(self.next_tag, volume);
                 self.next_tag = tag_after(self.next_tag, |tag| self.tags.contains_key(&tag));
-                self.admit(now, volume, mirror, outputs);
+                self.admit(now, volume, replica, outputs);
             }
             Err(error) => {
                 self.lives.forget(volume, life);

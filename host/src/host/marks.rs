@@ -1,8 +1,8 @@
 //! Replicas against kvdb's marks (I13, decision 34): whether this store went back, and what kvdb is told of it.
 
 use super::Host;
-use crate::mirror::Mirror;
 use crate::proposal::command_of;
+use crate::replica::Replica;
 use isthmus_catalog::{Catalog, Command, Holding, Level, Sighting, VolumeRecord};
 use isthmus_engine::{Position, Proposal, Time, VolumeId};
 use isthmus_journal::Disk;
@@ -43,10 +43,10 @@ impl<D: Disk, R> Host<D, R> {
             let Some(record) = record.filter(|record| record.opened_set.contains(&self.me)) else {
                 return false;
             };
-            let Some(mirror) = self.mirrors.get(volume) else {
+            let Some(replica) = self.replicas.get(volume) else {
                 return !self.closed.contains_key(volume);
             };
-            let engine = mirror.engine();
+            let engine = replica.engine();
             let taken = engine.configuration().epoch;
             // A serving primary has made the mark itself.
             let has_forgotten = engine.is_serving()
@@ -55,8 +55,8 @@ impl<D: Disk, R> Host<D, R> {
             // One that is ahead of this catalog may be copied over by now. It can be ahead within an epoch, too: the set without it has opened since.
             let is_joining = !engine.is_whole() && !record.in_sync.contains(&self.me);
             (taken < record.epoch || (taken == record.epoch && !is_joining))
-                && mirror.knows_what_it_holds()
-                && (taken < mark.epoch || has_forgotten || !mirror.holds(mark.committed))
+                && replica.knows_what_it_holds()
+                && (taken < mark.epoch || has_forgotten || !replica.holds(mark.committed))
         });
         behind.map(|(volume, _)| *volume)
     }
@@ -65,11 +65,11 @@ impl<D: Disk, R> Host<D, R> {
     #[must_use]
     pub fn command_for(&self, volume: VolumeId, proposal: &Proposal) -> Command {
         let plain = command_of(volume, self.me, proposal);
-        let mirror = self.mirrors.get(&volume);
-        let mirror =
-            mirror.filter(|it| self.catalog.level > Level::FIRST && it.knows_what_it_holds());
-        let Some(mirror) = mirror else { return plain };
-        let (engine, committed) = (mirror.engine(), mirror.committed());
+        let replica = self.replicas.get(&volume);
+        let replica =
+            replica.filter(|it| self.catalog.level > Level::FIRST && it.knows_what_it_holds());
+        let Some(replica) = replica else { return plain };
+        let (engine, committed) = (replica.engine(), replica.committed());
         match plain {
             Command::Shrink {
                 volume,
@@ -126,30 +126,30 @@ impl<D: Disk, R> Host<D, R> {
 
     /// What kvdb does not know yet of the replica here.
     fn sighting(&self, id: VolumeId, record: &VolumeRecord) -> Option<Sighting> {
-        let mirror = self.mirrors.get(&id);
-        let mirror = mirror.filter(|it| it.knows_what_it_holds() && it.engine().is_whole());
+        let replica = self.replicas.get(&id);
+        let replica = replica.filter(|it| it.knows_what_it_holds() && it.engine().is_whole());
         if let Some(said) = self.catalog.evidence.stranded.get(&id) {
-            let holding = mirror.map_or(Holding::Nothing, |mirror| self.holding(mirror));
+            let holding = replica.map_or(Holding::Nothing, |replica| self.holding(replica));
             let is_news = said.get(&self.me) != Some(&holding);
             return (is_news && self.catalog.in_active_domain(self.me.node))
                 .then_some(Sighting::Holds(holding));
         }
         // A primary that is there speaks for all.
         let is_led = (record.primary).is_some_and(|primary| self.sessions.contains(&primary.node));
-        let mirror =
-            mirror.filter(|it| !is_led && it.engine().configuration().epoch <= record.epoch)?;
-        let committed = mirror.committed();
+        let replica =
+            replica.filter(|it| !is_led && it.engine().configuration().epoch <= record.epoch)?;
+        let committed = replica.committed();
         (self.catalog.moves_mark(id, self.me, committed) || Mutation::MarkIdleVolumes.is_on())
             .then_some(Sighting::Committed(committed))
     }
 
-    fn holding(&self, mirror: &Mirror<R>) -> Holding {
+    fn holding(&self, replica: &Replica<R>) -> Holding {
         let last = Position {
-            epoch: mirror.engine().end_epoch(),
-            seq: mirror.engine().log().end(),
+            epoch: replica.engine().end_epoch(),
+            seq: replica.engine().log().end(),
         };
-        match self.catalog.evidence.marks.get(&mirror.volume()) {
-            Some(mark) if mirror.holds(mark.committed) => Holding::Marked(last),
+        match self.catalog.evidence.marks.get(&replica.volume()) {
+            Some(mark) if replica.holds(mark.committed) => Holding::Marked(last),
             Some(_) | None => Holding::Older(last),
         }
     }

@@ -11,7 +11,7 @@ impl<D: Disk, R> Host<D, R> {
     #[must_use]
     pub fn figures(&self, now: Time, after: Option<VolumeId>, count: usize) -> Vec<VolumeFigures> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mirrors = self.mirrors.range((from, Bound::Unbounded)).take(count);
-        mirrors.map(|(_, mirror)| mirror.figures(now)).collect()
+        let replicas = self.replicas.range((from, Bound::Unbounded)).take(count);
+        replicas.map(|(_, replica)| replica.figures(now)).collect()
     }
 }

@@ -12,14 +12,14 @@ impl<D: Disk, R> Host<D, R> {
     pub(super) fn concerned_by(&mut self, catalog: &Catalog) -> BTreeSet<VolumeId> {
         let mut volumes = match catalog.difference(&self.catalog) {
             Concerned::Volumes(volumes) => volumes,
-            Concerned::All => (catalog.volumes.keys().chain(self.mirrors.keys()))
+            Concerned::All => (catalog.volumes.keys().chain(self.replicas.keys()))
                 .copied()
                 .collect(),
         };
         volumes.extend(&self.schedule.unseen().by_catalog);
         volumes.extend(self.closed.keys());
         // A replica may be of a volume that neither catalog has: made and deleted between them.
-        let unheard = self.mirrors.range(VolumeId(self.catalog.next_volume)..);
+        let unheard = self.replicas.range(VolumeId(self.catalog.next_volume)..);
         volumes.extend(unheard.map(|(volume, _)| volume));
         self.schedule.looks += volumes.len() as u64;
         volumes

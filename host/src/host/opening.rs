@@ -10,10 +10,10 @@ use super::{
 };
 use crate::event::Event;
 use crate::lives::{Lives, owner_of, stream_of};
-use crate::mirror::{Mirror, MirrorError, Recovering};
 use crate::pace::Pace;
 use crate::paths::{folder, mark_of};
 use crate::questions::QuestionNumbers;
+use crate::replica::{Recovering, Replica, ReplicaError};
 use crate::turns::Turns;
 use isthmus_engine::{ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Shape, StreamId};
@@ -65,17 +65,17 @@ impl<D: Disk, R> Host<D, R> {
             next_tag,
             lives,
         } = folders;
-        let mirrors: BTreeMap<VolumeId, Mirror<R>> = recovering
+        let replicas: BTreeMap<VolumeId, Replica<R>> = recovering
             .into_iter()
-            .map(|(number, mirror)| {
-                let mirror = mirror.finish(me, settings, now, &mut announced);
-                (VolumeId(number), mirror)
+            .map(|(number, replica)| {
+                let replica = replica.finish(me, settings, now, &mut announced);
+                (VolumeId(number), replica)
             })
             .collect();
         journal.set_groups_in_flight(JOURNAL_GROUPS_IN_FLIGHT);
         let journal_reserve = journal.capacity_bytes() / 4;
         let mut schedule = Schedule::default();
-        schedule.wake_all(mirrors.keys().copied());
+        schedule.wake_all(replicas.keys().copied());
         Ok(Host {
             me,
             settings,
@@ -84,7 +84,7 @@ impl<D: Disk, R> Host<D, R> {
             journal_reserve,
             unsettled: VecDeque::new(),
             unwritten: VecDeque::new(),
-            mirrors,
+            replicas,
             schedule,
             closed,
             unmade: BTreeSet::new(),
@@ -139,13 +139,13 @@ impl<R> Folders<R> {
         for number in volumes(disk)? {
             let (volume, tag) = (VolumeId(number), folders.next_tag);
             match Recovering::open(disk, &folder(volume), tag, me, settings) {
-                Ok(mirror) => {
-                    folders.lives.note(volume, mirror.life());
+                Ok(replica) => {
+                    folders.lives.note(volume, replica.life());
                     folders.tags.insert(tag, volume);
-                    folders.recovering.insert(number, mirror);
+                    folders.recovering.insert(number, replica);
                 }
                 // Formatting did not finish: nothing was ever in it.
-                Err(MirrorError::Store(StoreError::NotFormatted)) => {}
+                Err(ReplicaError::Store(StoreError::NotFormatted)) => {}
                 Err(error) => {
                     if is_damage(&error) {
                         folders.damaged.insert(volume);
@@ -169,7 +169,7 @@ impl<R> Folders<R> {
             &mut |lsn, stream, record| {
                 let (volume, life) = owner_of(stream);
                 match recovering.get_mut(&volume.0) {
-                    Some(mirror) if mirror.life() == life => mirror.replay(lsn, &record),
+                    Some(replica) if replica.life() == life => replica.replay(lsn, &record),
                     Some(_) | None => {
                         unknown.insert(stream);
                     }
@@ -185,8 +185,8 @@ impl<R> Folders<R> {
         let lost = self
             .recovering
             .iter()
-            .filter(|(_, mirror)| mirror.is_lost());
-        let lost = lost.map(|(number, mirror)| stream_of(VolumeId(*number), mirror.life()));
+            .filter(|(_, replica)| replica.is_lost());
+        let lost = lost.map(|(number, replica)| stream_of(VolumeId(*number), replica.life()));
         for stream in unknown
             .into_iter()
             .filter(|stream| !kept(stream))
@@ -200,7 +200,7 @@ impl<R> Folders<R> {
 
 /// Whether the replica has to be made anew. What can't be read is as good as damaged: no later start can be relied on to read it. Not where the
 /// system was short of something: then it is whole, and the next start opens it.
-fn is_damage(error: &MirrorError) -> bool {
+fn is_damage(error: &ReplicaError) -> bool {
     let was_short = |error: &io::Error| {
         let code = error.raw_os_error();
         [libc::EMFILE, libc::ENFILE, libc::ENOMEM]
@@ -209,8 +209,8 @@ fn is_damage(error: &MirrorError) -> bool {
             || error.kind() == io::ErrorKind::OutOfMemory
     };
     match error {
-        MirrorError::Store(StoreError::Damaged(_)) => true,
-        MirrorError::Store(StoreError::Io { source, .. }) => !was_short(source),
+        ReplicaError::Store(StoreError::Damaged(_)) => true,
+        ReplicaError::Store(StoreError::Io { source, .. }) => !was_short(source),
         _ => false,
     }
 }

@@ -3,8 +3,8 @@
 use super::views::{course, view};
 use super::{Host, context};
 use crate::event::Event;
-use crate::mirror::Recovering;
 use crate::output::{ClientError, Outcome, Outputs};
+use crate::replica::Recovering;
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{Epoch, Time, VolumeId};
 use isthmus_journal::Disk;
@@ -25,7 +25,7 @@ impl<D: Disk, R> Host<D, R> {
         unseen.by_marks.extend(&concerned);
         let gone: Vec<VolumeId> = concerned
             .iter()
-            .filter(|volume| self.mirrors.contains_key(volume))
+            .filter(|volume| self.replicas.contains_key(volume))
             .chain(self.closed.keys())
             .filter(|volume| catalog.was_deleted(**volume) || self.was_removed(&catalog, **volume))
             .copied()
@@ -68,21 +68,21 @@ impl<D: Disk, R> Host<D, R> {
         }
         // While no set counts, it is not known what was here.
         let counts = !catalog.unproven.contains(&volume);
-        if counts && !self.mirrors.contains_key(&volume) && !self.closed.contains_key(&volume) {
+        if counts && !self.replicas.contains_key(&volume) && !self.closed.contains_key(&volume) {
             self.make_folder(now, volume, outputs);
         }
         let course = course(catalog, volume, self.me);
-        if let Some(mirror) = self.mirrors.get_mut(&volume) {
-            mirror.on_size(record.bytes);
-            if mirror.on_comparison_terms(catalog) || mirror.course() != course {
+        if let Some(replica) = self.replicas.get_mut(&volume) {
+            replica.on_size(record.bytes);
+            if replica.on_comparison_terms(catalog) || replica.course() != course {
                 self.schedule.wake(volume);
             }
-            mirror.on_course(context!(self, now, outputs), course);
+            replica.on_course(context!(self, now, outputs), course);
         }
         let view = view(catalog, volume, record);
-        if let Some(mirror) = self.mirrors.get_mut(&volume)
-            && mirror.engine().view().is_none_or(|old| *old != view)
-            && mirror
+        if let Some(replica) = self.replicas.get_mut(&volume)
+            && replica.engine().view().is_none_or(|old| *old != view)
+            && replica
                 .engine()
                 .view()
                 .is_none_or(|old| old.configuration.epoch <= view.configuration.epoch)
@@ -90,15 +90,17 @@ impl<D: Disk, R> Host<D, R> {
             self.schedule.wake(volume);
             // Where no set counts, nothing is known of what was served.
             let never_served = !record.served && !catalog.unproven.contains(&volume);
-            mirror.on_view(context!(self, now, outputs), view, never_served);
+            replica.on_view(context!(self, now, outputs), view, never_served);
         }
     }
 
     /// Whether the replica here was removed from its volume.
     fn was_removed(&self, catalog: &Catalog, volume: VolumeId) -> bool {
-        let mirror = self.mirrors.get(&volume);
+        let replica = self.replicas.get(&volume);
         // One that can't be opened takes part in nothing.
-        let taken = mirror.map_or(Epoch::ZERO, |mirror| mirror.engine().configuration().epoch);
+        let taken = replica.map_or(Epoch::ZERO, |replica| {
+            replica.engine().configuration().epoch
+        });
         catalog.is_removed_from(volume, self.me.node, taken)
     }
 
@@ -110,12 +112,12 @@ impl<D: Disk, R> Host<D, R> {
         made: Recovering<R>,
         outputs: &mut Outputs<R>,
     ) {
-        let mut mirror = made.finish(self.me, self.settings, now, &mut outputs.events);
+        let mut replica = made.finish(self.me, self.settings, now, &mut outputs.events);
         for peer in self.sessions.clone() {
-            mirror.on_session_up(context!(self, now, outputs), peer);
+            replica.on_session_up(context!(self, now, outputs), peer);
         }
-        mirror.on_slow_peers(context!(self, now, outputs), &self.slow);
-        self.mirrors.insert(volume, mirror);
+        replica.on_slow_peers(context!(self, now, outputs), &self.slow);
+        self.replicas.insert(volume, replica);
         self.schedule.wake(volume);
     }
 
@@ -129,10 +131,10 @@ impl<D: Disk, R> Host<D, R> {
     fn remove(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.damaged.remove(&volume);
         self.unmade.remove(&volume);
-        if let Some(mirror) = self.mirrors.remove(&volume) {
+        if let Some(replica) = self.replicas.remove(&volume) {
             // Whoever still waits for an answer hears that it is gone, and connections to it are closed.
             let gone = |reply| (reply, Outcome::Failed(ClientError::NoReplica));
-            outputs.replies.extend(mirror.into_unanswered().map(gone));
+            outputs.replies.extend(replica.into_unanswered().map(gone));
             outputs.demoted.push(volume);
         }
         self.schedule.forget(volume);

@@ -1,7 +1,7 @@
 //! The scrub: which volume's blocks are read next to find bad ones, and how fast.
 
 use super::Host;
-use crate::mirror::Mirror;
+use crate::replica::Replica;
 use isthmus_engine::{Time, VolumeId};
 use isthmus_journal::Disk;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,7 @@ impl<D: Disk, R> Host<D, R> {
 
     /// Begins a pass of the scrub over all volumes now.
     pub fn scrub_now(&mut self, now: Time) {
-        self.mirrors.values_mut().for_each(Mirror::scrub_now);
+        self.replicas.values_mut().for_each(Replica::scrub_now);
         self.wake_all();
         self.next_scrub = now;
     }
@@ -46,14 +46,14 @@ impl<D: Disk, R> Host<D, R> {
         }
         let next = self.schedule.scrubs.due(now, self.scrubbed).find(|volume| {
             self.schedule.looks += 1;
-            let due = self.mirrors.get(volume).and_then(Mirror::next_scrub);
+            let due = self.replicas.get(volume).and_then(Replica::next_scrub);
             due.is_some_and(|due| due <= now)
         });
         let Some(volume) = next else { return };
         self.scrubbed = volume;
         self.schedule.wake(volume);
-        if let Some(mirror) = self.mirrors.get_mut(&volume) {
-            let bytes = mirror.scrub_on(now, self.scrub.pause);
+        if let Some(replica) = self.replicas.get_mut(&volume) {
+            let bytes = replica.scrub_on(now, self.scrub.pause);
             let takes = u128::from(bytes) * 1_000_000_000 / u128::from(self.scrub.bytes_per_second);
             self.next_scrub = now + Duration::from_nanos(u64::try_from(takes).unwrap_or(u64::MAX));
         }

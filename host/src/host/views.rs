@@ -1,6 +1,6 @@
 //! The catalog as one replica's protocol sees it.
 
-use crate::mirror::Course;
+use crate::replica::Course;
 use isthmus_catalog::{Catalog, DomainState, Durability, Handover, OnPeerLoss, VolumeRecord};
 use isthmus_engine::{Configuration, ReplicaId, View, VolumeId};
 use std::collections::BTreeSet;

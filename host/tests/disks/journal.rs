@@ -171,9 +171,9 @@ fn all_that_keep_the_journal_from_recycling_make_one_checkpoint_each_some_at_a_t
         world.write(0, volume, 0, 1, 1).unwrap();
     }
     let checkpoints = |world: &mut World| {
-        let stores = world.host(0).mirrors().values().skip(1);
+        let stores = world.host(0).replicas().values().skip(1);
         let made: Vec<u64> = stores
-            .map(|mirror| mirror.store().checkpoint_generation())
+            .map(|replica| replica.store().checkpoint_generation())
             .collect();
         made
     };

@@ -356,9 +356,9 @@ impl HostLoop {
             return false;
         };
         let now = clock::now();
-        let serving = self.host.mirrors().values().any(|mirror| {
+        let serving = self.host.replicas().values().any(|replica| {
             matches!(
-                mirror.engine().standing(now),
+                replica.engine().standing(now),
                 Standing::Promoting { .. } | Standing::Serving { .. } | Standing::Releasing
             )
         });

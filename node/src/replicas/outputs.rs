@@ -33,7 +33,7 @@ impl HostLoop {
         self.send_away(&demoted);
         for volume in &demoted {
             // Clients of a replica that was removed: one that is made in its place knows nothing of them.
-            if !self.host.mirrors().contains_key(volume) {
+            if !self.host.replicas().contains_key(volume) {
                 self.clients.remove(volume);
             }
         }
@@ -48,8 +48,8 @@ impl HostLoop {
             self.confirm();
         }
         for (volume, event) in std::mem::take(&mut self.outputs.events) {
-            let mirror = self.host.mirrors().get(&volume);
-            let epoch = mirror.map(|mirror| mirror.engine().configuration().epoch);
+            let replica = self.host.replicas().get(&volume);
+            let epoch = replica.map(|replica| replica.engine().configuration().epoch);
             let epoch = epoch.unwrap_or_default();
             let record = self.host.catalog().volumes.get(&volume);
             let name = record.map_or("?", |record| record.name.as_str());
@@ -73,9 +73,9 @@ impl HostLoop {
         for volume in volumes {
             let unable = self
                 .host
-                .mirrors()
+                .replicas()
                 .get(volume)
-                .and_then(|mirror| mirror.engine().unable_because());
+                .and_then(|replica| replica.engine().unable_because());
             let reason = match unable {
                 Some(reason) => format!("this node can't serve the volume: {reason}"),
                 None => "this node does not serve the volume any more".to_owned(),
@@ -215,15 +215,15 @@ impl HostLoop {
                     .entry(volume)
                     .or_default()
                     .insert(number, client);
-                let mirror = self.host.mirrors().get(&volume);
+                let replica = self.host.replicas().get(&volume);
                 let answered = match unwelcome {
                     Some(node) => Err(AttachError::Client(ClientError::NotServed(
                         self.unwelcome(node),
                     ))),
                     None => Ok(Served {
-                        bytes: mirror.map_or(0, isthmus_host::mirror::Mirror::bytes),
-                        epoch: mirror.map_or_else(Epoch::default, |mirror| {
-                            mirror.engine().configuration().epoch
+                        bytes: replica.map_or(0, isthmus_host::replica::Replica::bytes),
+                        epoch: replica.map_or_else(Epoch::default, |replica| {
+                            replica.engine().configuration().epoch
                         }),
                         attached,
                         succeeds,

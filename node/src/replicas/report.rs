@@ -24,10 +24,10 @@ pub fn state(
     span: Span,
 ) -> DataPathState {
     let mut volumes: Vec<VolumeRuntime> = host
-        .mirrors()
+        .replicas()
         .range(span.first..)
         .take(span.count)
-        .map(|(_, mirror)| runtime(&mirror.status(now), host.catalog(), now))
+        .map(|(_, replica)| runtime(&replica.status(now), host.catalog(), now))
         .collect();
     let closed = host.closed().range(span.first..).take(span.count);
     volumes.extend(closed.map(|(volume, reason)| VolumeRuntime {

@@ -362,8 +362,8 @@ impl Simulation {
         let engine = self.nodes[node]
             .host
             .as_ref()
-            .and_then(|host| host.mirrors().get(&volume))
-            .map(|mirror| mirror.engine());
+            .and_then(|host| host.replicas().get(&volume))
+            .map(|replica| replica.engine());
         let epoch = engine.map(|engine| engine.configuration().epoch);
         let epoch = epoch.unwrap_or_default();
         let committed = engine.map(|engine| engine.log().committed());

@@ -54,8 +54,8 @@ impl Simulation {
     pub(super) fn ask_originals(&mut self, volume: VolumeId, epoch: Epoch) {
         let now = self.schedule.now();
         let serves = |original: &mut Original| {
-            let mirror = original.host.mirrors().get(&volume);
-            mirror.is_some_and(|it| it.engine().configuration().epoch < epoch)
+            let replica = original.host.replicas().get(&volume);
+            replica.is_some_and(|it| it.engine().configuration().epoch < epoch)
                 && original.answers_a_read(volume, now)
         };
         if self.scenario.world.clocks_are_good() && self.originals.iter_mut().any(serves) {

@@ -189,8 +189,8 @@ impl Simulation {
             let node = self.nodes.by_id(*id).filter(|node| node.registered);
             let host = node.and_then(|node| node.host.as_ref());
             let is_empty = |host: &SimulatedHost| {
-                let mirror = host.mirrors().get(&volume);
-                mirror.is_none_or(|mirror| mirror.engine().log().end() == Seq::ZERO)
+                let replica = host.replicas().get(&volume);
+                replica.is_none_or(|replica| replica.engine().log().end() == Seq::ZERO)
             };
             host.is_some_and(|host| is_empty(host))
         };

@@ -606,10 +606,10 @@ impl Simulation {
             return Ok(());
         };
         let mut held = Held::default();
-        for (volume, mirror) in host.mirrors() {
-            let engine = mirror.engine();
+        for (volume, replica) in host.replicas() {
+            let engine = replica.engine();
             held.in_doubt
-                .push((mirror.in_doubt_bytes(), mirror.blocks()));
+                .push((replica.in_doubt_bytes(), replica.blocks()));
             let progress = &mut self.checkers.progress;
             let epoch = engine.configuration().epoch;
             // Nothing is left of an earlier one, so it can't be one that forgot (seed 797496240165).
@@ -632,7 +632,7 @@ impl Simulation {
         let on_disk: BTreeSet<u64> = host.disk_mut().paths().filter_map(named).collect();
         let left_over = on_disk
             .into_iter()
-            .filter(|volume| !host.mirrors().contains_key(&VolumeId(*volume)));
+            .filter(|volume| !host.replicas().contains_key(&VolumeId(*volume)));
         let plans = self.scenario.volumes.iter();
         let largest = plans.map(|plan| plan.blocks).max().unwrap_or(0);
         held.in_doubt.extend(left_over.map(|_| (0, largest)));

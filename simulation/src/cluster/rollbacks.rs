@@ -186,26 +186,26 @@ impl Simulation {
     /// Whether a replica has stopped because it lacks records, and rightly so.
     pub(super) fn is_rightly_short(&self, index: usize, volume: VolumeId) -> bool {
         let host = self.nodes[index].host.as_ref();
-        let mirror = host.and_then(|host| host.mirrors().get(&volume));
-        self.rollbacks.is_unnoticed(index) && mirror.is_some_and(|it| it.engine().is_short())
+        let replica = host.and_then(|host| host.replicas().get(&volume));
+        self.rollbacks.is_unnoticed(index) && replica.is_some_and(|it| it.engine().is_short())
     }
 
     /// A node's host has acted on a catalog, and goes on.
     pub(super) fn check_currency(&mut self, index: usize) {
         let node = &self.nodes[index];
         let Some(host) = &node.host else { return };
-        let behind = host.mirrors().iter().find_map(|(volume, mirror)| {
+        let behind = host.replicas().iter().find_map(|(volume, replica)| {
             let (record, mark) = (
                 node.known.volumes.get(volume)?,
                 node.known.evidence.marks.get(volume)?,
             );
             let (epoch, end) = (
-                mirror.engine().configuration().epoch,
-                mirror.engine().log().end(),
+                replica.engine().configuration().epoch,
+                replica.engine().log().end(),
             );
             let counts = record.opened_set.contains(&host.me())
                 && epoch <= record.epoch
-                && !mirror.engine().is_damaged();
+                && !replica.engine().is_damaged();
             let what = currency::takes_part(epoch, end, mark)
                 .err()
                 .filter(|_| counts)?;

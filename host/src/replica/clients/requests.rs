@@ -1,0 +1,391 @@
+//! A client's request from its arrival to its reply: when it may begin, and which of its parts are still under way.
+
+use super::pieces::{Piece, changes, fill_step, pieces, span, written};
+use super::reads::{About, ReadOperation};
+use crate::output::{ClientError, ClientRequest, Outcome};
+use crate::replica::measuring::{Kind, kind_of};
+use crate::replica::{Context, Replica};
+use bytes::Bytes;
+use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Effects, Time};
+use isthmus_journal::RECORD_BYTES_MAX;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Records in doubt at once, about: a new epoch journals the blocks of all of them in one record.
+const IN_DOUBT_MAX: usize = 65_536;
+const _: () = assert!(
+    2 * IN_DOUBT_MAX * size_of::<BlockRange>() <= RECORD_BYTES_MAX as usize,
+    "that record takes those and what was let in beside them"
+);
+
+/// A client's request under way.
+#[derive(Debug)]
+struct Request<R> {
+    reply: R,
+    /// When it came.
+    since: Time,
+    /// What it is, and the bytes that it is about.
+    kind: (Kind, u64),
+    /// What is to be done, while it waits to be begun.
+    waits: Option<ClientRequest>,
+    parts_left: usize,
+    error: Option<ClientError>,
+    /// Its answer waits until it is durable.
+    durably: bool,
+}
+
+/// What the engine knows as one operation of a client.
+#[derive(Debug)]
+struct Operation {
+    request: u64,
+    read: Option<ReadOperation>,
+}
+
+/// The requests that are not answered yet, by their numbers.
+#[derive(Debug)]
+pub(in crate::replica) struct Requests<R> {
+    open: BTreeMap<u64, Request<R>>,
+    operations: BTreeMap<ClientOp, Operation>,
+    /// Requests that wait for a locked block, or for room in the journal, in order.
+    waiting: VecDeque<u64>,
+}
+
+impl<R> Requests<R> {
+    pub fn new() -> Requests<R> {
+        Requests {
+            open: BTreeMap::new(),
+            operations: BTreeMap::new(),
+            waiting: VecDeque::new(),
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.open.len()
+    }
+
+    /// When the oldest came.
+    pub fn oldest(&self) -> Option<Time> {
+        self.open
+            .first_key_value()
+            .map(|(_, request)| request.since)
+    }
+
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) fn into_replies(self) -> impl Iterator<Item = R> {
+        self.open.into_values().map(|request| request.reply)
+    }
+
+    /// The read that this operation is, while it is under way.
+    pub(super) fn read_mut(&mut self, op: ClientOp) -> Option<&mut ReadOperation> {
+        self.operations.get_mut(&op)?.read.as_mut()
+    }
+
+    /// A request has one more part to wait for.
+    pub(super) fn hold(&mut self, number: u64) {
+        if let Some(request) = self.open.get_mut(&number) {
+            request.parts_left += 1;
+        }
+    }
+
+    pub(super) fn note_error(&mut self, number: u64, error: &ClientError) {
+        if let Some(request) = self.open.get_mut(&number) {
+            request.error.get_or_insert_with(|| error.clone());
+        }
+    }
+}
+
+impl<R> Replica<R> {
+    /// A client asks for something.
+    pub fn submit(&mut self, context: &mut Context<'_, R>, reply: R, request: ClientRequest) {
+        if let Some((offset, length)) = span(&request)
+            && offset
+                .checked_add(length)
+                .is_none_or(|end| end > self.bytes)
+        {
+            context
+                .outputs
+                .replies
+                .push((reply, Outcome::Failed(ClientError::OutOfRange)));
+            return;
+        }
+        let durably = matches!(request, ClientRequest::Durably(_));
+        let request = match request {
+            ClientRequest::Durably(request) => *request,
+            request => request,
+        };
+        let number = self.works.number();
+        let must_wait = self.must_wait(context, &request);
+        self.requests.open.insert(
+            number,
+            Request {
+                reply,
+                since: context.now,
+                kind: kind_of(&request),
+                waits: None,
+                parts_left: 1,
+                error: None,
+                durably: durably && self.engine.answers_held(),
+            },
+        );
+        if must_wait {
+            if let Some(kept) = self.requests.open.get_mut(&number) {
+                kept.waits = Some(request);
+            }
+            self.requests.waiting.push_back(number);
+        } else {
+            self.begin(context, number, request);
+        }
+    }
+
+    fn must_wait(&self, context: &Context<'_, R>, request: &ClientRequest) -> bool {
+        if !changes(request) || !self.engine.is_serving() {
+            return false;
+        }
+        !self.requests.waiting.is_empty()
+            || !self.has_room(context)
+            || self.merges.is_locked(request)
+            || !self.has_space_for(&written(request))
+    }
+
+    /// Whether a client's change may be ordered. A checkpoint journals again what is in doubt, so that must never be more than
+    /// the reserve holds; nor more than a new epoch can name.
+    fn has_room(&self, context: &Context<'_, R>) -> bool {
+        context.journal_room() >= context.journal_reserve
+            && self.window.in_doubt_bytes() <= context.journal_reserve / 2
+            && self.window.in_doubt().len() < IN_DOUBT_MAX
+    }
+
+    /// Begins what waited for a lock or for room, as far as it may.
+    pub fn begin_waiting(&mut self, context: &mut Context<'_, R>) {
+        while let Some(number) = self.requests.waiting.front().copied() {
+            let Some(request) = self
+                .requests
+                .open
+                .get(&number)
+                .and_then(|request| request.waits.as_ref())
+            else {
+                break;
+            };
+            if self.engine.is_serving()
+                && (!self.has_room(context) || self.merges.is_locked(request))
+            {
+                break;
+            }
+            let ranges = written(request);
+            if self.engine.is_serving() && !self.has_space_for(&ranges) {
+                let Some(error) = self.without_space(context, &ranges) else {
+                    break;
+                };
+                // Stepping down has answered everything that waited.
+                if self.requests.waiting.front() == Some(&number) {
+                    self.requests.waiting.pop_front();
+                    self.part_done(context, number, Some(error));
+                }
+                continue;
+            }
+            self.requests.waiting.pop_front();
+            if let Some(request) = self
+                .requests
+                .open
+                .get_mut(&number)
+                .and_then(|request| request.waits.take())
+            {
+                self.begin(context, number, request);
+            }
+        }
+    }
+
+    /// Begins a request. Its own hold (`parts_left` starts at 1) is given back at the end, so it can't end halfway.
+    fn begin(&mut self, context: &mut Context<'_, R>, number: u64, request: ClientRequest) {
+        match request {
+            ClientRequest::Read { offset, length } if length > 0 => {
+                let about = About::Bytes {
+                    skip: (offset % BLOCK_BYTES) as usize,
+                    length: length as usize,
+                };
+                self.begin_read(context, number, offset, length, about);
+            }
+            ClientRequest::Status { offset, length } if length > 0 => {
+                self.begin_read(context, number, offset, length, About::Allocation);
+            }
+            ClientRequest::Write { offset, data } => {
+                for piece in pieces(offset, data.len() as u64) {
+                    self.begin_piece(context, number, piece, Some((offset, &data)));
+                }
+            }
+            ClientRequest::Zero { offset, length } => {
+                for piece in pieces(offset, length) {
+                    self.begin_piece(context, number, piece, None);
+                }
+            }
+            ClientRequest::Fill { offset, length } => {
+                self.begin_fill(context, number, offset, length)
+            }
+            ClientRequest::Trim { offset, length } => {
+                let mut whole = pieces(offset, length);
+                whole.retain(|piece| matches!(piece, Piece::Blocks(_)));
+                if whole.is_empty() {
+                    // Nothing to do; but only who has the right to serve may say so.
+                    self.begin_flush(context, number);
+                }
+                for piece in whole {
+                    self.begin_piece(context, number, piece, None);
+                }
+            }
+            ClientRequest::Flush => self.begin_flush(context, number),
+            ClientRequest::Durably(request) => return self.begin(context, number, *request),
+            ClientRequest::Read { .. } | ClientRequest::Status { .. } => {}
+        }
+        let request = self.requests.open.get(&number);
+        if request.is_some_and(|request| request.durably) {
+            // Right behind the records, so that they are made durable as they arrive.
+            self.with_engine(context, |engine, now, effects| {
+                engine.want_durable(now, effects)
+            });
+        }
+        self.part_done(context, number, None);
+    }
+
+    /// Writes one step of zeroes. The rest waits for room and space as a write does, and first in line: no later change may land under it.
+    fn begin_fill(&mut self, context: &mut Context<'_, R>, number: u64, offset: u64, length: u64) {
+        let request = self.requests.open.get_mut(&number);
+        let Some(request) = request.filter(|request| request.error.is_none()) else {
+            return;
+        };
+        let step = fill_step(offset, length);
+        if step < length {
+            request.waits = Some(ClientRequest::Fill {
+                offset: offset + step,
+                length: length - step,
+            });
+            request.parts_left += 1;
+            self.requests.waiting.push_front(number);
+        }
+        let zeroes = Bytes::from(vec![0; step as usize]);
+        for piece in pieces(offset, step) {
+            self.begin_piece(context, number, piece, Some((offset, &zeroes)));
+        }
+    }
+
+    pub(super) fn operation(&mut self, request: u64, read: Option<ReadOperation>) -> ClientOp {
+        let op = ClientOp(self.works.number());
+        self.requests
+            .operations
+            .insert(op, Operation { request, read });
+        self.requests.hold(request);
+        op
+    }
+
+    pub(super) fn taken_or_failed(
+        &mut self,
+        context: &mut Context<'_, R>,
+        op: ClientOp,
+        taken: Result<(), isthmus_engine::NotServed>,
+        effects: Effects,
+    ) {
+        self.carry_out(context, effects);
+        if taken.is_err() {
+            self.fail_operation(context, op, &ClientError::NotServed("this replica is not primary (any more): connect again, at the node that serves the volume".into()));
+        }
+    }
+
+    fn begin_flush(&mut self, context: &mut Context<'_, R>, number: u64) {
+        let op = self.operation(number, None);
+        let mut effects = Effects::new();
+        let taken = self.engine.on_flush(context.now, op, &mut effects);
+        self.taken_or_failed(context, op, taken, effects);
+    }
+
+    pub(in crate::replica) fn deliver(&mut self, context: &mut Context<'_, R>, op: ClientOp) {
+        let Some(operation) = self.requests.operations.remove(&op) else {
+            return;
+        };
+        let Some(fetched) = operation.read.and_then(ReadOperation::into_fetched) else {
+            return;
+        };
+        if let Some(request) = self.requests.open.remove(&operation.request) {
+            self.note_answered(context, &request);
+            let outcome = match request.error {
+                Some(error) => Outcome::Failed(error),
+                None => fetched,
+            };
+            context.outputs.replies.push((request.reply, outcome));
+        }
+    }
+
+    fn note_answered(&mut self, context: &mut Context<'_, R>, request: &Request<R>) {
+        let took = context.now.since(request.since);
+        context.pace.note(context.now, took);
+        self.measures
+            .note_served(request.kind, took, request.error.is_none());
+    }
+
+    pub(in crate::replica) fn operation_done(
+        &mut self,
+        context: &mut Context<'_, R>,
+        op: ClientOp,
+    ) {
+        if let Some(operation) = self.requests.operations.remove(&op) {
+            self.part_done(context, operation.request, None);
+        }
+    }
+
+    pub(in crate::replica) fn fail_operation(
+        &mut self,
+        context: &mut Context<'_, R>,
+        op: ClientOp,
+        error: &ClientError,
+    ) {
+        if let Some(operation) = self.requests.operations.remove(&op) {
+            self.engine.forget_read(op);
+            self.part_done(context, operation.request, Some(error.clone()));
+        }
+    }
+
+    pub(super) fn part_done(
+        &mut self,
+        context: &mut Context<'_, R>,
+        number: u64,
+        error: Option<ClientError>,
+    ) {
+        let Some(request) = self.requests.open.get_mut(&number) else {
+            return;
+        };
+        if let Some(error) = error {
+            request.error.get_or_insert(error);
+        }
+        request.parts_left -= 1;
+        if request.parts_left == 0
+            && request.error.is_none()
+            && std::mem::take(&mut request.durably)
+        {
+            // Held everywhere; now what makes it durable is waited for.
+            request.parts_left = 1;
+            self.begin_flush(context, number);
+            self.part_done(context, number, None);
+            return;
+        }
+        if request.parts_left == 0
+            && let Some(request) = self.requests.open.remove(&number)
+        {
+            self.note_answered(context, &request);
+            let outcome = request.error.map_or(Outcome::Done, Outcome::Failed);
+            context.outputs.replies.push((request.reply, outcome));
+        }
+    }
+
+    /// This replica serves no more: what the engine has not seen yet fails, too (I9).
+    pub(in crate::replica) fn fail_waiting(&mut self, context: &mut Context<'_, R>) {
+        let error = ClientError::NotServed(
+            "this replica is not primary any more: the volume is served elsewhere, or by nobody"
+                .into(),
+        );
+        let merging = self.merges.abandon();
+        let waiting = std::mem::take(&mut self.requests.waiting);
+        for request in merging.chain(waiting) {
+            self.part_done(context, request, Some(error.clone()));
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Space before it is needed: a write that needs slots is let in only when these are reserved beyond what writes under way may need
+//! (fault row 14). So a committed record finds its space, here and at every member that acknowledged it.
+
+use super::fault::{AGAIN, SLOTS_AGAIN, kind_of};
+use crate::event::Event;
+use crate::output::ClientError;
+use crate::replica::records::extents;
+use crate::replica::{Context, Replica};
+use crate::status::FaultKind;
+use crate::wire::Copying;
+use bytes::Bytes;
+use isthmus_engine::{BlockRange, NodeId, Position, Time};
+use isthmus_journal::Disk;
+use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long members have to say whether they have room.
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// Slots that a primary's question may make a member reserve, beyond its own needs.
+const SLOTS_ASKED_MAX: u32 = 1024;
+/// For how long their answers are believed.
+const BELIEVED: Duration = Duration::from_secs(3);
+/// How long trimmed space is kept: the trims of one `fstrim` share a checkpoint, and a busy volume makes few more.
+const TRIMMED_KEPT: Duration = Duration::from_secs(5);
+
+/// What is known of this replica's space.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Space {
+    /// Slots to be reserved, with those for what is under way.
+    wanted: u32,
+    /// Blocks in thin slots to be reserved.
+    wanted_blocks: Vec<BlockRange>,
+    /// They wait for the space of a slot that was at hand.
+    waits_for_own: bool,
+    /// Since when they can't be.
+    short_since: Option<Time>,
+    next_try: Time,
+    /// A primary's question to its members, and who answered that it is short.
+    asked: Option<(Time, BTreeMap<NodeId, bool>)>,
+    /// Who waits for an answer from here.
+    askers: BTreeSet<NodeId>,
+    /// The last record for which space was looked for although there was none a moment ago.
+    looked_for: Option<Position>,
+    /// When trimmed space goes back to the file system.
+    give_back_at: Option<Time>,
+}
+
+impl Space {
+    /// There is room.
+    pub fn found(&mut self) {
+        self.short_since = None;
+        self.asked = None;
+    }
+
+    /// Whether space is to be looked for once more, for this record: true once.
+    pub fn looks_again_for(&mut self, record: Position) -> bool {
+        self.looked_for.replace(record) != Some(record)
+    }
+
+    pub fn note_answer(&mut self, from: NodeId, short: bool) {
+        if let Some((_, answers)) = &mut self.asked {
+            answers.insert(from, short);
+        }
+    }
+
+    pub fn next_look(&self) -> Option<Time> {
+        self.short_since.map(|_| self.next_try)
+    }
+
+    pub fn short_since(&self) -> Option<Time> {
+        self.short_since
+    }
+
+    pub fn give_back_at(&self) -> Option<Time> {
+        self.give_back_at
+    }
+}
+
+/// What becomes of a write that finds no reserved space.
+enum Verdict {
+    Wait,
+    Refuse,
+    /// Another member has room: it shall serve.
+    StepDown,
+}
+
+impl<R> Replica<R> {
+    /// Slots that records under way and writes of `more` may still need, at most.
+    pub(in crate::replica) fn slots_needed(&self, more: &[BlockRange]) -> u32 {
+        let unapplied = self.window.unapplied();
+        debug_assert!(self.window.is_counted_right());
+        let merges = self.merges.ranges();
+        let others: BTreeSet<u64> = merges
+            .chain(more.iter().copied())
+            .flat_map(extents)
+            .filter(|extent| !unapplied.contains(*extent))
+            .collect();
+        let needed = match self.clears_are_under_way() {
+            true => unapplied.extents().len() + others.len(),
+            false => (unapplied.extents().chain(others))
+                .filter(|extent| !self.store.has_slot_for(extent * EXTENT_BLOCKS))
+                .count(),
+        };
+        u32::try_from(needed).unwrap_or(u32::MAX)
+    }
+
+    /// Whether writes of these blocks are sure to find their space. What writes none needs none.
+    pub(in crate::replica) fn has_space_for(&self, ranges: &[BlockRange]) -> bool {
+        if ranges.is_empty() {
+            return true;
+        }
+        if !ranges.iter().all(|range| self.store.has_steps_for(*range)) {
+            return false;
+        }
+        let mapped = |extent: u64| self.store.has_slot_for(extent * EXTENT_BLOCKS);
+        (!self.clears_are_under_way() && ranges.iter().copied().flat_map(extents).all(mapped))
+            || self.slots_needed(ranges) <= self.store.slots_ready()
+    }
+
+    /// Wants space for these blocks to be reserved.
+    pub(in crate::replica) fn want_space_for(&mut self, ranges: &[BlockRange]) {
+        let mut lacking = ranges
+            .iter()
+            .filter(|range| !self.store.has_steps_for(**range))
+            .peekable();
+        if lacking.peek().is_none() {
+            self.space.wanted = self.space.wanted.max(self.slots_needed(ranges));
+        } else if self.space.waits_for_own && self.store.is_giving_space_back() {
+            return;
+        } else {
+            self.space.wanted_blocks.extend(lacking);
+        }
+        self.works.wake();
+    }
+
+    /// Whether headers are being read that may show that these blocks have their space.
+    pub(in crate::replica) fn looks_up_space_for(&mut self, ranges: &[BlockRange]) -> bool {
+        let waits = ranges
+            .iter()
+            .any(|range| self.store.look_up_steps_for(*range));
+        self.works.wake_if(waits);
+        waits
+    }
+
+    /// Lets the store go on. An extent that gets its slot now gets the space of all writes that were let in.
+    pub(in crate::replica) fn step_store_in_its_space<D: Disk>(
+        &mut self,
+        disk: &mut D,
+        events: &mut Vec<StoreEvent>,
+    ) {
+        let expected = |extent| {
+            let merges = self.merges.ranges().map(|range| Steps::of(range, extent));
+            merges.fold(self.window.unapplied().steps(extent), Steps::or)
+        };
+        self.store.step_expecting(disk, &expected, events);
+    }
+
+    /// Reserves the blocks that are wanted. On a full disk, the slots at hand give their space for it, and the blocks are wanted again afterwards.
+    fn reserve_blocks<D: Disk>(&mut self, disk: &mut D) -> std::io::Result<()> {
+        let result = self
+            .space
+            .wanted_blocks
+            .drain(..)
+            .try_for_each(|range| self.store.reserve_steps_for(range, disk));
+        self.space.waits_for_own = result
+            .as_ref()
+            .is_err_and(|error| kind_of(error) == FaultKind::Full)
+            && self.store.give_one_slot_back(self.slots_needed(&[]));
+        self.works.wake_if(self.space.waits_for_own);
+        if self.space.waits_for_own {
+            Ok(())
+        } else {
+            result
+        }
+    }
+
+    /// A member's primary wants to know whether there is room here.
+    pub(in crate::replica) fn space_asked(&mut self, from: NodeId, theirs: u32) {
+        self.space.askers.insert(from);
+        // Some records are counted on both sides: what matters is that none is on neither.
+        let slots = self.slots_needed(&[]) + theirs.min(SLOTS_ASKED_MAX) + SLOTS_AGAIN;
+        self.space.wanted = self.space.wanted.max(slots);
+        self.works.wake();
+    }
+
+    /// Whether space may soon be given back that is missing now, by the next checkpoint or what follows one: worth a moment.
+    pub(in crate::replica) fn space_may_come(&self, context: &Context<'_, R>) -> bool {
+        let since = self.space.short_since.unwrap_or(context.now);
+        context.now.since(since) < ANSWER_WITHIN
+            && (self.store.wants_checkpoint()
+                || self.store.is_giving_space_back()
+                || self.resync.is_surveying()
+                || self.checkpoint.is_running())
+    }
+
+    /// Gives trimmed space back to the file system in time, though nothing else may call for a checkpoint.
+    pub(in crate::replica) fn look_at_trimmed_space(&mut self, now: Time) {
+        if !self.store.holds_trimmed_space() || !self.health.is_able() {
+            self.space.give_back_at = None;
+        } else if now >= *self.space.give_back_at.get_or_insert(now + TRIMMED_KEPT) {
+            self.space.give_back_at = None;
+            self.store.give_trimmed_space_back(self.slots_needed(&[]));
+            self.want_checkpoint();
+            self.works.wake();
+        }
+    }
+
+    /// Whether something waits for space to be reserved.
+    #[must_use]
+    pub fn wants_space(&self) -> bool {
+        (self.space.wanted > 0 || !self.space.wanted_blocks.is_empty()) && self.health.is_able()
+    }
+
+    /// Reserves what is wanted, and looks again where it could not be had.
+    pub fn look_at_space<D: Disk>(&mut self, context: &mut Context<'_, R>, disk: &mut D) {
+        let again = self.space.short_since.is_some() && context.now >= self.space.next_try;
+        if again {
+            self.space.wanted = self.space.wanted.max(self.slots_needed(&[]) + SLOTS_AGAIN);
+        }
+        if !self.wants_space() {
+            return;
+        }
+        let wanted = std::mem::take(&mut self.space.wanted);
+        let blocks = self.reserve_blocks(disk);
+        match blocks.and_then(|()| self.store.reserve(wanted, disk)) {
+            Ok(()) if self.space.short_since.is_some() => {
+                // What a single write wanted may fit where there is no room to speak of.
+                if again {
+                    self.space.found();
+                    context.outputs.events.push((self.volume, Event::SpaceBack));
+                }
+            }
+            Ok(()) => {}
+            Err(error) if kind_of(&error) == FaultKind::Full => {
+                self.space.next_try = context.now + AGAIN;
+                if self.space.short_since.is_none() {
+                    self.space.short_since = Some(context.now);
+                    context.outputs.events.push((
+                        self.volume,
+                        Event::NoSpace {
+                            wanted_mib: wanted.max(1),
+                            error: error.to_string(),
+                        },
+                    ));
+                }
+            }
+            Err(error) => self.disk_failed(context, "no space can be reserved", &error),
+        }
+        self.answer_askers(context);
+    }
+
+    fn answer_askers(&mut self, context: &mut Context<'_, R>) {
+        let short = self.space.short_since.is_some();
+        for to in std::mem::take(&mut self.space.askers) {
+            let frame = self.copying_frame(to, &Copying::Space { short }, Bytes::new());
+            context.outputs.frames.push(frame);
+        }
+    }
+
+    /// A client's write has no reserved space. Returns whether it has to wait, or what it fails with.
+    pub(in crate::replica) fn without_space(
+        &mut self,
+        context: &mut Context<'_, R>,
+        ranges: &[BlockRange],
+    ) -> Option<ClientError> {
+        match self.space_verdict(context, ranges) {
+            Verdict::Wait => None,
+            Verdict::Refuse => Some(ClientError::NoSpace(
+                "no space: neither this node nor another in-sync one can hold more data of this volume; free space there, or trim"
+                    .into(),
+            )),
+            Verdict::StepDown => {
+                let reason = "the disk of this node is full, and another in-sync replica has room; free space: the replica then comes back by itself";
+                self.fail(context, FaultKind::Full, reason.into());
+                Some(ClientError::NotServed(reason.into()))
+            }
+        }
+    }
+
+    fn space_verdict(&mut self, context: &mut Context<'_, R>, ranges: &[BlockRange]) -> Verdict {
+        if self.space.short_since.is_none() {
+            self.want_space_for(ranges);
+            return Verdict::Wait;
+        }
+        if self.space_may_come(context) || self.looks_up_space_for(ranges) {
+            return Verdict::Wait;
+        }
+        let members = self.engine.members_in_reach();
+        if members.is_empty() {
+            return Verdict::Refuse;
+        }
+        if let Some((at, answers)) = &self.space.asked
+            && context.now.since(*at) < BELIEVED
+        {
+            if answers.values().any(|short| !short) {
+                return Verdict::StepDown;
+            }
+            let all = members.iter().all(|member| answers.contains_key(member));
+            if all || context.now.since(*at) >= ANSWER_WITHIN {
+                return Verdict::Refuse;
+            }
+            return Verdict::Wait;
+        }
+        for member in members {
+            let slots = self.slots_needed(ranges);
+            let frame = self.copying_frame(member, &Copying::AskSpace { slots }, Bytes::new());
+            context.outputs.frames.push(frame);
+        }
+        self.space.asked = Some((context.now, BTreeMap::new()));
+        Verdict::Wait
+    }
+
+    fn clears_are_under_way(&self) -> bool {
+        self.window
+            .clears_are_under_way(self.engine.log().committed())
+    }
+}

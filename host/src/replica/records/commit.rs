@@ -1,0 +1,61 @@
+//! Committed records go into the extents.
+//!
+//! What failed is tried again from the first failure on, in order, so that nothing older lands on something newer.
+
+use crate::replica::Replica;
+use crate::wire::Payload;
+use isthmus_engine::{Entry, RecordKind, Seq};
+use isthmus_volume::{StoreOp, VolumeStore};
+
+impl<R> Replica<R> {
+    pub(in crate::replica) fn apply(&mut self, through: Seq) {
+        while self
+            .window
+            .first_in_doubt()
+            .is_some_and(|first| first <= through)
+            && let Some(doubtful) = self.window.take_committed(self.next_to_apply(through))
+        {
+            self.apply_one(doubtful.entry, doubtful.payload);
+        }
+        self.merges_may_go_on();
+    }
+
+    /// Hands a committed record to the extents.
+    pub(in crate::replica) fn apply_one(&mut self, entry: Entry, payload: Payload) {
+        self.works.wake();
+        self.checkpoint.note(payload.data.len());
+        if let Some(digest) = &mut self.digest {
+            digest.note(&entry, &payload.checksums);
+        }
+        self.resync.note_newer(entry.range, entry.position.seq);
+        self.mending.touch(entry.range);
+        self.comparison.touch(entry.range);
+        if self.was_trimmed_on_arrival(entry) {
+            return;
+        }
+        let op = StoreOp(self.works.number());
+        submit_change(&mut self.store, op, entry, payload.clone());
+        self.window.note_submitted(op, entry, payload);
+    }
+
+    /// From the first one that failed on, all are applied again, in order: also those that succeeded, which may be newer.
+    pub(in crate::replica) fn apply_again(&mut self) {
+        if self.window.has_submitted() {
+            return;
+        }
+        self.window.submit_again(|entry, payload| {
+            let op = StoreOp(self.works.number());
+            submit_change(&mut self.store, op, entry, payload);
+            op
+        });
+        self.works.wake();
+    }
+}
+
+#[inline]
+fn submit_change(store: &mut VolumeStore, op: StoreOp, entry: Entry, payload: Payload) {
+    match entry.kind {
+        RecordKind::Write => store.write(op, entry.range, payload.data, payload.checksums),
+        RecordKind::Clear => store.clear(op, entry.range),
+    }
+}

@@ -1,0 +1,302 @@
+//! Frames from other replicas.
+
+use super::digests::told_digest;
+use super::window::Doubtful;
+use crate::output::Lane;
+use crate::replica::{Context, Replica};
+use crate::status::FaultKind;
+use crate::wire::{
+    self, COPY_BLOCKS_MAX, Copying, Malformed, Payload, Record, TAG_COPY, TAG_MESSAGE, TAKES_LOST,
+    decode_record, decode_value,
+};
+use bytes::Bytes;
+use isthmus_engine::{Entry, Message, NodeId, RecordKind};
+use isthmus_volume::BLOCKS_MAX;
+use std::collections::VecDeque;
+
+/// What came on the write lane, decoded.
+#[derive(Debug)]
+enum Arrival {
+    /// A record, and its head as it came.
+    Record(Box<(Record, Bytes)>),
+    /// Anything else.
+    Message(Message),
+}
+
+/// A record that is being handed to the engine.
+#[derive(Debug)]
+struct Staged {
+    payload: Payload,
+    head: Bytes,
+    held_is_enough: bool,
+}
+
+/// What has come from other replicas, and is not taken yet.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Inbox {
+    /// What came on the write lane and waits for room in the journal, in order. Bounded by what its primary lets in.
+    deferred: VecDeque<(NodeId, Arrival)>,
+    /// The bytes of the record that is being handed to the engine.
+    staged: Option<Staged>,
+}
+
+impl Inbox {
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Drops what waits of these peers.
+    pub fn forget(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        self.deferred.retain(|(from, _)| !are_gone(*from));
+    }
+
+    /// The engine has taken a record. If that came from a peer, these are its bytes.
+    #[inline]
+    pub fn take_staged(&mut self, entry: Entry) -> Option<Doubtful> {
+        self.staged.take().map(|staged| Doubtful {
+            entry,
+            payload: staged.payload,
+            head: staged.head,
+            held_is_enough: staged.held_is_enough,
+            ordered: None,
+        })
+    }
+}
+
+impl<R> Replica<R> {
+    /// A frame from a peer, over the session that is up. Returns what was wrong with it, if something was: nothing has changed then.
+    pub fn on_frame(
+        &mut self,
+        context: &mut Context<'_, R>,
+        from: NodeId,
+        lane: Lane,
+        frame: &Bytes,
+    ) -> Result<(), wire::Malformed> {
+        match lane {
+            Lane::Write if wire::is_record(frame) => {
+                let record = decode_record(frame, self.volume)?;
+                // Its primary may have heard earlier that the volume has grown. What an older epoch sends is refused by the engine.
+                if record.epoch >= self.engine.configuration().epoch {
+                    self.grow_to(record.entry.range.end());
+                }
+                let head = frame.slice(..frame.len() - record.payload.data.len());
+                self.arrives(context, from, Arrival::Record(Box::new((record, head))));
+            }
+            Lane::Write => {
+                let (message, used) = decode_value::<Message>(TAG_MESSAGE, frame)?;
+                if matches!(message, Message::Append { .. }) {
+                    return Err(wire::Malformed("a record without its bytes".into()));
+                }
+                self.measure_acknowledged(context.now, from, &message, &frame[used..]);
+                let told = told_digest(&message, &frame[used..]);
+                if matches!(
+                    message,
+                    Message::GrantRequest { .. } | Message::Grant { .. }
+                ) {
+                    self.engine
+                        .note_lease(from, wire::told_lease(&frame[used..]));
+                }
+                self.arrives(context, from, Arrival::Message(message));
+                if let Some((epoch, theirs)) = told {
+                    self.compare(context, from, epoch, theirs);
+                }
+            }
+            Lane::Resync => {
+                let (copying, used) = decode_value::<Copying>(TAG_COPY, frame)?;
+                self.on_copying(context, from, copying, &frame.slice(used..))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A journal that is nearly full takes no more records: they, and what follows them, wait for the next checkpoint. Whatever is
+    /// about grants needs no order, and tells what is committed, without which there would be no checkpoint.
+    fn arrives(&mut self, context: &mut Context<'_, R>, from: NodeId, arrival: Arrival) {
+        let waits = match &arrival {
+            // An unable replica takes nothing, and so has nothing to wait for.
+            _ if !self.health.is_able() => false,
+            Arrival::Record(record) => {
+                self.inbox.has_deferred()
+                    || !self.has_room_to_follow(context)
+                    || !self.has_space_to_follow(&record.0)
+            }
+            Arrival::Message(
+                Message::GrantRequest { .. } | Message::Grant { .. } | Message::GiveUp { .. },
+            ) => false,
+            Arrival::Message(_) => self.inbox.has_deferred(),
+        };
+        if waits {
+            self.inbox.deferred.push_back((from, arrival));
+        } else {
+            self.take_arrival(context, from, arrival);
+        }
+    }
+
+    /// Takes what waited, as far as there is room now.
+    pub fn take_deferred(&mut self, context: &mut Context<'_, R>) {
+        while let Some((_, arrival)) = self.inbox.deferred.front() {
+            if let Arrival::Record(record) = arrival {
+                if !self.has_room_to_follow(context) {
+                    return;
+                }
+                if !self.has_space_to_follow(&record.0) {
+                    let Entry {
+                        position, range, ..
+                    } = record.0.entry;
+                    // Space may have come back since the last look: it is looked for once for each record, before it is given up.
+                    if self.space.short_since().is_none() || self.space.looks_again_for(position) {
+                        self.want_space_for(&[range]);
+                        return;
+                    }
+                    if self.space_may_come(context) || self.looks_up_space_for(&[range]) {
+                        return;
+                    }
+                    // To be said before it is acknowledged: the primary has room, or it would not have ordered it.
+                    let reason = "the disk of this node is full; free space: the replica then comes back by itself";
+                    self.fail(context, FaultKind::Full, reason.into());
+                    return;
+                }
+            }
+            if let Some((from, arrival)) = self.inbox.deferred.pop_front() {
+                self.take_arrival(context, from, arrival);
+            }
+        }
+    }
+
+    fn take_arrival(&mut self, context: &mut Context<'_, R>, from: NodeId, arrival: Arrival) {
+        let message = match arrival {
+            Arrival::Message(message) => message,
+            Arrival::Record(record) => {
+                let (record, head) = *record;
+                self.perhaps_trim_on_arrival(record.entry);
+                self.inbox.staged = Some(Staged {
+                    payload: record.payload,
+                    head,
+                    held_is_enough: record.held_is_enough,
+                });
+                Message::Append {
+                    epoch: record.epoch,
+                    entry: record.entry,
+                    committed: record.committed,
+                }
+            }
+        };
+        let is_unable = matches!(message, Message::Unable { .. });
+        self.with_engine(context, |engine, now, effects| {
+            engine.on_message(now, from, message, effects)
+        });
+        // Not taken: the record was refused, or was held already.
+        self.inbox.staged = None;
+        self.release_answers(context);
+        if is_unable {
+            // Perhaps this one is to see to it that the other leaves the set.
+            self.tell_wanted(context);
+        }
+    }
+
+    fn has_space_to_follow(&self, record: &Record) -> bool {
+        record.entry.kind == RecordKind::Clear || self.has_space_for(&[record.entry.range])
+    }
+
+    /// A follower takes what its primary let in, so it goes on a little longer than a primary does.
+    fn has_room_to_follow(&self, context: &Context<'_, R>) -> bool {
+        context.journal_room() >= context.journal_reserve / 2
+    }
+
+    fn on_copying(
+        &mut self,
+        context: &mut Context<'_, R>,
+        from: NodeId,
+        copying: Copying,
+        body: &Bytes,
+    ) -> Result<(), Malformed> {
+        match copying {
+            Copying::Want {
+                id,
+                range,
+                hashes,
+                left_bytes,
+                total_bytes,
+            } => {
+                if range.count == 0
+                    || range.count > COPY_BLOCKS_MAX
+                    || !range.fits(BLOCKS_MAX)
+                    || hashes.len() as u64 != range.count
+                {
+                    return Err(Malformed(format!(
+                        "a question about {range:?} with {} hashes",
+                        hashes.len()
+                    )));
+                }
+                // It may have heard earlier that the volume has grown.
+                self.grow_to(range.end());
+                self.resync
+                    .note_joining(context.now, from, left_bytes, total_bytes);
+                let takes_lost = body.first() == Some(&TAKES_LOST);
+                self.questioned(context, from, id, range, hashes, takes_lost);
+                Ok(())
+            }
+            Copying::Have {
+                id,
+                as_of,
+                same,
+                holes,
+                bad,
+                checksums,
+            } => self.on_have(
+                context,
+                from,
+                (id, as_of),
+                (same, holes, bad),
+                &checksums,
+                body,
+            ),
+            Copying::Mend {
+                id,
+                epoch,
+                committed,
+                range,
+                blocks,
+            } => self.mending_asked(context, from, (id, epoch, committed), range, blocks),
+            Copying::Mended {
+                id,
+                as_of,
+                holes,
+                bad,
+                checksums,
+            } => self.on_mended(context, from, (id, as_of), (holes, bad), &checksums, body),
+            Copying::Compare(inquiry) => self.on_inquiry(context, from, &inquiry),
+            Copying::Compared { id, content } => self.on_compared(context, from, id, content, body),
+            Copying::Hint { start } => {
+                self.on_hint(start);
+                Ok(())
+            }
+            Copying::Survey { id, range, settles } => {
+                self.on_survey(context, from, id, range, settles)
+            }
+            Copying::Surveyed { id, end, extents } => {
+                self.on_surveyed(context, from, id, end, extents)
+            }
+            Copying::AskUsed => {
+                self.tell_used(context, from);
+                Ok(())
+            }
+            Copying::Used { slots } => {
+                self.on_used(context.now, slots);
+                Ok(())
+            }
+            Copying::Wanted => {
+                self.on_wanted_elsewhere(context, from);
+                Ok(())
+            }
+            Copying::AskSpace { slots } => {
+                self.space_asked(from, slots);
+                Ok(())
+            }
+            Copying::Space { short } => {
+                self.space.note_answer(from, short);
+                Ok(())
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Records and changes go into the journal, and the engine hears when they are held and durable.
+
+use crate::replica::{Context, Replica};
+use crate::status::FaultKind;
+use crate::wire::{TAG_CHANGE, encode_value};
+use isthmus_engine::{Change, Entry, Token};
+use isthmus_journal::Lsn;
+use serde::{Deserialize, Serialize};
+
+/// A change as it is journalled: with the to-do map that a rebase ends in.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::replica) struct JournalledChange {
+    pub change: Change,
+    /// After a rebase: what is to be copied, encoded; none means everything. With any other change: some where everything is to be compared, because a rule was
+    /// broken; older versions pass over that.
+    pub todo: Option<Vec<u8>>,
+}
+
+impl<R> Replica<R> {
+    pub(in crate::replica) fn journal_record(
+        &mut self,
+        context: &mut Context<'_, R>,
+        token: Token,
+        entry: Entry,
+    ) {
+        if let Some(doubtful) = self.inbox.take_staged(entry) {
+            self.window.doubt(doubtful);
+        }
+        self.maps.note_record(entry.range);
+        let doubtful = self
+            .window
+            .in_doubt()
+            .next_back()
+            .expect("the record was staged or ordered just before");
+        assert_eq!(
+            doubtful.entry.position, entry.position,
+            "records reach the journal in order"
+        );
+        let parts = [doubtful.head.clone(), doubtful.payload.data.clone()];
+        // Room was looked for when the record was let in; parts of blocks are read first, so they may come when there is less.
+        let held_is_enough = doubtful.held_is_enough;
+        let appended = match held_is_enough {
+            true => context.journal.append_to_be_held(self.stream(), &parts),
+            false => context.journal.append(self.stream(), &parts),
+        };
+        let appended = appended.or_else(|_| context.journal.append_reserved(self.stream(), &parts));
+        match appended {
+            Ok(lsn) => {
+                self.journalled_as(context, lsn, token);
+                if held_is_enough {
+                    context.unwritten.push_back((lsn, self.volume));
+                }
+            }
+            Err(_) => self.journal_refused(context),
+        }
+    }
+
+    pub(in crate::replica) fn journal_change(
+        &mut self,
+        context: &mut Context<'_, R>,
+        token: Token,
+        change: Change,
+    ) {
+        self.tell_what_is_overwritten(context, &change);
+        let mut journalled = JournalledChange { change, todo: None };
+        self.take_over(&journalled.change);
+        if let Change::Rebase {
+            dirty, doubtful, ..
+        } = &mut journalled.change
+        {
+            // What they say is in the to-do map now.
+            *dirty = None;
+            doubtful.clear();
+            journalled.todo = Some(self.maps.todo_for_journal());
+        }
+        let record = encode_value(TAG_CHANGE, &journalled);
+        match context.journal.append_reserved(self.stream(), &[record]) {
+            Ok(lsn) => self.journalled_as(context, lsn, token),
+            Err(_) => self.journal_refused(context),
+        }
+    }
+
+    /// This process may end before the next checkpoint is made: a change that changes nothing says at once that everything is to be compared.
+    pub(in crate::replica) fn journal_distrust(&mut self, context: &mut Context<'_, R>) {
+        let to = self.engine.log().end();
+        let journalled = JournalledChange {
+            change: Change::Rewind { to },
+            todo: Some(self.maps.everything()),
+        };
+        let record = encode_value(TAG_CHANGE, &journalled);
+        // Where the journal is full or broken, the checkpoint says it.
+        let _ = context.journal.append_reserved(self.stream(), &[record]);
+    }
+
+    fn journalled_as(&mut self, context: &mut Context<'_, R>, lsn: Lsn, token: Token) {
+        self.outbox.note_journalled(lsn, token, context.now);
+        context.unsettled.push_back((lsn, self.volume));
+    }
+
+    /// Neither durable nor ever to be called so: the replica can't go on in this process. (Room was looked for before; so the
+    /// journal has failed.)
+    fn journal_refused(&mut self, context: &mut Context<'_, R>) {
+        let reason = "the journal takes no more records: it is full, or its disk failed; look at the disk, then restart the node";
+        self.fail(context, FaultKind::Failing, reason.into());
+    }
+
+    /// The kernel has the journal up to `written`.
+    pub fn on_written(&mut self, context: &mut Context<'_, R>, written: Lsn) {
+        if let Some((token, since)) = self.outbox.last_up_to(written) {
+            self.measures.note_held(context.now.since(since));
+            self.with_engine(context, |engine, now, effects| {
+                engine.on_held(now, token, effects)
+            });
+        }
+    }
+
+    /// The journal is durable up to `durable`.
+    pub fn on_durable(&mut self, context: &mut Context<'_, R>, durable: Lsn) {
+        let before = self.outbox.persisted();
+        while let Some(since) = self.outbox.take_durable(durable) {
+            self.measures.note_durable(context.now.since(since));
+        }
+        let persisted = self.outbox.persisted();
+        if persisted > before {
+            // What waited goes out before what the engine says next.
+            self.outbox.release(&mut context.outputs.frames);
+            self.with_engine(context, |engine, now, effects| {
+                engine.on_persisted(now, persisted, effects)
+            });
+            self.look_at_survey(context);
+        }
+        self.checkpoint_if_carried(context, durable);
+    }
+}

@@ -1,0 +1,360 @@
+//! Coming back: the last checkpoint, then the journal behind it.
+
+use super::Replica;
+use super::checkpoint::{Behind, Checkpoint, STATE_VERSION, State, first_state};
+use super::clients::{Attachment, Merges, Requests};
+use super::health::{Comparison, Findings, Health, Mending, Scrub, Shortfall, Space};
+use super::maps::Maps;
+use super::measuring::Measures;
+use super::records::{Doubtful, Inbox, JournalledChange, Outbox, Window};
+use super::resync::Resync;
+use super::store_work::StoreWorks;
+use super::telling::Told;
+use crate::digest::Digest;
+use crate::event::Event;
+use crate::paths::{folder, mark_of, short_mark_of};
+use crate::wire::{self, TAG_CHANGE, decode_record, decode_value};
+use bytes::Bytes;
+use isthmus_engine::{
+    BLOCK_BYTES, Change, Durable, Effects, Replica as Engine, ReplicaId, Seq, Settings, Time,
+    VolumeId,
+};
+use isthmus_journal::{Disk, Lsn};
+use isthmus_mutation::Mutation;
+use isthmus_volume::{BLOCKS_MAX, RegionMap, StoreError, VolumeSpec, VolumeStore};
+
+/// Why a replica can't be opened. It stays closed then; others are not affected.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplicaError {
+    /// Its extents.
+    #[error("the extents can't be opened: {0}")]
+    Store(#[from] StoreError),
+    /// Its checkpoint's state.
+    #[error(
+        "{0}; this version of isthmusd can't read it: start the version that wrote it, or empty the data directory and let the replica resync"
+    )]
+    State(String),
+}
+
+/// What a replica's folder holds.
+pub(crate) struct Stored {
+    store: VolumeStore,
+    state: Vec<u8>,
+    spec: VolumeSpec,
+    lost: bool,
+    short: bool,
+}
+
+impl Stored {
+    pub(crate) fn open<D: Disk>(
+        disk: &mut D,
+        folder: &str,
+        tag: u16,
+    ) -> Result<Stored, ReplicaError> {
+        let files = disk.list(folder).map_err(StoreError::listing(folder))?;
+        let has = |mark: String| (files.iter()).any(|name| mark.ends_with(&format!("/{name}")));
+        let (lost, short) = (has(mark_of(folder)), has(short_mark_of(folder)));
+        let (store, state, spec) = VolumeStore::open(disk, folder, tag)?;
+        Ok(Stored {
+            store,
+            state,
+            spec,
+            lost,
+            short,
+        })
+    }
+}
+
+/// A replica between opening its extents and the end of the journal.
+#[derive(Debug)]
+pub struct Recovering<R> {
+    replica: Replica<R>,
+    durable: Durable,
+    replay_from: Lsn,
+    /// A record that makes no sense: the volume stops, with this as its reason.
+    broken: Option<String>,
+    /// Records of it were lost: it is not what its checkpoint says.
+    lost: bool,
+    /// It lacks records that it had confirmed, as an earlier process found.
+    short: bool,
+}
+
+impl<R> Recovering<R> {
+    /// Opens the extents in `folder`.
+    ///
+    /// # Errors
+    /// When they or the checkpoint's state can't be read.
+    pub fn open<D: Disk>(
+        disk: &mut D,
+        folder: &str,
+        tag: u16,
+        me: ReplicaId,
+        settings: Settings,
+    ) -> Result<Recovering<R>, ReplicaError> {
+        Recovering::of(Stored::open(disk, folder, tag)?, me, settings)
+    }
+
+    /// The replica as its last checkpoint has it.
+    pub(crate) fn of(
+        stored: Stored,
+        me: ReplicaId,
+        settings: Settings,
+    ) -> Result<Recovering<R>, ReplicaError> {
+        let Stored {
+            store,
+            state,
+            spec,
+            lost,
+            short,
+        } = stored;
+        let mut maps = Maps::new(spec.blocks);
+        let mut durable = Durable::default();
+        let mut replay_from = Lsn(0);
+        // A new one of the first life has no state.
+        let mut behind = Behind {
+            digest: Some(Digest::default()),
+            ..Behind::default()
+        };
+        if !state.is_empty() {
+            let (state, rest): (State, _) =
+                wire::decode_state(&state).map_err(|error| ReplicaError::State(error.0))?;
+            behind = Behind::decode(rest);
+            if state.version != STATE_VERSION {
+                return Err(ReplicaError::State(format!(
+                    "the state has version {}",
+                    state.version
+                )));
+            }
+            maps = Maps::recovered(spec.blocks, state.absent, state.todo.as_deref())
+                .map_err(ReplicaError::State)?;
+            durable = state.durable;
+            replay_from = Lsn(state.replay_from);
+        }
+        let engine = Engine::new(me, settings, Durable::default(), Time::default());
+        let replica = Replica {
+            volume: spec.volume,
+            life: behind.life,
+            bytes: spec.blocks * BLOCK_BYTES,
+            engine,
+            store,
+            works: StoreWorks::new(),
+            attachment: Attachment::new(),
+            requests: Requests::new(),
+            merges: Merges::default(),
+            inbox: Inbox::default(),
+            window: Window::default(),
+            outbox: Outbox::default(),
+            maps,
+            resync: Resync::default(),
+            digest: behind.digest,
+            checkpoint: Checkpoint::default(),
+            health: Health::default(),
+            shortfall: Shortfall::default(),
+            space: Space::default(),
+            mending: Mending::default(),
+            scrub: Scrub::from(behind.scrub_at),
+            comparison: Comparison::new(Findings::recovered(behind.findings, spec.blocks)),
+            measures: Measures::default(),
+            told: Told::default(),
+        };
+        Ok(Recovering {
+            replica,
+            durable,
+            replay_from,
+            broken: None,
+            lost,
+            short,
+        })
+    }
+
+    /// Makes the folder of a new, empty replica, in a life of which the journal holds no record.
+    ///
+    /// # Errors
+    /// What the disk says.
+    pub fn format<D: Disk>(
+        disk: &mut D,
+        folder: &str,
+        volume: VolumeId,
+        life: u16,
+        bytes: u64,
+    ) -> Result<(), ReplicaError> {
+        VolumeStore::format_with(
+            disk,
+            folder,
+            VolumeSpec {
+                volume,
+                blocks: bytes / BLOCK_BYTES,
+            },
+            first_state(life),
+        )?;
+        Ok(())
+    }
+
+    /// Whether records of it were lost, so that those in the journal say nothing.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.lost
+    }
+
+    /// Which of the volume's replicas that were here it is.
+    #[must_use]
+    pub fn life(&self) -> u16 {
+        self.replica.life
+    }
+
+    /// Which volume.
+    #[must_use]
+    pub fn volume(&self) -> VolumeId {
+        self.replica.volume
+    }
+
+    /// A record of this volume from the journal, in order.
+    pub fn replay(&mut self, lsn: Lsn, record: &Bytes) {
+        if lsn < self.replay_from || self.broken.is_some() || self.lost {
+            return;
+        }
+        let replayed = if wire::is_record(record) {
+            self.replay_record(record)
+        } else {
+            self.replay_change(record)
+        };
+        self.broken = replayed.err();
+    }
+
+    fn replay_record(&mut self, bytes: &Bytes) -> Result<(), String> {
+        let replica = &mut self.replica;
+        let record = decode_record(bytes, replica.volume).map_err(|error| error.0)?;
+        // The volume had grown since the last checkpoint.
+        replica.grow_to(record.entry.range.end());
+        if self.durable.replay_entry(record.entry)? {
+            let head = bytes.slice(..bytes.len() - record.payload.data.len());
+            replica.window.doubt(Doubtful {
+                entry: record.entry,
+                payload: record.payload,
+                head,
+                held_is_enough: record.held_is_enough,
+                ordered: None,
+            });
+            replica.maps.note_replayed(record.entry.range);
+        }
+        self.replay_committed(record.committed)
+    }
+
+    /// Applies what is known as committed up to here, as far as it is not applied yet.
+    fn replay_committed(&mut self, committed: Seq) -> Result<(), String> {
+        let replica = &mut self.replica;
+        for applied in self.durable.replay_committed(committed) {
+            let doubtful = replica
+                .window
+                .take_committed(0)
+                .ok_or("a committed record is not in the window")?;
+            assert_eq!(doubtful.entry, applied, "window and log go together");
+            replica.apply_one(doubtful.entry, doubtful.payload);
+        }
+        Ok(())
+    }
+
+    fn replay_change(&mut self, bytes: &Bytes) -> Result<(), String> {
+        let (journalled, _) =
+            decode_value::<JournalledChange>(TAG_CHANGE, bytes).map_err(|error| error.0)?;
+        self.replica.grow_to(blocks_spoken_of(&journalled.change)?);
+        if let Change::Rebase { committed, .. } = &journalled.change
+            && !Mutation::DropCommittedAtRebase.is_on()
+        {
+            // What was committed by then was in the extents, and so is on no map; a loss of power may have taken it from there.
+            self.replay_committed(*committed)?;
+        }
+        let replica = &mut self.replica;
+        self.durable.replay_change(&journalled.change);
+        match &journalled.change {
+            Change::Rebase { .. } => {
+                replica.digest = None;
+                replica.window.cut(Seq::ZERO);
+                if let Some(map) = &journalled.todo {
+                    replica.grow_to(RegionMap::blocks_of(map).unwrap_or(0));
+                }
+                replica.maps.replay_rebase(journalled.todo.as_deref())?;
+            }
+            change => {
+                replica.take_over(change);
+                if journalled.todo.is_some() {
+                    replica.trust_nothing();
+                }
+                replica.window.cut(self.durable.end());
+            }
+        }
+        Ok(())
+    }
+
+    /// The journal is at its end: the replica is what it was.
+    #[must_use]
+    pub fn finish(
+        self,
+        me: ReplicaId,
+        settings: Settings,
+        now: Time,
+        events: &mut Vec<(VolumeId, Event)>,
+    ) -> Replica<R> {
+        let mut replica = self.replica;
+        assert_eq!(
+            replica.window.in_doubt().len(),
+            self.durable.tail.len(),
+            "window and log go together"
+        );
+        replica.window.recount();
+        replica.engine = Engine::new(me, settings, self.durable, now);
+        if self.lost {
+            // It comes back compared whole, under this process: that makes good what it may lack besides.
+            if self.short {
+                replica.shortfall.note_unread();
+            }
+            replica.begin_lost(now, events);
+            return replica;
+        }
+        let folder = folder(replica.volume);
+        let reason = match self.broken {
+            Some(reason) => Some(format!("the journal of this replica makes no sense: {reason}")),
+            None => self.short.then(|| format!(
+                "acknowledged records were gone from its journal at an earlier start; it comes back, compared whole, with the next start of this node after the in-sync set is without it; if no other replica is left, remove {} from the data directory and start the node: then what it lacks is lost",
+                short_mark_of(&folder)
+            )),
+        };
+        if let Some(reason) = reason {
+            events.push((
+                replica.volume,
+                Event::Stopped {
+                    reason: reason.clone(),
+                },
+            ));
+            // Without a role there is nobody to tell.
+            replica.engine.stop(reason, &mut Effects::new());
+            replica.shortfall.note_unread();
+            replica.trust_nothing();
+        }
+        replica
+    }
+}
+
+/// How large a volume must be for a change to be one of it, in blocks.
+fn blocks_spoken_of(change: &Change) -> Result<u64, String> {
+    let doubtful = match change {
+        Change::Adopt { doubtful, .. } => doubtful,
+        Change::Rebase {
+            doubtful, history, ..
+        } => {
+            if !history.is_sound() {
+                return Err("a log was taken over whose epochs go back".into());
+            }
+            doubtful
+        }
+        Change::Rewind { .. } | Change::Whole => return Ok(0),
+    };
+    match doubtful.iter().find(|range| !range.fits(BLOCKS_MAX)) {
+        Some(range) => Err(format!("a change speaks of {range:?}, outside any volume")),
+        None => Ok(doubtful
+            .iter()
+            .map(|range| range.end())
+            .max()
+            .unwrap_or_default()),
+    }
+}

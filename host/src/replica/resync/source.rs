@@ -1,0 +1,281 @@
+//! Resync, the primary's side: a joiner's questions are answered from the extents, as fast as leaves the clients' latency within its budget.
+
+mod ahead;
+
+use super::Resync;
+use super::target::UNKNOWN;
+use crate::replica::store_work::StoreWork;
+use crate::replica::{Context, Replica};
+use crate::status::CopyProgress;
+use crate::wire::{BlockHash, Copying, block_hash};
+use ahead::Ahead;
+use bytes::{BufMut, Bytes, BytesMut};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Replica as Engine, Seq, Time};
+use isthmus_mutation::Mutation;
+use isthmus_volume::{EXTENT_BLOCKS, STEP_BLOCKS, unknown_checksum};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Questions that a primary keeps, or works on, at once for one volume; more are not answered, and asked again.
+const ANSWERS_MAX: usize = 64;
+
+/// The primary's side.
+#[derive(Debug, Default)]
+pub(super) struct Source {
+    joiners: BTreeMap<NodeId, Joining>,
+    /// Questions that wait until they may be answered.
+    questions: VecDeque<Question>,
+    /// Answers that are ready, and wait for their joiner.
+    ahead: Vec<Ahead>,
+    next_look: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Question {
+    from: NodeId,
+    id: u64,
+    range: BlockRange,
+    hashes: Vec<BlockHash>,
+    takes_lost: bool,
+}
+
+/// Whom an answer is for.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replica) struct Asker {
+    pub node: NodeId,
+    /// By which number it asked.
+    pub id: u64,
+}
+
+/// A read for an answer.
+#[derive(Debug)]
+pub(in crate::replica) struct SourceRead {
+    /// None once nobody waits for it any more.
+    pub asker: Option<Asker>,
+    range: BlockRange,
+    hashes: Vec<BlockHash>,
+    takes_lost: bool,
+    as_of: Seq,
+}
+
+/// How far a joiner says that it is.
+#[derive(Debug)]
+struct Joining {
+    total_bytes: u64,
+    left_bytes: u64,
+    /// When it was first heard, and what was left then.
+    since: Time,
+    left_then: u64,
+}
+
+impl Resync {
+    pub fn next_answer(&self) -> Option<Time> {
+        self.source
+            .next_look
+            .filter(|_| !self.source.questions.is_empty())
+    }
+
+    /// Replicas that copy from here, as far as they are still joining.
+    pub fn joiners(&self, now: Time, engine: &Engine) -> Vec<(NodeId, CopyProgress)> {
+        let joining = engine.joiners();
+        let known = self
+            .source
+            .joiners
+            .iter()
+            .filter(|(node, _)| joining.contains(node));
+        let progress = known.map(|(node, joining)| {
+            let elapsed = now.since(joining.since).as_millis().max(1);
+            let rate =
+                u128::from(joining.left_then.saturating_sub(joining.left_bytes)) * 1000 / elapsed;
+            let bytes_per_second = u64::try_from(rate).unwrap_or(u64::MAX);
+            (
+                *node,
+                CopyProgress {
+                    total_bytes: joining.total_bytes,
+                    left_bytes: joining.left_bytes,
+                    bytes_per_second,
+                },
+            )
+        });
+        progress.collect()
+    }
+
+    pub fn note_joining(&mut self, now: Time, from: NodeId, left_bytes: u64, total_bytes: u64) {
+        let joining = self.source.joiners.entry(from).or_insert(Joining {
+            total_bytes,
+            left_bytes,
+            since: now,
+            left_then: left_bytes,
+        });
+        if left_bytes > joining.left_bytes || total_bytes != joining.total_bytes {
+            *joining = Joining {
+                total_bytes,
+                left_bytes,
+                since: now,
+                left_then: left_bytes,
+            };
+        }
+        joining.left_bytes = left_bytes;
+    }
+}
+
+impl<R> Replica<R> {
+    /// What these peers have asked is not answered any more, nor what is being read for them: whoever is there now has asked something else.
+    pub(in crate::replica) fn forget_questions(&mut self, are_gone: impl Fn(NodeId) -> bool) {
+        (self.resync.source.questions).retain(|question| !are_gone(question.from));
+        if Mutation::SettleNewerQuestions.is_on() {
+            return;
+        }
+        (self.resync.source.ahead).retain(|answer| !are_gone(answer.frame.to));
+        self.works.forget_askers(are_gone);
+    }
+
+    /// A joiner has a question; one that it asks again takes the place of the first. Unless that has its answer: a newer one would show newer records, and
+    /// wait for these, so that a joiner that is always behind would never get any.
+    pub(in crate::replica) fn questioned(
+        &mut self,
+        context: &mut Context<'_, R>,
+        from: NodeId,
+        id: u64,
+        range: BlockRange,
+        hashes: Vec<BlockHash>,
+        takes_lost: bool,
+    ) {
+        let is_the_same = |answer: &Ahead| (answer.frame.to, answer.id) == (from, id);
+        if self.resync.source.ahead.iter().any(is_the_same) {
+            return;
+        }
+        let questions = &mut self.resync.source.questions;
+        questions.retain(|question| (question.from, question.id) != (from, id));
+        if questions.len() < ANSWERS_MAX {
+            questions.push_back(Question {
+                from,
+                id,
+                range,
+                hashes,
+                takes_lost,
+            });
+        }
+        self.answer_questions(context);
+    }
+
+    /// Begins with the answers whose time has come.
+    pub(in crate::replica) fn answer_questions(&mut self, context: &mut Context<'_, R>) {
+        // Only a primary's committed position says how new the blocks are.
+        if !self.engine.is_serving() {
+            self.resync.source.questions.clear();
+            self.resync.source.ahead.clear();
+        }
+        let reads = self.works.under_way();
+        let mut under_way = reads
+            .filter(|work| matches!(work, StoreWork::Source(_)))
+            .count()
+            + self.resync.source.ahead.len();
+        while under_way < ANSWERS_MAX
+            && let Some(asking) = self.resync.source.questions.front().map(|next| next.from)
+        {
+            if !context.pace.may_answer(context.now, asking) {
+                self.resync.source.next_look = Some(context.pace.next_answer(context.now, asking));
+                return;
+            }
+            let Some(question) = self.resync.source.questions.pop_front() else {
+                return;
+            };
+            under_way += 1;
+            let range = question.range;
+            let op = self.works.begin(StoreWork::Source(SourceRead {
+                asker: Some(Asker {
+                    node: question.from,
+                    id: question.id,
+                }),
+                range,
+                hashes: question.hashes,
+                takes_lost: question.takes_lost,
+                as_of: self.engine.log().committed(),
+            }));
+            self.store.read(op, range);
+        }
+        self.resync.source.next_look = None;
+    }
+
+    /// Zeroes travel as holes, but written ones have reserved their space. If a range has a whole step of them in an extent, one travels as data,
+    /// for which the joiner reserves the extent. Returns these blocks (bit i: the i-th).
+    fn anchors(&mut self, range: BlockRange, data: &[u8]) -> u64 {
+        let split = range.count.min(EXTENT_BLOCKS - range.start % EXTENT_BLOCKS);
+        let mut is_written_zero = |at: u64| {
+            let block = &data[(at * BLOCK_BYTES) as usize..][..BLOCK_BYTES as usize];
+            self.store.is_known_as_written(range.start + at) && block.iter().all(|byte| *byte == 0)
+        };
+        [0..split, split..range.count]
+            .into_iter()
+            .filter_map(|part| {
+                let mut steps = part.clone().step_by(STEP_BLOCKS as usize);
+                steps.find(|at| (*at..part.end.min(at + STEP_BLOCKS)).all(&mut is_written_zero))
+            })
+            .fold(0, |mask, at| mask | (1 << at))
+    }
+
+    pub(in crate::replica) fn source_read_done(
+        &mut self,
+        context: &mut Context<'_, R>,
+        source: &SourceRead,
+        data: &Bytes,
+        checksums: &[u32],
+        bad_blocks: &[u64],
+    ) {
+        let Some(asker) = source.asker else {
+            return self.answer_questions(context);
+        };
+        let (mut same, mut holes, mut bad) = (0u64, 0u64, 0u64);
+        let mut sent = Vec::new();
+        let mut lost = Vec::new();
+        let mut body = BytesMut::new();
+        let anchors = match self.has_surveys(context) {
+            true => self.anchors(source.range, data),
+            false => 0,
+        };
+        for (index, block) in data.chunks_exact(BLOCK_BYTES as usize).enumerate() {
+            let bit = 1u64 << index;
+            if bad_blocks.contains(&(source.range.start + index as u64)) {
+                bad |= bit;
+                lost.push((source.range.start + index as u64, checksums[index]));
+            } else if anchors & bit != 0 {
+                sent.push(checksums[index]);
+                body.extend_from_slice(block);
+            } else if source.hashes[index] != UNKNOWN && block_hash(block) == source.hashes[index] {
+                same |= bit;
+            } else if block.iter().all(|byte| *byte == 0) {
+                holes |= bit;
+            } else {
+                sent.push(checksums[index]);
+                body.extend_from_slice(block);
+            }
+        }
+        // Nobody else can have good ones, and these are bad for good: what they must have is known, and they were bad before.
+        let are_lost = self.engine.is_serving()
+            && self.engine.configuration().in_sync.len() == 1
+            && lost.iter().all(|(block, checksum)| {
+                self.mending.is_known(*block) && *checksum != unknown_checksum(self.volume, *block)
+            });
+        if bad != 0 {
+            self.found_bad(context, bad_blocks);
+        }
+        self.resync.moved_bytes += body.len() as u64;
+        // Else the joiner asks again.
+        if source.takes_lost && are_lost {
+            lost.iter()
+                .for_each(|(_, checksum)| body.put_u32_le(*checksum));
+        }
+        let have = Copying::Have {
+            id: asker.id,
+            as_of: source.as_of,
+            same,
+            holes,
+            bad,
+            checksums: sent,
+        };
+        let frame = self.copying_frame(asker.node, &have, body.freeze());
+        let (id, as_of) = (asker.id, source.as_of);
+        self.resync.source.ahead.push(Ahead { id, as_of, frame });
+        self.release_answers(context);
+    }
+}
