@@ -1,16 +1,19 @@
 //! Being dialed: handshakes, bounded in number and time; who is it; to which session does the connection belong.
 
 use crate::generation::{self, LINEAGE_PROTOCOL};
-use crate::introduction::{self, INTRODUCTION_PROTOCOL};
-use crate::peer::{Greeted, Link, Peer};
+use crate::introduction;
+use crate::peer::{Greeted, Peer};
 use crate::quic::{peer_certificates, spoken, why};
-use crate::session::{CODE_OTHER_CLUSTER, CODE_VIOLATION, Session};
+use crate::serving;
+use crate::session::{CODE_OTHER_CLUSTER, CODE_VIOLATION, Link};
+use crate::shared::Shared;
 use crate::tls::TlsSocket;
-use crate::transport::Shared;
 use crate::trust::is_node;
 use crate::tunnel::Tunnel;
 use crate::twins::{self, Verdict};
-use crate::wire::{Class, Greeting, HELLO_BYTES, Hello, Violation, encode_welcome};
+use crate::wire::{
+    Class, Greeting, HELLO_BYTES, Hello, INTRODUCTION_PROTOCOL, Violation, encode_welcome,
+};
 use bytes::Buf;
 use quinn::{Connection, Incoming, VarInt};
 use rustls::pki_types::CertificateDer;
@@ -120,7 +123,7 @@ async fn establish(
         Ok(Ok(Found::Session(peer, process, connections))) => {
             serve(shared, &peer, process, connections).await
         }
-        Ok(Ok(Found::Tunnel(peer, tunnel))) => peer.handler.tunnel(peer.node, tunnel),
+        Ok(Ok(Found::Tunnel(peer, tunnel))) => peer.gate.handler.tunnel(peer.node, tunnel),
         Ok(Ok(Found::Part)) => {}
         Ok(Err(why)) => shared.refusals.refuse(&from, &why),
         Err(_) => shared.refusals.refuse(&from, &"no greeting in time"),
@@ -204,7 +207,7 @@ async fn greeted_tls(shared: &Shared, stream: TcpStream) -> Result<Found, String
     let hello = match Greeting::decode(&bytes).map_err(|violation| refusal(&peer, violation))? {
         Greeting::Session(hello) => hello,
         Greeting::Tunnel => {
-            let tunnel = Tunnel::new(&peer, socket);
+            let tunnel = peer.tunnel(socket);
             let tunnel =
                 tunnel.ok_or_else(|| format!("{}: a tunnel without a session", peer.node))?;
             return Ok(Found::Tunnel(peer, tunnel));
@@ -267,7 +270,7 @@ async fn serve(shared: &Arc<Shared>, peer: &Arc<Peer>, process: u64, greeted: [G
             link @ Link::Quic(_) => link,
         }
     });
-    let session = Session::new(shared, peer, Some(process), connections);
+    let session = shared.next_session(peer, Some(process), connections);
     if !peer.install(&session) {
         return;
     }
@@ -276,5 +279,5 @@ async fn serve(shared: &Arc<Shared>, peer: &Arc<Peer>, process: u64, greeted: [G
         // An error is the end of the connection, at which the session ends at once.
         let _ = stream.write_all(&welcome).await;
     }
-    session.run().await;
+    serving::run(peer, &session).await;
 }

@@ -93,9 +93,9 @@ async fn answer(
         return Ok(());
     };
     let answer = session
-        .peer
+        .gate
         .handler
-        .call(session.peer.node, service, request)
+        .call(session.gate.node, service, request)
         .await;
     if answer.len() > CALL_BYTES_MAX {
         tracing::error!(

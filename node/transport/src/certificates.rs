@@ -1,22 +1,21 @@
-//! The cluster's certificate authority and the nodes' certificates: made once, kept as PEM files, loaded at start.
+//! The cluster's certificate authority and the nodes' certificates: made once and kept as PEM files.
 //!
 //! A node's certificate carries its identity as its only name: `n<node>.<cluster>.isthmus`, the cluster as 16 hexadecimal digits.
 
+use crate::credentials::{invalid, node_name, read};
 use crate::trust::check_identity;
 use isthmus_engine::NodeId;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
-use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
+
+pub use crate::credentials::CertificateFiles;
 
 /// How long certificates are valid from when they were made. The start of their validity lies far back: a node whose
 /// clock is wrong still finds its peers.
@@ -24,34 +23,6 @@ const VALIDITY: Duration = Duration::from_secs(3650 * 24 * 3600);
 
 /// 2025-01-01. A clock that says less was never set, and what is issued by it would have expired once it is.
 const ISSUED_MIN: Duration = Duration::from_secs(1_735_689_600);
-
-/// The name by which a node's certificate is known.
-pub(crate) fn node_name(cluster: u64, node: NodeId) -> String {
-    format!("n{}.{cluster:016x}.isthmus", node.0)
-}
-
-/// The files by which a node proves itself and checks others.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CertificateFiles {
-    /// The cluster authority's certificate.
-    pub authority: PathBuf,
-    /// The node's certificate.
-    pub certificate: PathBuf,
-    /// The node's private key.
-    pub key: PathBuf,
-}
-
-impl CertificateFiles {
-    /// The files of the node `name` as [`Authority::issue`] names them in `folder`.
-    #[must_use]
-    pub fn in_folder(folder: &Path, name: &str) -> CertificateFiles {
-        CertificateFiles {
-            authority: folder.join("ca.pem"),
-            certificate: folder.join(format!("{name}.pem")),
-            key: folder.join(format!("{name}-key.pem")),
-        }
-    }
-}
 
 /// The authority that issues the certificates of one cluster.
 pub struct Authority {
@@ -185,62 +156,10 @@ fn write_new(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     file.sync_all()
 }
 
-fn invalid(path: &Path, error: &dyn std::fmt::Display) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("{}: {error}", path.display()),
-    )
-}
-
-/// What a node shows and trusts, as loaded from its files.
-pub(crate) struct Credentials {
-    pub(crate) chain: Vec<CertificateDer<'static>>,
-    pub(crate) key: PrivateKeyDer<'static>,
-    pub(crate) roots: Arc<RootCertStore>,
-}
-
-impl Credentials {
-    /// Loads the files; each error names its file.
-    pub(crate) fn load(files: &CertificateFiles) -> io::Result<Credentials> {
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates(&files.authority)? {
-            roots
-                .add(certificate)
-                .map_err(|error| invalid(&files.authority, &error))?;
-        }
-        let chain = certificates(&files.certificate)?;
-        let text = read(&files.key)?;
-        let key =
-            PrivateKeyDer::from_pem_slice(&text).map_err(|error| invalid(&files.key, &error))?;
-        Ok(Credentials {
-            chain,
-            key,
-            roots: Arc::new(roots),
-        })
-    }
-}
-
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    fs::read(path)
-        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
-}
-
-fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let found: Vec<_> = CertificateDer::pem_slice_iter(&read(path)?)
-        .collect::<Result<_, _>>()
-        .map_err(|error| invalid(path, &error))?;
-    if found.is_empty() {
-        return Err(invalid(
-            path,
-            &"holds no certificate: it must be PEM, saved as ASCII",
-        ));
-    }
-    Ok(found)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::credentials::Credentials;
 
     #[test]
     fn keys_are_for_their_owner_only_and_no_file_is_overwritten() {

@@ -1,12 +1,14 @@
 //! Dialing: three connections to a peer with a higher number, again and again.
 
-use crate::certificates::node_name;
+use crate::config::Bulk;
+use crate::credentials::node_name;
 use crate::generation::{self, LINEAGE_PROTOCOL};
-use crate::peer::{Connections, Link, Peer};
+use crate::peer::Peer;
 use crate::quic::{is_of_another_version, peer_certificates, spoken, why};
-use crate::session::{CODE_OTHER_CLUSTER, Session};
+use crate::serving;
+use crate::session::{CODE_OTHER_CLUSTER, Connections, Link};
+use crate::shared::Shared;
 use crate::tls::TlsSocket;
-use crate::transport::{Bulk, Shared};
 use crate::trust::is_node;
 use crate::tunnel::Tunnel;
 use crate::twins;
@@ -48,9 +50,9 @@ pub(crate) async fn dial_forever(shared: Arc<Shared>, peer: Arc<Peer>) {
             Ok(Ok((connections, process))) => {
                 peer.prefer(address);
                 tries = 0;
-                let session = Session::new(&shared, &peer, process, connections);
+                let session = shared.next_session(&peer, process, connections);
                 if peer.install(&session) {
-                    session.run().await;
+                    serving::run(&peer, &session).await;
                 }
             }
             Ok(Err(error)) => tracing::debug!(peer = %peer.node, %error, "can't connect"),
@@ -117,7 +119,7 @@ pub(crate) async fn tunnel(shared: &Shared, peer: &Peer) -> io::Result<Tunnel> {
         Ok(opened) => opened.map_err(io::Error::other)?,
         Err(_) => return Err(io::ErrorKind::TimedOut.into()),
     };
-    Tunnel::new(peer, socket).ok_or_else(no_session)
+    peer.tunnel(socket).ok_or_else(no_session)
 }
 
 /// The connections of a session, and the process at their other end if it names itself.

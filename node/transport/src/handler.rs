@@ -1,38 +1,17 @@
 //! What the transport's user sees of a peer: sessions, lanes, frames, calls, and why sending failed.
 
 use crate::tunnel::Tunnel;
-use crate::wire::Class;
 use bytes::Bytes;
-use isthmus_engine::{NodeId, VolumeId};
+use isthmus_engine::NodeId;
 use std::pin::Pin;
 use std::time::Duration;
+
+pub use crate::wire::Lane;
 
 /// Names one session with one peer: a time without a gap. Rises with every session of this process, whoever the peer is.
 /// Only this node's number: the peer numbers the same session on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
-
-/// An ordered way through a session, in both directions. Frames of one lane arrive in the order in which they were sent;
-/// lanes neither order nor hold up each other, except that those of one kind share the flow control of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Lane {
-    /// Grants, epochs, membership: short frames that nothing holds up.
-    Control,
-    /// Mirrored writes of a volume, and their acknowledgements.
-    Write(VolumeId),
-    /// Resync of a volume.
-    Resync(VolumeId),
-}
-
-impl Lane {
-    pub(crate) fn class(self) -> Class {
-        match self {
-            Lane::Control => Class::Control,
-            Lane::Write(_) => Class::Write,
-            Lane::Resync(_) => Class::Resync,
-        }
-    }
-}
 
 /// The answer to a call, some time later.
 pub type Answer = Pin<Box<dyn Future<Output = Bytes> + Send>>;

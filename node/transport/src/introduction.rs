@@ -19,7 +19,7 @@
 use crate::dial::{self, ATTEMPT_TIMEOUT};
 use crate::peer::Peer;
 use crate::quic::peer_certificates;
-use crate::transport::Shared;
+use crate::shared::Shared;
 use crate::trust::is_node;
 use crate::twins::{self, Verdict};
 use crate::wire::{RUNS_TWICE, Violation};
@@ -30,9 +30,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
-
-/// What is spoken.
-pub(crate) const INTRODUCTION_PROTOCOL: &[u8] = b"isthmus-introduction/1";
 
 /// How often it is tried while there is no session.
 const PERIOD: Duration = Duration::from_secs(1);

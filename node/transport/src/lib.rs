@@ -15,19 +15,29 @@
 //! * What a peer can make this node keep in memory is bounded: by flow control, by [`FRAME_BYTES_MAX`] and
 //!   [`CALL_BYTES_MAX`], and by a budget for what is unfinished. A peer that breaks the protocol loses its session only.
 //!
-//! Reading order: [`handler`] (what a user sees), [`transport`] (start, send, call, stop), `wire` (the bytes), `peer` (the
-//! order of callbacks), `known` and `introduction` (which nodes there are, and where), `listening`, `dial` and `accept` (how a session comes up), `twins` (a node that runs twice), `session`, `sending`, `receiving`
-//! (streams), `mixed` and `tls` (TLS over TCP), [`tunnel`] (bytes beside the session), [`forwarding`] (what is said first in one), `calls`, [`certificates`], `trust`, `validity`, `obstacle`, `quic` (tuning), `retransmits`, `refusals`.
+//! Reading order: [`handler`] and `config` (what a user sees), [`transport`] (start, send, call, stop), and then from the bottom up:
+//! 1. What is said: [`wire`] (the bytes), `generation`, [`forwarding`] (what is said first in a tunnel).
+//! 2. Who says it: `credentials`, `validity`, `trust`, [`certificates`] (the authority).
+//! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
+//! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle` and `twin_list` a `peer`;
+//!    `known` has all peers, and `shared` everything.
+//! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` (lanes over TLS), `calls`, `serving` (until its end).
+//! 6. How a session comes up: `twins` (a node that runs twice), `dial`, `introduction` (which nodes there are, and where), `accept`.
 
 mod accept;
+mod budget;
 mod calls;
 pub mod certificates;
+mod config;
+mod credentials;
 mod dial;
 pub mod forwarding;
+mod gate;
 mod generation;
 pub mod handler;
 mod introduction;
 mod known;
+mod lanes;
 mod listening;
 mod mixed;
 mod obstacle;
@@ -37,11 +47,14 @@ mod receiving;
 mod refusals;
 mod retransmits;
 mod sending;
+mod serving;
 mod session;
+mod shared;
 mod tls;
 pub mod transport;
 mod trust;
 pub mod tunnel;
+mod twin_list;
 mod twins;
 mod validity;
 pub mod wire;

@@ -1,12 +1,12 @@
 //! Where a node is reached: one address, by QUIC over UDP and by TLS over TCP.
 
+use crate::config::Config;
 use crate::generation::{self, LINEAGE_PROTOCOL};
-use crate::introduction::INTRODUCTION_PROTOCOL;
 use crate::quic;
-use crate::transport::Config;
 use crate::trust;
 use crate::tunnel::TUNNEL_PROTOCOL;
 use crate::validity::Validity;
+use crate::wire::INTRODUCTION_PROTOCOL;
 use quinn::Endpoint;
 use std::io;
 use std::net::{SocketAddr, TcpListener as Listener, UdpSocket};

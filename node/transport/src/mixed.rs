@@ -1,6 +1,6 @@
 //! One TLS connection that carries the frames of many lanes: one task sends all that has queued up in one go, and takes what comes.
 
-use crate::sending::Queue;
+use crate::lanes::Queue;
 use crate::session::Session;
 use crate::tls::{SEALED_BYTES_MAX, TlsSocket};
 use crate::wire::{Class, NextMixed, Violation, next_mixed_frame};
@@ -75,7 +75,7 @@ fn deliver(session: &Session, class: Class, tls: &mut TlsSocket) -> Result<(), E
                 if lane.class() != class {
                     return Err(Violation::WrongConnection.into());
                 }
-                if !session.peer.deliver(session.id, lane, frame) {
+                if !session.gate.deliver(session.id, lane, frame) {
                     return Err(End::Over);
                 }
             }

@@ -1,32 +1,22 @@
-//! One peer: its present session, and the gate that keeps the handler's callbacks in order.
+//! One peer: its addresses, its present session, and how one session follows another.
 
-use crate::handler::{Handler, Lane, PeerStats, SessionId};
+use crate::gate::Gate;
+use crate::handler::{Handler, PeerStats};
 use crate::obstacle::LastObstacle;
-use crate::session::Session;
+use crate::session::{Link, Session};
 use crate::tls::TlsSocket;
-use crate::twins::Twins;
+use crate::tunnel::Tunnel;
+use crate::twin_list::Twins;
 use crate::wire::{Class, Hello, Violation};
-use bytes::Bytes;
 use isthmus_engine::NodeId;
 use parking_lot::{Mutex, RwLock};
-use quinn::{Connection, SendStream};
+use quinn::SendStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Addresses that are kept of one peer: those of its past are of no use for long.
 const ADDRESSES_MAX: usize = 3;
-
-/// A connection of a session.
-pub(crate) enum Link {
-    /// Each lane is a stream.
-    Quic(Connection),
-    /// All lanes share it. Never the one for control.
-    Tls(Box<TlsSocket>),
-}
-
-/// The three connections of a session, by the index of their class.
-pub(crate) type Connections = [Link; 3];
 
 /// A greeted connection that waits for the others of its session.
 pub(crate) struct Greeted {
@@ -47,11 +37,8 @@ pub(crate) struct Peer {
     pub(crate) node: NodeId,
     /// Each `host:port`, resolved anew at each try; the one that was of use last is the first.
     addresses: Mutex<Vec<String>>,
-    pub(crate) handler: Arc<dyn Handler>,
-    /// The session whose callbacks are let through. Written only around `session_up` and `session_down`, held for
-    /// reading around `frame`: that is what orders them.
-    gate: RwLock<Option<SessionId>>,
-    /// The same session, for those who send. Apart, so that a callback may send.
+    pub(crate) gate: Arc<Gate>,
+    /// The session that the gate lets through, for those who send. Apart, so that a callback may send.
     session: RwLock<Option<Arc<Session>>>,
     /// Whether there will be no session any more. Written with the gate held.
     forgotten: AtomicBool,
@@ -62,17 +49,6 @@ pub(crate) struct Peer {
     established: Mutex<Option<(u64, u64)>>,
     pub(crate) twins: Twins,
     pub(crate) obstacle: LastObstacle,
-    pub(crate) counters: Counters,
-}
-
-/// Totals since the transport's start.
-#[derive(Default)]
-pub(crate) struct Counters {
-    pub(crate) sessions: AtomicU64,
-    pub(crate) frames_sent: AtomicU64,
-    pub(crate) bytes_sent: AtomicU64,
-    pub(crate) frames_received: AtomicU64,
-    pub(crate) bytes_received: AtomicU64,
 }
 
 impl Peer {
@@ -80,8 +56,7 @@ impl Peer {
         Peer {
             node,
             addresses: Mutex::new(vec![address]),
-            handler,
-            gate: RwLock::new(None),
+            gate: Arc::new(Gate::new(node, handler)),
             session: RwLock::new(None),
             forgotten: AtomicBool::new(false),
             heard: Mutex::new(Instant::now()),
@@ -89,7 +64,6 @@ impl Peer {
             established: Mutex::new(None),
             twins: Twins::default(),
             obstacle: LastObstacle::default(),
-            counters: Counters::default(),
         }
     }
 
@@ -121,9 +95,15 @@ impl Peer {
         self.session.read().clone()
     }
 
+    /// A tunnel over this connection to the peer; none when there is no session with it.
+    pub(crate) fn tunnel(&self, socket: TlsSocket) -> Option<Tunnel> {
+        let session = self.session()?;
+        Some(Tunnel::new(socket, || session.over()))
+    }
+
     /// Forgets the peer if it was silent for so long. Returns whether that is so: then there is no session, and will be none.
     pub(crate) fn forget(&self, silent_for: Duration) -> bool {
-        let gate = self.gate.write();
+        let gate = self.gate.hold();
         let is_gone = gate.is_none() && self.heard.lock().elapsed() > silent_for;
         self.forgotten.store(is_gone, Ordering::Relaxed);
         is_gone
@@ -137,7 +117,7 @@ impl Peer {
     /// Makes `session` the present one and says so, after the one before it was said to be down. Returns whether it did: not for a peer that was
     /// forgotten meanwhile.
     pub(crate) fn install(&self, session: &Arc<Session>) -> bool {
-        let mut gate = self.gate.write();
+        let mut gate = self.gate.hold();
         if self.is_forgotten() {
             session.close("the peer is no member");
             return false;
@@ -151,50 +131,34 @@ impl Peer {
                 before.id
             );
             before.close("a newer session took over");
-            self.handler.session_down(self.node, before.id);
+            self.gate.handler.session_down(self.node, before.id);
         }
         *gate = Some(session.id);
         self.obstacle.clear();
-        self.counters.sessions.fetch_add(1, Ordering::Relaxed);
-        self.handler.session_up(self.node, session.id);
+        self.gate.counters.sessions.fetch_add(1, Ordering::Relaxed);
+        self.gate.handler.session_up(self.node, session.id);
         true
     }
 
     /// Says that the session is down, unless that was said already.
     pub(crate) fn retire(&self, session: &Session) {
-        let mut gate = self.gate.write();
+        let mut gate = self.gate.hold();
         if *gate == Some(session.id) {
             *gate = None;
             *self.session.write() = None;
             *self.heard.lock() = Instant::now();
-            self.handler.session_down(self.node, session.id);
+            self.gate.handler.session_down(self.node, session.id);
         }
     }
 
     /// The peer was reached, and is of another generation.
     pub(crate) fn met(&self, lineage: Vec<u64>) {
-        self.handler.other_generation(self.node, lineage);
+        self.gate.handler.other_generation(self.node, lineage);
     }
 
     /// The peer was reached, and is of another cluster with the same number.
     pub(crate) fn met_elsewhere(&self) {
-        self.handler.other_cluster(self.node);
-    }
-
-    /// Hands a frame to the handler; false when its session is no longer the present one.
-    pub(crate) fn deliver(&self, session: SessionId, lane: Lane, frame: Bytes) -> bool {
-        let gate = self.gate.read();
-        if *gate != Some(session) {
-            return false;
-        }
-        self.counters
-            .frames_received
-            .fetch_add(1, Ordering::Relaxed);
-        self.counters
-            .bytes_received
-            .fetch_add(frame.len() as u64, Ordering::Relaxed);
-        self.handler.frame(self.node, session, lane, frame);
-        true
+        self.gate.handler.other_cluster(self.node);
     }
 
     /// Puts a greeted connection to the others of its session; gives all three when it was the last.
@@ -252,15 +216,15 @@ impl Peer {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         PeerStats {
             session: session.as_ref().map(|session| session.id),
-            sessions: count(&self.counters.sessions),
+            sessions: count(&self.gate.counters.sessions),
             round_trip: session
                 .as_ref()
                 .map(|session| session.streams(Class::Control).rtt()),
             queued_bytes: session.as_ref().map_or(0, |session| session.queued_bytes()),
-            frames_sent: count(&self.counters.frames_sent),
-            bytes_sent: count(&self.counters.bytes_sent),
-            frames_received: count(&self.counters.frames_received),
-            bytes_received: count(&self.counters.bytes_received),
+            frames_sent: count(&self.gate.counters.frames_sent),
+            bytes_sent: count(&self.gate.counters.bytes_sent),
+            frames_received: count(&self.gate.counters.frames_received),
+            bytes_received: count(&self.gate.counters.bytes_received),
             packets_lost: session.as_ref().map_or(0, |session| session.packets_lost()),
             segments_retransmitted: session
                 .as_ref()

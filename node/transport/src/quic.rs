@@ -1,6 +1,6 @@
 //! How QUIC is set up: flow control and timing for a storage link.
 
-use crate::transport::Config;
+use crate::config::Config;
 use quinn::congestion::CubicConfig;
 use quinn::crypto::rustls::{HandshakeData, QuicClientConfig, QuicServerConfig};
 use quinn::{

@@ -1,62 +1,16 @@
 //! The way in: one reader task for each lane, which cuts the stream into frames and hands them on.
 
+use crate::budget::{BUFFER_BYTES, Share};
 use crate::session::Session;
-use crate::wire::Class;
-use crate::wire::{LANE_BYTES, Next, Violation, decode_lane, next_frame};
+use crate::wire::{Class, LANE_BYTES, Next, Violation, decode_lane, next_frame};
 use bytes::{Buf, BytesMut};
 use quinn::RecvStream;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
 
-/// A buffer in which frames arrive; frames up to it are cut out of it without a copy.
-const BUFFER_BYTES: usize = 64 << 10;
-
 /// With less room than this left in its buffer, a reader takes a new one.
 const ROOM_BYTES_MIN: usize = 8 << 10;
-
-/// Announced bytes of unfinished frames and calls (those beyond [`BUFFER_BYTES`]) that a session may have.
-const UNFINISHED_BYTES_MAX: usize = 512 << 20;
-
-/// Counts what a peer has announced and not yet sent in full.
-pub(crate) struct Budget {
-    left: AtomicUsize,
-}
-
-/// A part of a budget, given back when dropped.
-pub(crate) struct Share<'a> {
-    budget: &'a Budget,
-    bytes: usize,
-}
-
-impl Budget {
-    pub(crate) fn new() -> Budget {
-        Budget {
-            left: AtomicUsize::new(UNFINISHED_BYTES_MAX),
-        }
-    }
-
-    /// Takes so many bytes; those up to [`BUFFER_BYTES`] are free, being bounded by the number of streams.
-    pub(crate) fn take(&self, bytes: usize) -> Result<Share<'_>, Violation> {
-        let bytes = bytes.saturating_sub(BUFFER_BYTES);
-        self.left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
-                left.checked_sub(bytes)
-            })
-            .map_err(|_| Violation::TooMuchUnfinished)?;
-        Ok(Share {
-            budget: self,
-            bytes,
-        })
-    }
-}
-
-impl Drop for Share<'_> {
-    fn drop(&mut self) {
-        self.budget.left.fetch_add(self.bytes, Ordering::Relaxed);
-    }
-}
 
 /// Takes the lanes that the peer opens on one connection, until the connection ends.
 pub(crate) async fn accept_lanes(session: Arc<Session>, class: Class) {
@@ -98,7 +52,7 @@ async fn read_lane(
             match next_frame(&mut buffer)? {
                 Next::Frame(frame) => {
                     unfinished = None;
-                    if !session.peer.deliver(session.id, lane, frame) {
+                    if !session.gate.deliver(session.id, lane, frame) {
                         return Ok(());
                     }
                 }
@@ -134,24 +88,6 @@ async fn fill(stream: &mut RecvStream, buffer: &mut BytesMut) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_is_unfinished_is_bounded_and_given_back() {
-        let budget = Budget::new();
-        let large = UNFINISHED_BYTES_MAX / 2 + BUFFER_BYTES;
-        let first = budget.take(large).unwrap();
-        let _second = budget.take(large).unwrap();
-        assert!(
-            budget.take(BUFFER_BYTES).is_ok(),
-            "what fits a buffer is free"
-        );
-        assert_eq!(
-            budget.take(BUFFER_BYTES + 1).err(),
-            Some(Violation::TooMuchUnfinished)
-        );
-        drop(first);
-        assert!(budget.take(large).is_ok());
-    }
 
     #[test]
     fn frames_are_cut_at_any_byte() {

@@ -1,23 +1,19 @@
-//! One session: three connections that live and end together, and the tasks on them.
+//! One session: three connections that live and end together, and what the tasks on them share.
 
-use crate::calls;
-use crate::handler::{CallError, Lane, SendError, SessionId};
-use crate::mixed::{self, End};
-use crate::peer::{Connections, Link, Peer};
-use crate::receiving::{self, Budget};
+use crate::budget::Budget;
+use crate::gate::Gate;
+use crate::handler::SessionId;
+use crate::lanes::Lanes;
+use crate::refusals::Refusals;
 use crate::retransmits::Retransmits;
-use crate::sending::Lanes;
 use crate::tls::TlsSocket;
-use crate::transport::Shared;
-use crate::wire::{Class, Violation};
-use bytes::Bytes;
+use crate::wire::{Class, Lane, Violation};
 use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
 
 /// Lanes of one kind that a peer may have open: one for each volume that the two nodes share, and more than a cluster may have.
 const LANES_MAX: u32 = 16_384;
@@ -31,10 +27,21 @@ pub(crate) const CODE_VIOLATION: u32 = 1;
 /// The nodes belong to two clusters that have one number. (2 is a call's that is too long.)
 pub(crate) const CODE_OTHER_CLUSTER: u32 = 3;
 
+/// A connection of a session.
+pub(crate) enum Link {
+    /// Each lane is a stream.
+    Quic(Connection),
+    /// All lanes share it. Never the one for control.
+    Tls(Box<TlsSocket>),
+}
+
+/// The three connections of a session, by the index of their class.
+pub(crate) type Connections = [Link; 3];
+
 /// A session with one peer.
 pub(crate) struct Session {
     pub(crate) id: SessionId,
-    pub(crate) peer: Arc<Peer>,
+    pub(crate) gate: Arc<Gate>,
     /// The process at the other end; an older version that was dialed does not say it.
     pub(crate) process: Option<u64>,
     /// Those of its connections that are QUIC's, by class; that for control always is.
@@ -48,14 +55,16 @@ pub(crate) struct Session {
     pub(crate) calls_out: Semaphore,
     /// What the connections over TCP sent again, by class.
     pub(crate) retransmits: [Retransmits; 3],
-    shared: Arc<Shared>,
+    refusals: Arc<Refusals>,
     over: watch::Sender<bool>,
 }
 
 impl Session {
     pub(crate) fn new(
-        shared: &Arc<Shared>,
-        peer: &Arc<Peer>,
+        id: SessionId,
+        gate: &Arc<Gate>,
+        refusals: &Arc<Refusals>,
+        queue_bytes_max: [usize; 3],
         process: Option<u64>,
         connections: Connections,
     ) -> Arc<Session> {
@@ -72,19 +81,29 @@ impl Session {
         }
         let mixed = quic.each_ref().map(Option::is_none);
         Arc::new(Session {
-            id: shared.next_session(),
-            peer: Arc::clone(peer),
+            id,
+            gate: Arc::clone(gate),
             process,
             quic,
             tls: Mutex::new(tls),
-            lanes: Lanes::new(shared.queue_bytes_max, mixed),
+            lanes: Lanes::new(queue_bytes_max, mixed),
             lanes_received: Mutex::new(BTreeSet::new()),
             budget: Budget::new(),
             calls_out: Semaphore::new(CALLS_MAX as usize),
             retransmits: Default::default(),
-            shared: Arc::clone(shared),
+            refusals: Arc::clone(refusals),
             over: watch::Sender::new(false),
         })
+    }
+
+    /// The connection of this class, if it is QUIC's.
+    pub(crate) fn quic(&self, class: Class) -> Option<&Connection> {
+        self.quic[class.index()].as_ref()
+    }
+
+    /// Gives the connections over TLS away, to who serves them.
+    pub(crate) fn take_tls(&self) -> Vec<(Class, Box<TlsSocket>)> {
+        mem::take(&mut *self.tls.lock())
     }
 
     /// The connection whose streams carry the lanes of this class.
@@ -92,8 +111,7 @@ impl Session {
     /// # Panics
     /// When that is a TLS connection; it never is for control.
     pub(crate) fn streams(&self, class: Class) -> &Connection {
-        self.quic[class.index()]
-            .as_ref()
+        self.quic(class)
             .expect("what is sent and taken on streams belongs to a QUIC connection")
     }
 
@@ -117,15 +135,6 @@ impl Session {
     pub(crate) fn segments_retransmitted(&self) -> u64 {
         let seen = self.retransmits.iter();
         seen.map(|seen| seen.ask()).sum()
-    }
-
-    /// Queues a frame on its lane.
-    pub(crate) fn send(self: &Arc<Self>, lane: Lane, parts: Vec<Bytes>) -> Result<(), SendError> {
-        self.lanes.push(self, &self.shared.runtime, lane, parts)
-    }
-
-    pub(crate) async fn call(&self, service: u8, request: Bytes) -> Result<Bytes, CallError> {
-        calls::call(self, service, request).await
     }
 
     /// Notes that the peer sends on this lane: on the right connection, and on one stream only.
@@ -163,48 +172,8 @@ impl Session {
 
     /// Ends the session because the peer broke the protocol.
     pub(crate) fn fail(&self, violation: Violation) {
-        self.shared.refusals.refuse(&self.peer.node, &violation);
+        self.refusals.refuse(&self.gate.node, &violation);
         self.close_with(CODE_VIOLATION, &violation.to_string());
-    }
-
-    /// Serves the session, which is installed already, until one of its connections is lost, then retires it.
-    pub(crate) async fn run(self: &Arc<Self>) {
-        let mut tasks = JoinSet::new();
-        let mut links = JoinSet::new();
-        for class in Class::ALL {
-            let Some(connection) = self.quic[class.index()].clone() else {
-                continue;
-            };
-            tasks.spawn(receiving::accept_lanes(Arc::clone(self), class));
-            links.spawn(async move { connection.closed().await.to_string() });
-        }
-        tasks.spawn(calls::accept_calls(Arc::clone(self)));
-        for (class, socket) in mem::take(&mut *self.tls.lock()) {
-            links.spawn(Arc::clone(self).carry(class, socket));
-        }
-        let lost = match links.join_next().await {
-            Some(Ok(lost)) => lost,
-            // There is one for each class, and none of them panics: whatever this is, it is the end.
-            Some(Err(error)) => error.to_string(),
-            None => String::new(),
-        };
-        tracing::info!(peer = %self.peer.node, session = self.id.0, %lost, "session over");
-        self.peer.retire(self);
-        self.close("a connection of the session was lost");
-        // All of them end with their connections; waiting keeps tasks of an older session from piling up.
-        while tasks.join_next().await.is_some() {}
-        while links.join_next().await.is_some() {}
-    }
-
-    /// Serves a connection that carries many lanes, until it ends; gives the reason.
-    async fn carry(self: Arc<Self>, class: Class, socket: Box<TlsSocket>) -> String {
-        let queue = self.lanes.mixed(class);
-        let queue = queue.expect("a class has a TLS connection or streams");
-        let end = mixed::carry(&self, class, socket, &queue).await;
-        if let End::Violation(violation) = end {
-            self.fail(violation);
-        }
-        end.to_string()
     }
 }
 

@@ -1,19 +1,18 @@
 //! [`Transport`]: start, send, call, stop.
 
 use crate::accept;
-use crate::certificates::CertificateFiles;
+use crate::calls;
 use crate::dial::{self, dial_forever};
-use crate::handler::{CallError, Handler, Lane, PeerStats, SendError, SessionId};
+use crate::handler::{CallError, Handler, PeerStats, SendError, SessionId};
 use crate::introduction;
-use crate::known::Known;
-use crate::listening::Ports;
 use crate::obstacle::Obstacle;
 use crate::peer::Peer;
-use crate::refusals::Refusals;
+use crate::sending;
 use crate::session::CODE_DONE;
+use crate::shared::{Shared, share};
 use crate::tunnel::Tunnel;
 use crate::validity::Validity;
-use crate::wire::Class;
+use crate::wire::Lane;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
 use parking_lot::Mutex;
@@ -21,156 +20,22 @@ use quinn::VarInt;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
+
+pub use crate::config::{Bulk, Config};
 
 /// At a stop, how long to wait for the peers to have heard of it.
 const FAREWELL: Duration = Duration::from_millis(300);
 
 /// How often is looked for peers that are to be forgotten.
 const FORGETTING: Duration = Duration::from_secs(1);
-
-/// Tunnels that are dialed at once: after a failover all of a node's clients come at the same time, and a peer takes so many handshakes only.
-const TUNNELS_DIALED_MAX: usize = 16;
-
-/// What carries mirrored writes and resync. Control is always QUIC. Decision 17 has the figures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bulk {
-    /// TLS over TCP, a connection for each of the two: the least work for a write.
-    Tls,
-    /// QUIC, a stream for each volume: a lost packet holds up its own volume only.
-    Quic,
-}
-
-/// What a transport is started with.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// This node; its certificate must say the same.
-    pub me: NodeId,
-    /// The cluster's number, which is part of every node's certificate.
-    pub cluster: u64,
-    /// The random id of each generation of the cluster that was forced, the present one last; none in the first. At most
-    /// [`crate::LINEAGE_MAX`].
-    pub lineage: Vec<u64>,
-    /// Tells this cluster from others that were formed with the same number: with a node of another one there is no session. 0 where it is
-    /// not known yet; [`Transport::set_founding`] says it later.
-    pub founding: u16,
-    /// The address to listen on (UDP and TCP), and from which peers are dialed.
-    pub listen: SocketAddr,
-    /// What carries mirrored writes and resync of the sessions that this node dials; what is dialed takes either.
-    pub bulk: Bulk,
-    /// Where other nodes reach this one: `host:port`. It introduces itself with it to those with which it has no session; none: to nobody.
-    pub address: Option<String>,
-    /// The other nodes that are known, each with its `host:port`. Names are resolved at each try. More may be known later
-    /// ([`Transport::know`]), and others introduce themselves.
-    pub peers: Vec<(NodeId, String)>,
-    /// This node's certificate and what it trusts.
-    pub certificates: CertificateFiles,
-    /// A peer that was silent for so long is gone.
-    pub idle_timeout: Duration,
-    /// How often a connection without traffic is kept alive.
-    pub keep_alive: Duration,
-    /// Bytes that wait for one peer at most, except for mirrored writes; each frame counts for some 70 more than it has.
-    pub queue_bytes_max: usize,
-    /// Bytes of mirrored writes that wait for one peer at most. They are in memory anyway until they are acknowledged, and what is refused here costs
-    /// the session: so this is more than clients can have under way.
-    pub write_queue_bytes_max: usize,
-}
-
-impl Config {
-    /// A configuration without peers, with bulk over TLS, an idle time-out of 2 s, a keep-alive of 300 ms, 64 MiB for each
-    /// queue, and 2 GiB for that of mirrored writes.
-    #[must_use]
-    pub fn new(
-        me: NodeId,
-        cluster: u64,
-        listen: SocketAddr,
-        certificates: CertificateFiles,
-    ) -> Config {
-        Config {
-            me,
-            cluster,
-            lineage: Vec::new(),
-            founding: 0,
-            listen,
-            bulk: Bulk::Tls,
-            address: None,
-            peers: Vec::new(),
-            certificates,
-            idle_timeout: Duration::from_secs(2),
-            keep_alive: Duration::from_millis(300),
-            queue_bytes_max: 64 << 20,
-            write_queue_bytes_max: 2 << 30,
-        }
-    }
-}
-
-/// What the tasks of a transport have in common.
-pub(crate) struct Shared {
-    /// Told when the QUIC endpoint has ended by itself.
-    deaf: tokio::sync::Notify,
-    pub(crate) me: NodeId,
-    pub(crate) cluster: u64,
-    pub(crate) lineage: Vec<u64>,
-    founding: AtomicU16,
-    pub(crate) ports: Ports,
-    pub(crate) bulk: Bulk,
-    /// A TCP peer that leaves bytes unacknowledged for so long is gone.
-    pub(crate) idle_timeout: Duration,
-    /// Where others reach this node.
-    pub(crate) address: Option<String>,
-    pub(crate) known: Known,
-    /// Random; names this process to its peers.
-    pub(crate) process: u64,
-    /// By class.
-    pub(crate) queue_bytes_max: [usize; 3],
-    pub(crate) refusals: Refusals,
-    pub(crate) runtime: Handle,
-    /// Turns of those who dial a tunnel.
-    pub(crate) tunnels_dialed: Semaphore,
-    sessions: AtomicU64,
-    /// Rises over all peers: one that is forgotten and found again remembers the tries before.
-    attempts: AtomicU64,
-    jitter: AtomicU64,
-}
-
-impl Shared {
-    pub(crate) fn next_session(&self) -> SessionId {
-        SessionId(self.sessions.fetch_add(1, Ordering::Relaxed) + 1)
-    }
-
-    /// The number of a try to reach a peer.
-    pub(crate) fn next_attempt(&self) -> u64 {
-        self.attempts.fetch_add(1, Ordering::Relaxed) + 1
-    }
-
-    /// What tells this cluster from others with the same number; 0 where it is not known.
-    pub(crate) fn founding(&self) -> u16 {
-        self.founding.load(Ordering::Relaxed)
-    }
-
-    /// Whether a node that says this of its cluster belongs to another one.
-    pub(crate) fn is_elsewhere(&self, founding: u16) -> bool {
-        let ours = self.founding();
-        ours != 0 && founding != 0 && ours != founding
-    }
-
-    /// The pause, shortened by up to half: nodes that lost each other at once should not all come back at once.
-    pub(crate) fn shortened(&self, pause: Duration) -> Duration {
-        let step = self
-            .jitter
-            .fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
-        let part = (step ^ (step >> 31)) % 1024;
-        pause.mul_f64(1.0 - part as f64 / 2048.0)
-    }
-}
 
 /// Sessions with the other nodes, until dropped.
 pub struct Transport {
@@ -278,7 +143,9 @@ impl Transport {
         parts: Vec<Bytes>,
     ) -> Result<(), SendError> {
         match self.shared.known.session(peer) {
-            Some(present) if present.id == session => present.send(lane, parts),
+            Some(present) if present.id == session => {
+                sending::send(&present, &self.shared.runtime, lane, parts)
+            }
             _ => Err(SendError::SessionOver),
         }
     }
@@ -307,7 +174,7 @@ impl Transport {
     ) -> Result<Bytes, CallError> {
         let session = self.shared.known.session(peer);
         let session = session.ok_or(CallError::NotConnected)?;
-        match timeout(limit, session.call(service, request)).await {
+        match timeout(limit, calls::call(&session, service, request)).await {
             Ok(answer) => answer,
             Err(_) => Err(CallError::TimedOut),
         }
@@ -376,7 +243,7 @@ impl Transport {
 
     /// From now on it is known to which cluster this node belongs, of those with the same number. Sessions that are there stay.
     pub fn set_founding(&self, founding: u16) {
-        self.shared.founding.store(founding, Ordering::Relaxed);
+        self.shared.set_founding(founding);
     }
 
     /// The nodes with which there is a session now.
@@ -432,55 +299,6 @@ impl Drop for Transport {
     fn drop(&mut self) {
         self.stop();
     }
-}
-
-fn share(
-    config: &Config,
-    handler: &Arc<dyn Handler>,
-) -> io::Result<(Shared, UnboundedReceiver<Arc<Peer>>)> {
-    let (known, found) = Known::new(config.me, Arc::clone(handler));
-    let mut named = BTreeSet::from([config.me]);
-    for (node, address) in &config.peers {
-        known.learn(*node, address);
-        if !named.insert(*node) {
-            let why = format!(
-                "{node} can't be a peer of {}: it is this node, or named twice",
-                config.me
-            );
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
-        }
-    }
-    let mut random = [0; 8];
-    rustls::crypto::ring::default_provider()
-        .secure_random
-        .fill(&mut random)
-        .map_err(|_| io::Error::other("the system gives no random numbers"))?;
-    let process = u64::from_le_bytes(random);
-    let ports = Ports::open(config)?;
-    let shared = Shared {
-        me: config.me,
-        cluster: config.cluster,
-        lineage: config.lineage.clone(),
-        founding: AtomicU16::new(config.founding),
-        ports,
-        bulk: config.bulk,
-        idle_timeout: config.idle_timeout,
-        address: config.address.clone(),
-        known,
-        process,
-        queue_bytes_max: Class::ALL.map(|class| match class {
-            Class::Control | Class::Resync => config.queue_bytes_max,
-            Class::Write => config.write_queue_bytes_max,
-        }),
-        refusals: Refusals::new(),
-        runtime: Handle::current(),
-        tunnels_dialed: Semaphore::new(TUNNELS_DIALED_MAX),
-        sessions: AtomicU64::new(0),
-        attempts: AtomicU64::new(0),
-        deaf: tokio::sync::Notify::new(),
-        jitter: AtomicU64::new(process),
-    };
-    Ok((shared, found))
 }
 
 /// Accepts and dials until told to stop; then ends all sessions.

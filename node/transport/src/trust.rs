@@ -1,6 +1,6 @@
 //! Mutual TLS 1.3 within one cluster: what is shown, what is trusted, and who it is at the other end.
 
-use crate::certificates::{CertificateFiles, Credentials, node_name};
+use crate::credentials::{CertificateFiles, Credentials, node_name};
 use crate::validity::{Clock, Validity};
 use crate::wire::PROTOCOL;
 use isthmus_engine::NodeId;

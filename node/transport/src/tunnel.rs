@@ -3,15 +3,12 @@
 //!
 //! TCP holds up who sends more than the other side takes: neither side keeps more than a few hundred KiB.
 
-use crate::peer::Peer;
-use crate::session::Session;
 use crate::tls::{SEALED_BYTES_MAX, TlsSocket};
 use bytes::Buf;
 use rustix::net::sockopt;
 use std::future::Future;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -36,8 +33,8 @@ pub struct Tunnel {
 struct Over(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
 
 impl Over {
-    fn of(session: &Session) -> Over {
-        Over(Some(Box::pin(session.over())))
+    fn of(over: impl Future<Output = ()> + Send + 'static) -> Over {
+        Over(Some(Box::pin(over)))
     }
 
     /// # Errors
@@ -57,9 +54,11 @@ impl Over {
 }
 
 impl Tunnel {
-    /// A tunnel over this connection to the peer; none when there is no session with it.
-    pub(crate) fn new(peer: &Peer, socket: TlsSocket) -> Option<Tunnel> {
-        let session: Arc<Session> = peer.session()?;
+    /// A tunnel over this connection. What `over` gives is done when the session is over.
+    pub(crate) fn new<F>(socket: TlsSocket, over: impl Fn() -> F) -> Tunnel
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
         // Who is at its far end may take nothing for as long as it likes, and TCP calls that unanswered; whether the peer is there is the
         // session's to say.
         if let Err(error) = sockopt::set_tcp_user_timeout(socket.socket(), 0) {
@@ -67,13 +66,13 @@ impl Tunnel {
         }
         let protocol = socket.protocol().unwrap_or_default();
         let tells_of_clients = protocol.starts_with(TUNNEL_PROTOCOL);
-        Some(Tunnel {
+        Tunnel {
             socket: Box::new(socket),
-            over_for_reads: Over::of(&session),
-            over_for_writes: Over::of(&session),
+            over_for_reads: Over::of(over()),
+            over_for_writes: Over::of(over()),
             together: Vec::new(),
             tells_of_clients,
-        })
+        }
     }
 
     /// Whether who opens it says first who its client is ([`crate::forwarding::Message::Client`]), and answers questions about that one. Not where one of the two

@@ -1,6 +1,6 @@
 //! From when to when a certificate is valid, and by which time certificates are judged.
 
-use crate::certificates::{CertificateFiles, Credentials};
+use crate::credentials::{CertificateFiles, Credentials};
 use rustls::CertificateError::{ExpiredContext, NotValidYetContext};
 use rustls::Error::InvalidCertificate;
 use rustls::pki_types::UnixTime;

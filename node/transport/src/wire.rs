@@ -1,7 +1,6 @@
 //! The bytes between nodes, below the frames' own content: greetings, the header of a lane, of a frame, of a call.
 //! Every decoder takes any bytes and gives a value or the reason for a refusal.
 
-use crate::handler::Lane;
 use bytes::{Buf, Bytes, BytesMut};
 use isthmus_engine::VolumeId;
 
@@ -16,6 +15,9 @@ pub const VERSION: u8 = 1;
 
 /// What is offered and asked for in the TLS handshake.
 pub const PROTOCOL: &[u8] = b"isthmus/1";
+
+/// What is spoken instead by a node that introduces itself.
+pub(crate) const INTRODUCTION_PROTOCOL: &[u8] = b"isthmus-introduction/1";
 
 const MAGIC: [u8; 4] = *b"ISTH";
 
@@ -51,6 +53,28 @@ impl Class {
     #[must_use]
     pub fn index(self) -> usize {
         self as usize
+    }
+}
+
+/// An ordered way through a session, in both directions. Frames of one lane arrive in the order in which they were sent;
+/// lanes neither order nor hold up each other, except that those of one kind share the flow control of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Lane {
+    /// Grants, epochs, membership: short frames that nothing holds up.
+    Control,
+    /// Mirrored writes of a volume, and their acknowledgements.
+    Write(VolumeId),
+    /// Resync of a volume.
+    Resync(VolumeId),
+}
+
+impl Lane {
+    pub(crate) fn class(self) -> Class {
+        match self {
+            Lane::Control => Class::Control,
+            Lane::Write(_) => Class::Write,
+            Lane::Resync(_) => Class::Resync,
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Nodes that know of each other only because one of them has said who it is.
 
 use super::*;
-use crate::introduction::INTRODUCTION_PROTOCOL;
+use crate::wire::INTRODUCTION_PROTOCOL;
 
 /// A node that says where it is, at a port that is free now. Another test's may take the same one first: then it is another one.
 pub(super) fn introducing(cluster: &Cluster, me: NodeId, peers: &[(NodeId, SocketAddr)]) -> Node {

@@ -2,7 +2,7 @@
 
 use super::introductions::introducing;
 use super::*;
-use crate::introduction::INTRODUCTION_PROTOCOL;
+use crate::wire::INTRODUCTION_PROTOCOL;
 
 fn until(what: &str, holds: impl Fn() -> bool) {
     let begun = Instant::now();

@@ -1,0 +1,91 @@
+//! What a node shows and trusts: its name, its PEM files, and how they are loaded.
+
+use isthmus_engine::NodeId;
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The name by which a node's certificate is known.
+pub(crate) fn node_name(cluster: u64, node: NodeId) -> String {
+    format!("n{}.{cluster:016x}.isthmus", node.0)
+}
+
+/// The files by which a node proves itself and checks others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateFiles {
+    /// The cluster authority's certificate.
+    pub authority: PathBuf,
+    /// The node's certificate.
+    pub certificate: PathBuf,
+    /// The node's private key.
+    pub key: PathBuf,
+}
+
+impl CertificateFiles {
+    /// The files of the node `name` as [`crate::Authority::issue`] names them in `folder`.
+    #[must_use]
+    pub fn in_folder(folder: &Path, name: &str) -> CertificateFiles {
+        CertificateFiles {
+            authority: folder.join("ca.pem"),
+            certificate: folder.join(format!("{name}.pem")),
+            key: folder.join(format!("{name}-key.pem")),
+        }
+    }
+}
+
+/// What a node shows and trusts, as loaded from its files.
+pub(crate) struct Credentials {
+    pub(crate) chain: Vec<CertificateDer<'static>>,
+    pub(crate) key: PrivateKeyDer<'static>,
+    pub(crate) roots: Arc<RootCertStore>,
+}
+
+impl Credentials {
+    /// Loads the files; each error names its file.
+    pub(crate) fn load(files: &CertificateFiles) -> io::Result<Credentials> {
+        let mut roots = RootCertStore::empty();
+        for certificate in certificates(&files.authority)? {
+            roots
+                .add(certificate)
+                .map_err(|error| invalid(&files.authority, &error))?;
+        }
+        let chain = certificates(&files.certificate)?;
+        let text = read(&files.key)?;
+        let key =
+            PrivateKeyDer::from_pem_slice(&text).map_err(|error| invalid(&files.key, &error))?;
+        Ok(Credentials {
+            chain,
+            key,
+            roots: Arc::new(roots),
+        })
+    }
+}
+
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    fs::read(path)
+        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}
+
+fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
+    let found: Vec<_> = CertificateDer::pem_slice_iter(&read(path)?)
+        .collect::<Result<_, _>>()
+        .map_err(|error| invalid(path, &error))?;
+    if found.is_empty() {
+        return Err(invalid(
+            path,
+            &"holds no certificate: it must be PEM, saved as ASCII",
+        ));
+    }
+    Ok(found)
+}
+
+pub(crate) fn invalid(path: &Path, error: &dyn std::fmt::Display) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("{}: {error}", path.display()),
+    )
+}
