@@ -7,7 +7,7 @@
 //! * `TCP_USER_TIMEOUT` also ends connections whose other end takes nothing but answers all probes: a client that is stopped in a debugger,
 //!   or busy. So [`Seen::is_lost`] counts what was not answered instead.
 
-use crate::export::BoxFuture;
+use crate::future::BoxFuture;
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::net::sockopt;
 use std::io;

@@ -1,26 +1,11 @@
-//! A client's connection as its owner sees it, and the life of a connection from greeting to end.
+//! A client's connection as its owner sees it, and why it ends.
 
-use crate::budget::Budget;
-use crate::export::{Agreement, Export, Exports, Stream};
-use crate::handshake::{self, Agreed, HandshakeEnd};
-use crate::inbound::Inbound;
 use crate::life::{End, Life};
-use crate::passing;
-use crate::request::Rules;
-use crate::server::{Adopted, Limits};
-use crate::transmission::{self, TransmissionEnd};
 use parking_lot::Mutex;
 use std::fmt;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::timeout;
-
-/// After the last byte was sent, input is thrown away for so long and so much, because closing a socket with unread
-/// input resets it, which may cost the client the last replies.
-const LINGER: Duration = Duration::from_secs(1);
-const LINGER_BYTES_MAX: u64 = 4 << 20;
 
 /// One client's connection: a handle that any thread may keep, also after the connection is over.
 #[derive(Clone)]
@@ -43,6 +28,26 @@ struct Close {
     reason: String,
     /// At once, and without a good-bye.
     is_reset: bool,
+}
+
+/// Why a transmission phase ended.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TransmissionEnd {
+    #[error("the client disconnected")]
+    Disconnected,
+    #[error("the client left without disconnecting")]
+    Left,
+    #[error("{0}")]
+    Nonsense(&'static str),
+    #[error("{0}")]
+    Closed(String),
+    #[error("the socket took no more replies")]
+    Unwritable,
+    /// Nothing more is taken from it, and nothing sent to it.
+    #[error("the client is taken for dead: {0}")]
+    Dead(String),
+    #[error("socket: {0}")]
+    Socket(#[from] io::Error),
 }
 
 impl Connection {
@@ -79,7 +84,7 @@ impl Connection {
     }
 
     /// Ends the connection: no request is read any more, replies already given and those given within
-    /// [`Limits::drain`] are still sent, except for `Errno::Shutdown`: that the connection ends says the same, and a client that
+    /// [`crate::Limits::drain`] are still sent, except for `Errno::Shutdown`: that the connection ends says the same, and a client that
     /// connects anew asks again for what was not answered, where an error would be final. `reason` goes to the log. Never blocks; once is enough.
     pub fn close(&self, reason: impl Into<String>) {
         self.end(Close {
@@ -152,136 +157,4 @@ impl fmt::Debug for Connection {
             self.shared.number, self.shared.peer
         )
     }
-}
-
-/// Serves one client from the greeting to the end.
-pub(crate) async fn serve<R, W>(
-    read: R,
-    mut write: W,
-    exports: Arc<dyn Exports>,
-    limits: Limits,
-    budget: Arc<Budget>,
-    connection: Connection,
-) where
-    R: AsyncRead + Unpin + Send + 'static,
-    W: AsyncWrite + Unpin + Send + 'static,
-{
-    let _over = Over(&connection);
-    let mut inbound = Inbound::new(read);
-    let agreed = tokio::select! {
-        agreed = handshake::run(&mut inbound, &mut write, &*exports, &limits, &connection) => agreed,
-        end = connection.closed() => Err(HandshakeEnd::Closed(end.to_string())),
-    };
-    let agreed = match agreed {
-        Ok(agreed) => agreed,
-        Err(end) => {
-            tracing::debug!(?connection, %end, "NBD handshake ended");
-            // The client may be gone already: nothing is lost when this fails.
-            let _ = timeout(limits.drain, write.shutdown()).await;
-            linger(&mut inbound).await;
-            return;
-        }
-    };
-    tracing::debug!(?connection, name = %agreed.name, "NBD client attached");
-    let Agreed {
-        name,
-        export,
-        rules,
-    } = agreed;
-    let agreement = Agreement {
-        structured: rules.structured,
-        allocation: rules.allocation,
-    };
-    let end = match export.elsewhere(agreement) {
-        Some(elsewhere) => passing::run(&mut inbound, write, elsewhere, &limits, &connection).await,
-        None => {
-            transmission::run(
-                &mut inbound,
-                write,
-                &export,
-                rules,
-                &limits,
-                budget,
-                &connection,
-            )
-            .await
-        }
-    };
-    detach(export);
-    tracing::debug!(?connection, %name, %end, "NBD client detached");
-    end_socket(&mut inbound, &end, &connection).await;
-}
-
-/// Serves a client whose handshake another server has made.
-pub(crate) async fn adopt<S: Stream + 'static>(
-    opening: impl Future<Output = Option<Adopted<S>>>,
-    limits: Limits,
-    budget: Arc<Budget>,
-    connection: Connection,
-) {
-    let _over = Over(&connection);
-    let adopted = tokio::select! {
-        adopted = opening => adopted,
-        _ = connection.closed() => None,
-    };
-    let Some(Adopted {
-        stream,
-        export,
-        agreement,
-    }) = adopted
-    else {
-        return;
-    };
-    let info = export.info();
-    info.assert_sound();
-    let rules = Rules {
-        info,
-        structured: agreement.structured,
-        allocation: agreement.allocation,
-    };
-    let (read, write) = tokio::io::split(stream);
-    let mut inbound = Inbound::new(read);
-    let end = transmission::run(
-        &mut inbound,
-        write,
-        &export,
-        rules,
-        &limits,
-        budget,
-        &connection,
-    )
-    .await;
-    detach(export);
-    tracing::debug!(?connection, %end, "forwarded NBD client detached");
-    end_socket(&mut inbound, &end, &connection).await;
-}
-
-/// Lets go of the socket once its connection's task ends, however that happens: handles of the connection are kept for longer.
-struct Over<'a>(&'a Connection);
-
-impl Drop for Over<'_> {
-    fn drop(&mut self) {
-        self.0.life().ends();
-    }
-}
-
-/// The end of an export's use by one connection: before the linger, which only concerns the socket.
-fn detach(export: Arc<dyn Export>) {
-    drop(export);
-}
-
-async fn end_socket<R: AsyncRead + Unpin>(
-    inbound: &mut Inbound<R>,
-    end: &TransmissionEnd,
-    connection: &Connection,
-) {
-    match end {
-        TransmissionEnd::Dead(_) => connection.life().reset(),
-        _ => linger(inbound).await,
-    }
-}
-
-async fn linger<R: AsyncRead + Unpin>(inbound: &mut Inbound<R>) {
-    // Ends early by an error as soon as the client has closed its side.
-    let _ = timeout(LINGER, inbound.discard(LINGER_BYTES_MAX)).await;
 }

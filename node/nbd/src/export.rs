@@ -3,15 +3,13 @@
 use crate::connection::Connection;
 use crate::reply::Reply;
 use bytes::Bytes;
-use std::pin::Pin;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use crate::future::BoxFuture;
+
 /// Bytes of a READ or WRITE at most (32 MiB); advertised to clients.
 pub const PAYLOAD_BYTES_MAX: u32 = 32 << 20;
-
-/// A boxed future, as trait objects need it.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// All that a server offers.
 pub trait Exports: Send + Sync + 'static {

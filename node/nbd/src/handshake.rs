@@ -3,9 +3,9 @@
 use crate::connection::Connection;
 use crate::export::{Export, ExportInfo, Exports, PAYLOAD_BYTES_MAX, Refusal, RefusalKind};
 use crate::inbound::Inbound;
+use crate::limits::Limits;
 use crate::options::{ContextRequest, InfoRequest, Malformed, parse_name};
 use crate::request::Rules;
-use crate::server::Limits;
 use crate::wire::{
     self, bounded, handshake_flag, info, meta_context, option, option_reply, transmission_flag,
 };

@@ -18,21 +18,28 @@
 //! * A dead client's changes never come after its successor's: nothing of it is taken once another client was answered.
 //!
 //! Reading order: [`export`] (the seam), [`reply`], then `wire` (numbers), `options` and `request` (pure parsers),
-//! `handshake`, `transmission`, `writer`, `connection`, `client_end` and `life` (whether a client still lives), [`server`]; `passing` for what is served elsewhere.
+//! `limits`, `room`, `budget` and `window` (what clients may take), `client_end`, `life` and `connection` (what is known of one),
+//! `doubt` (whether it still lives), `handshake`, `writer`, `transmission`, `passing` (for what is served elsewhere), `serving`
+//! (these in turn), `no_room`, [`server`].
 
 mod budget;
 mod client_end;
 mod connection;
+mod doubt;
 pub mod export;
+mod future;
 mod handshake;
 mod inbound;
 mod life;
+mod limits;
+mod no_room;
 mod options;
 mod passing;
 pub mod reply;
 mod request;
 mod room;
 pub mod server;
+mod serving;
 mod transmission;
 mod window;
 mod wire;
@@ -40,11 +47,11 @@ mod writer;
 
 pub use client_end::{ClientEnd, Seen};
 pub use connection::Connection;
+pub use doubt::succeed;
 pub use export::{
     Agreement, BoxFuture, Command, Elsewhere, Export, ExportEntry, ExportInfo, Exports,
     PAYLOAD_BYTES_MAX, Refusal, RefusalKind, Request, Stream,
 };
-pub use life::succeed;
 pub use reply::{Errno, Extent, Reply};
 pub use request::PAYLOAD_DISCARDED_BYTES_MAX;
 pub use room::Room;

@@ -1,11 +1,10 @@
 //! A client whose export is served elsewhere: after the handshake its bytes are passed on as they are, both ways. Nothing is looked at, and
 //! no more is kept than one buffer for each way: who does not take holds up who sends.
 
-use crate::connection::Connection;
+use crate::connection::{Connection, TransmissionEnd};
 use crate::export::Elsewhere;
 use crate::inbound::Inbound;
-use crate::server::Limits;
-use crate::transmission::TransmissionEnd;
+use crate::limits::Limits;
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf};
 use tokio::time::timeout;

@@ -2,10 +2,13 @@
 
 use crate::budget::Budget;
 use crate::client_end::TcpEnd;
-use crate::connection::{self, Connection};
-use crate::export::{Agreement, BoxFuture, Export, Exports, Stream};
+use crate::connection::Connection;
+use crate::export::{Exports, Stream};
+use crate::future::BoxFuture;
 use crate::life::End;
-use crate::room::{NoRoom, Room, Unlimited};
+use crate::no_room::NoRoom;
+use crate::room::{Room, Unlimited};
+use crate::serving;
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
@@ -20,6 +23,9 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
+
+pub use crate::limits::Limits;
+pub use crate::serving::Adopted;
 
 /// After an accept failed (for want of file descriptors, say) the next is not tried at once.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -46,36 +52,6 @@ impl fmt::Display for Address {
     }
 }
 
-/// What clients may take of a server.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// Clients at a time; more are turned away.
-    pub connections: usize,
-    /// Requests of one connection at a time; at least 1. At the limit, no more are read.
-    pub requests_in_flight: usize,
-    /// Payload bytes of one connection's requests and replies at a time; a single larger one is let through.
-    pub payload_bytes_in_flight: usize,
-    /// How long a client's requests may lie unread before it has to prove that it lives. What did for less counts as on its way.
-    pub unread: Duration,
-    /// How long a client may take for each step of the handshake.
-    pub handshake: Duration,
-    /// How long a connection that ends waits for replies still missing.
-    pub drain: Duration,
-}
-
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
-            connections: 256,
-            requests_in_flight: 256,
-            payload_bytes_in_flight: 64 << 20,
-            unread: Duration::from_secs(1),
-            handshake: Duration::from_secs(10),
-            drain: Duration::from_secs(5),
-        }
-    }
-}
-
 /// A running server. Dropped, it ends all its connections as [`Server::stop`] does, without waiting for them.
 pub struct Server {
     adopter: Adopter,
@@ -83,16 +59,6 @@ pub struct Server {
     connections: Arc<AtomicUsize>,
     stops: watch::Sender<bool>,
     listening: Vec<JoinHandle<()>>,
-}
-
-/// A client whose handshake another server has made, and what they agreed on.
-pub struct Adopted<S> {
-    /// What carries its requests and the replies.
-    pub stream: S,
-    /// What it has opened here.
-    pub export: Arc<dyn Export>,
-    /// What is agreed besides.
-    pub agreement: Agreement,
 }
 
 /// The way into a server for clients that another server hands on. Clones are the same one.
@@ -125,7 +91,7 @@ impl Adopter {
         let opening = open(connection.clone());
         let (limits, budget) = (shared.limits, shared.budget.clone());
         let served = Box::pin(async move {
-            connection::adopt(opening, limits, budget, connection).await;
+            serving::adopt(opening, limits, budget, connection).await;
             drop(counted);
         });
         // Fails when the server has stopped: then the client is dropped.
@@ -166,7 +132,7 @@ impl Server {
         let peer = "a stream".to_owned();
         let connection = Connection::new(0, peer.clone(), peer, End::Here, stops);
         let budget = Budget::new(Arc::new(Unlimited));
-        connection::serve(read, write, exports, limits, budget, connection).await;
+        serving::serve(read, write, exports, limits, budget, connection).await;
     }
 
     /// Listens at all the addresses and serves until stopped. Must be called inside a tokio runtime.
@@ -455,7 +421,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
             let connection = shared.connection(peer.to_string(), peer.ip().to_string(), end);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
-                connection::serve(read, write, exports, limits, budget, connection).await;
+                serving::serve(read, write, exports, limits, budget, connection).await;
                 drop(counted);
             });
         }
@@ -464,7 +430,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
             let connection = shared.connection(here.clone(), here, End::Here);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
-                connection::serve(read, write, exports, limits, budget, connection).await;
+                serving::serve(read, write, exports, limits, budget, connection).await;
                 drop(counted);
             });
         }
@@ -480,7 +446,7 @@ async fn refuse(socket: Socket, shared: Shared, reason: String) {
     let connection = shared.connection(peer, String::new(), End::Hidden);
     let (read, write) = tokio::io::split(stream);
     let exports = Arc::new(NoRoom(reason));
-    connection::serve(
+    serving::serve(
         read,
         write,
         exports,

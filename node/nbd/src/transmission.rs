@@ -1,15 +1,15 @@
 //! The transmission phase: requests in, replies out, until one side ends it.
 
 use crate::budget::Budget;
-use crate::connection::Connection;
+use crate::connection::{Connection, TransmissionEnd};
+use crate::doubt;
 use crate::export::{Command, Export, Request};
 use crate::inbound::Inbound;
-use crate::life;
+use crate::limits::Limits;
 use crate::reply::{Answer, EXTENTS_MAX, Expects, Extent, Reply};
 use crate::request::{
     Accepted, HEADER_BYTES, Kind, PAYLOAD_DISCARDED_BYTES_MAX, RequestHeader, Rules, Verdict,
 };
-use crate::server::Limits;
 use crate::window::Window;
 use crate::writer;
 use std::io;
@@ -21,26 +21,6 @@ use tokio::time::{Instant, timeout};
 
 /// Memory of the longest answer to BLOCK_STATUS.
 const STATUS_BYTES_MAX: usize = EXTENTS_MAX * size_of::<Extent>();
-
-/// Why a transmission phase ended.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum TransmissionEnd {
-    #[error("the client disconnected")]
-    Disconnected,
-    #[error("the client left without disconnecting")]
-    Left,
-    #[error("{0}")]
-    Nonsense(&'static str),
-    #[error("{0}")]
-    Closed(String),
-    #[error("the socket took no more replies")]
-    Unwritable,
-    /// Nothing more is taken from it, and nothing sent to it.
-    #[error("the client is taken for dead: {0}")]
-    Dead(String),
-    #[error("socket: {0}")]
-    Socket(#[from] io::Error),
-}
 
 /// Stops the writer, and closes its window, when its connection's task is dropped.
 struct Writer(JoinHandle<()>, Arc<Window>);
@@ -185,7 +165,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         };
         let mut has_begun = false;
         if accepted.kind.changes() && self.connection.life().is_doubted() {
-            match life::prove(self.connection, self.window, &self.answers).await {
+            match doubt::prove(self.connection, self.window, &self.answers).await {
                 Ok(begun) => has_begun = begun,
                 Err(end) => return Ok(Some(end)),
             }

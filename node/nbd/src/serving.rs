@@ -1,0 +1,162 @@
+//! A connection's task, from the greeting to the end.
+
+use crate::budget::Budget;
+use crate::connection::{Connection, TransmissionEnd};
+use crate::export::{Agreement, Export, Exports, Stream};
+use crate::handshake::{self, Agreed, HandshakeEnd};
+use crate::inbound::Inbound;
+use crate::limits::Limits;
+use crate::passing;
+use crate::request::Rules;
+use crate::transmission;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+
+/// After the last byte was sent, input is thrown away for so long and so much, because closing a socket with unread
+/// input resets it, which may cost the client the last replies.
+const LINGER: Duration = Duration::from_secs(1);
+const LINGER_BYTES_MAX: u64 = 4 << 20;
+
+/// A client whose handshake another server has made, and what they agreed on.
+pub struct Adopted<S> {
+    /// What carries its requests and the replies.
+    pub stream: S,
+    /// What it has opened here.
+    pub export: Arc<dyn Export>,
+    /// What is agreed besides.
+    pub agreement: Agreement,
+}
+
+/// Serves one client from the greeting to the end.
+pub(crate) async fn serve<R, W>(
+    read: R,
+    mut write: W,
+    exports: Arc<dyn Exports>,
+    limits: Limits,
+    budget: Arc<Budget>,
+    connection: Connection,
+) where
+    R: AsyncRead + Unpin + Send + 'static,
+    W: AsyncWrite + Unpin + Send + 'static,
+{
+    let _over = Over(&connection);
+    let mut inbound = Inbound::new(read);
+    let agreed = tokio::select! {
+        agreed = handshake::run(&mut inbound, &mut write, &*exports, &limits, &connection) => agreed,
+        end = connection.closed() => Err(HandshakeEnd::Closed(end.to_string())),
+    };
+    let agreed = match agreed {
+        Ok(agreed) => agreed,
+        Err(end) => {
+            tracing::debug!(?connection, %end, "NBD handshake ended");
+            // The client may be gone already: nothing is lost when this fails.
+            let _ = timeout(limits.drain, write.shutdown()).await;
+            linger(&mut inbound).await;
+            return;
+        }
+    };
+    tracing::debug!(?connection, name = %agreed.name, "NBD client attached");
+    let Agreed {
+        name,
+        export,
+        rules,
+    } = agreed;
+    let agreement = Agreement {
+        structured: rules.structured,
+        allocation: rules.allocation,
+    };
+    let end = match export.elsewhere(agreement) {
+        Some(elsewhere) => passing::run(&mut inbound, write, elsewhere, &limits, &connection).await,
+        None => {
+            transmission::run(
+                &mut inbound,
+                write,
+                &export,
+                rules,
+                &limits,
+                budget,
+                &connection,
+            )
+            .await
+        }
+    };
+    detach(export);
+    tracing::debug!(?connection, %name, %end, "NBD client detached");
+    end_socket(&mut inbound, &end, &connection).await;
+}
+
+/// Serves a client whose handshake another server has made.
+pub(crate) async fn adopt<S: Stream + 'static>(
+    opening: impl Future<Output = Option<Adopted<S>>>,
+    limits: Limits,
+    budget: Arc<Budget>,
+    connection: Connection,
+) {
+    let _over = Over(&connection);
+    let adopted = tokio::select! {
+        adopted = opening => adopted,
+        _ = connection.closed() => None,
+    };
+    let Some(Adopted {
+        stream,
+        export,
+        agreement,
+    }) = adopted
+    else {
+        return;
+    };
+    let info = export.info();
+    info.assert_sound();
+    let rules = Rules {
+        info,
+        structured: agreement.structured,
+        allocation: agreement.allocation,
+    };
+    let (read, write) = tokio::io::split(stream);
+    let mut inbound = Inbound::new(read);
+    let end = transmission::run(
+        &mut inbound,
+        write,
+        &export,
+        rules,
+        &limits,
+        budget,
+        &connection,
+    )
+    .await;
+    detach(export);
+    tracing::debug!(?connection, %end, "forwarded NBD client detached");
+    end_socket(&mut inbound, &end, &connection).await;
+}
+
+/// Lets go of the socket once its connection's task ends, however that happens: handles of the connection are kept for longer.
+struct Over<'a>(&'a Connection);
+
+impl Drop for Over<'_> {
+    fn drop(&mut self) {
+        self.0.life().ends();
+    }
+}
+
+/// The end of an export's use by one connection: before the linger, which only concerns the socket.
+fn detach(export: Arc<dyn Export>) {
+    drop(export);
+}
+
+async fn end_socket<R: AsyncRead + Unpin>(
+    inbound: &mut Inbound<R>,
+    end: &TransmissionEnd,
+    connection: &Connection,
+) {
+    match end {
+        TransmissionEnd::Dead(_) => connection.life().reset(),
+        _ => linger(inbound).await,
+    }
+}
+
+async fn linger<R: AsyncRead + Unpin>(inbound: &mut Inbound<R>) {
+    // Ends early by an error as soon as the client has closed its side.
+    let _ = timeout(LINGER, inbound.discard(LINGER_BYTES_MAX)).await;
+}
