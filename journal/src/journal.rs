@@ -8,17 +8,21 @@
 //!
 //! Records may be *written* (in the kernel's memory, so that the end of this process leaves them) before they are durable: `syncing`.
 
+mod syncing;
+
 use crate::disk::{Disk, DiskOp, Done, FileId, OpId, OpIds};
 use crate::error::{Full, JournalError};
-use crate::layout::{self, Entry, GROUP_BYTES_MAX, GroupHeader, Lsn, PAGE_BYTES, StreamId};
+use crate::layout::{self, Entry, GROUP_BYTES_MAX, GroupHeader, Lsn, PAGE_BYTES, Place, StreamId};
 use crate::recovery;
 use crate::segments::Segments;
 use crate::shape::{Description, Shape};
-use crate::syncing::{Syncing, Unsynced};
 use bytes::Bytes;
 use isthmus_mutation::Mutation;
 use std::collections::VecDeque;
 use std::io;
+use syncing::{Syncing, Unsynced};
+
+pub use crate::recovery::GROUPS_IN_FLIGHT_MAX;
 
 /// The longest record; less where segments are small ([`Journal::record_bytes_max`]).
 pub const RECORD_BYTES_MAX: u64 = 2 << 20;
@@ -26,28 +30,19 @@ pub const RECORD_BYTES_MAX: u64 = 2 << 20;
 pub const RECORD_PARTS_MAX: usize = 600;
 /// The most parts of one group; with header and padding below the 1024 that Linux takes in one gathered write.
 pub const GROUP_PARTS_MAX: usize = 1000;
-/// The most groups that may be in flight at once, whatever [`Journal::set_groups_in_flight`] is told. Recovery counts on it.
-pub const GROUPS_IN_FLIGHT_MAX: u32 = 8;
 
 static ZEROES: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 
-/// A place in the journal's order of pages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub sequence: u64,
-    pub offset: u64,
-}
-
 /// A group that waits for its write.
 #[derive(Debug)]
-pub(crate) struct Group {
+struct Group {
     place: Place,
     first: Lsn,
     entries: Vec<Entry>,
     parts: Vec<Bytes>,
     payload_bytes: u64,
     /// Somebody waits for it to be durable.
-    pub durable: bool,
+    durable: bool,
 }
 
 impl Group {
@@ -64,7 +59,7 @@ impl Group {
 }
 
 #[derive(Debug)]
-pub(crate) struct InFlight {
+struct InFlight {
     id: OpId,
     first: Lsn,
     end: Lsn,
@@ -72,43 +67,34 @@ pub(crate) struct InFlight {
     mark: bool,
     done: bool,
     /// Its segment's use.
-    pub sequence: u64,
+    sequence: u64,
     /// Whether its completion makes it durable; else a sync will.
-    pub durable: bool,
+    durable: bool,
 }
 
 /// A journal that was opened. Dropping it loses what is queued, like a crash.
 #[derive(Debug)]
 pub struct Journal {
     identity: u64,
-    pub(crate) shape: Shape,
-    pub(crate) files: Vec<FileId>,
-    pub(crate) ids: OpIds,
+    shape: Shape,
+    files: Vec<FileId>,
+    ids: OpIds,
     groups_in_flight: u32,
-    pub(crate) segments: Segments,
-    pub(crate) pending: VecDeque<Group>,
-    pub(crate) in_flight: VecDeque<InFlight>,
+    segments: Segments,
+    pending: VecDeque<Group>,
+    in_flight: VecDeque<InFlight>,
     /// Where the last planned group ends.
     planned: Place,
     /// Where the last submitted group ends.
     submitted: Place,
-    pub(crate) next: Lsn,
+    next: Lsn,
     /// Up to here the kernel has every record.
-    pub(crate) written: Lsn,
-    pub(crate) durable: Lsn,
-    pub(crate) syncing: Syncing,
+    written: Lsn,
+    durable: Lsn,
+    syncing: Syncing,
     /// The newest head that a durable group names: only segments before it may be overwritten.
     head_durable: u64,
-    pub(crate) failed: bool,
-}
-
-/// What recovery hands over.
-pub(crate) struct Recovered {
-    pub files: Vec<FileId>,
-    pub segments: Segments,
-    pub tail: Place,
-    pub next: Lsn,
-    pub head_durable: u64,
+    failed: bool,
 }
 
 impl Journal {
@@ -478,7 +464,7 @@ impl Journal {
     }
 
     /// Notes what is durable now, and the head that it names.
-    pub(crate) fn is_durable(&mut self, last: Lsn, head_sequence: u64) {
+    fn is_durable(&mut self, last: Lsn, head_sequence: u64) {
         self.durable = self.durable.max(last);
         self.head_durable = self.head_durable.max(head_sequence);
         self.syncing.reached(self.durable);

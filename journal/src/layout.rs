@@ -31,6 +31,13 @@ pub const ENTRY_BYTES: usize = 16;
 
 const MAGIC: [u8; 4] = *b"IJGr";
 
+/// A place in the journal's order of pages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub sequence: u64,
+    pub offset: u64,
+}
+
 /// The position of a record in the journal: rises by one with each record. The first record has 1; 0 is before any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lsn(pub u64);

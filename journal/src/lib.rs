@@ -13,7 +13,7 @@
 //! * A segment is overwritten only after it is *durably* known that no stream needs anything in it.
 //!
 //! Reading order: [`error`], [`shape`], [`layout`] (bytes on disk), `segments` (what is still needed), [`journal`],
-//! `syncing` (written and not durable), `recovery`. The format and its reasons are in `docs/decisions/0002-journal-format.md`.
+//! `journal/syncing` (written and not durable), `recovery`. The format and its reasons are in `docs/decisions/0002-journal-format.md`.
 
 pub mod disk;
 pub mod error;
@@ -22,7 +22,6 @@ pub mod layout;
 mod recovery;
 mod segments;
 pub mod shape;
-mod syncing;
 
 pub use disk::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, OpIds};
 pub use error::{Full, JournalError};

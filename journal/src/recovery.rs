@@ -11,15 +11,26 @@
 
 use crate::disk::{Disk, FileId};
 use crate::error::JournalError;
-use crate::journal::{GROUPS_IN_FLIGHT_MAX, Place, Recovered};
-use crate::layout::{self, GroupHeader, Lsn, PAGE_BYTES, StreamId};
+use crate::layout::{self, GroupHeader, Lsn, PAGE_BYTES, Place, StreamId};
 use crate::segments::Segments;
 use crate::shape::{Description, Shape, segment_path};
 use bytes::Bytes;
 use isthmus_mutation::Mutation;
 
+/// The most groups that may be in flight at once, whatever [`crate::Journal::set_groups_in_flight`] is told. Recovery counts on it.
+pub const GROUPS_IN_FLIGHT_MAX: u32 = 8;
+
 /// Bytes read at once while scanning.
 const WINDOW_BYTES: u64 = 1 << 20;
+
+/// What recovery hands over.
+pub(crate) struct Recovered {
+    pub files: Vec<FileId>,
+    pub segments: Segments,
+    pub tail: Place,
+    pub next: Lsn,
+    pub head_durable: u64,
+}
 
 /// Recovers the journal in `folder`; see the module's text.
 pub(crate) fn recover<D: Disk>(

@@ -7,16 +7,16 @@
 //! They lie in the last two segments at most ([`Journal::may_leave_behind`]): so recovery, which does not look into files that were
 //! never used, finds them all.
 
+use super::{InFlight, Journal};
 use crate::disk::{Disk, DiskOp, Done, OpId};
 use crate::error::JournalError;
-use crate::journal::Journal;
 use crate::layout::Lsn;
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
 /// A group that is written and not durable.
 #[derive(Debug)]
-pub(crate) struct Unsynced {
+pub(super) struct Unsynced {
     /// Its last record.
     pub last: Lsn,
     /// The use of the segment that it lies in.
@@ -29,7 +29,7 @@ pub(crate) struct Unsynced {
 
 /// What is written and not durable, and who waits for that.
 #[derive(Debug, Default)]
-pub(crate) struct Syncing {
+pub(super) struct Syncing {
     groups: VecDeque<Unsynced>,
     /// Positions up to which somebody wants everything to be durable, ascending.
     wanted: VecDeque<Lsn>,
@@ -94,11 +94,11 @@ impl Journal {
 
     /// Whether a group may be written into segment `sequence`: none before the segment before it waits for a sync. If one does, it is
     /// wanted now.
-    pub(crate) fn may_leave_behind(&mut self, sequence: u64) -> bool {
+    pub(super) fn may_leave_behind(&mut self, sequence: u64) -> bool {
         let before = |theirs: u64| theirs + 1 < sequence;
         let written = self.syncing.groups.front();
         let is_behind = written.is_some_and(|group| before(group.sequence));
-        let will_be = |write: &crate::journal::InFlight| !write.durable && before(write.sequence);
+        let will_be = |write: &InFlight| !write.durable && before(write.sequence);
         if !self.syncing.is_empty() {
             // A segment is full: what it holds is made durable before the next one is.
             self.syncing.want(self.written);
@@ -107,7 +107,7 @@ impl Journal {
     }
 
     /// Begins a sync of everything written, if one is due and none is running.
-    pub(crate) fn start_sync<D: Disk>(&mut self, disk: &mut D) {
+    pub(super) fn start_sync<D: Disk>(&mut self, disk: &mut D) {
         let is_due = self
             .syncing
             .wanted
@@ -140,7 +140,7 @@ impl Journal {
     }
 
     /// A sync has completed. The groups are durable when those of all their files have.
-    pub(crate) fn on_synced(
+    pub(super) fn on_synced(
         &mut self,
         id: OpId,
         result: io::Result<Done>,
