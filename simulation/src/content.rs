@@ -1,7 +1,7 @@
 //! What a client writes names itself: every sector carries the number of the write that brought it, its volume and its place, and a
 //! pattern made of these. So each read says which write it saw, and anything torn, misplaced or made up is seen at once.
 
-use crate::checkers::Operation;
+use crate::operation::Operation;
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, VolumeId};
 use isthmus_host::Run;

@@ -11,7 +11,7 @@
 //! word that all others are off is true here. What makes the new generation (`isthmus_kvdb::force`, the catalog, the members that follow) is what
 //! ships. So are the controllers (`cluster/control.rs`). Not in it: nodes without a store, nodes that leave the cluster or come to it.
 //!
-//! Reading order: [`scenario`] (what a seed decides), [`cluster`] (the simulated world and its loop), [`group`] (kvdb), [`content`] (how a sector tells who
+//! Reading order: [`scenario`] (what a seed decides), [`cluster`] (the simulated world and its loop), [`group`] (kvdb), `operation` (what a client asked for), [`content`] (how a sector tells who
 //! wrote it), [`checkers`] (what must hold), [`timeline`] (what is left for people to read).
 
 pub mod checkers;
@@ -19,6 +19,7 @@ pub mod clock;
 pub mod cluster;
 pub mod content;
 pub mod group;
+mod operation;
 pub mod scenario;
 pub mod schedule;
 pub mod shrink;

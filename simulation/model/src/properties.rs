@@ -2,7 +2,7 @@
 //!
 //! Reads have no step of their own: in every state in which a replica would answer a read, the property looks at what it would say.
 
-use crate::protocol::Protocol;
+use crate::protocol::{PROPERTIES_MAX, Protocol};
 use crate::state::{BLOCKS, Broken, DomainState, NOBODY, Role, Standing, State, member, nodes};
 use std::sync::atomic::Ordering;
 
@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 pub const PROPERTIES: usize = 17 + SITUATIONS;
 /// How many situations there are.
 pub const SITUATIONS: usize = 15;
+const _: () = assert!(PROPERTIES <= PROPERTIES_MAX, "each is decided apart");
 
 /// The names of the situations, in order: a run that reaches none of them has proven nothing.
 pub const SITUATION_NAMES: [&str; SITUATIONS] = [

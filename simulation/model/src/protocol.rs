@@ -1,6 +1,7 @@
 //! The steps: when each can happen, and what it does.
 
 mod broken;
+mod candidates;
 mod copying;
 mod domains;
 mod processes;
@@ -10,10 +11,12 @@ mod rights;
 use crate::action::Action;
 use crate::bounds::Bounds;
 use crate::mutation::Mutation;
-use crate::properties::PROPERTIES;
 use crate::state::{Broken, NOBODY, OVERTAKEN, Role, Standing, State, member};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
+
+/// Properties that one run can decide.
+pub(crate) const PROPERTIES_MAX: usize = 64;
 
 /// The protocol with `N` replicas, two or four, half of them in each site.
 #[derive(Debug)]
@@ -23,7 +26,7 @@ pub struct Protocol<const N: usize> {
     /// The rule that is broken on purpose.
     pub mutation: Option<Mutation>,
     /// Properties that were decided already: only the first state counts, which is the one with the shortest way to it.
-    pub(crate) decided: [AtomicBool; PROPERTIES],
+    pub(crate) decided: [AtomicBool; PROPERTIES_MAX],
     pub(crate) shows_progress: bool,
     pub(crate) expanded: AtomicU64,
     pub(crate) begun: Instant,
@@ -55,6 +58,12 @@ impl<const N: usize> Protocol<N> {
     #[must_use]
     pub fn breaks(&self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)
+    }
+
+    /// An action in words.
+    #[must_use]
+    pub fn describe(&self, action: Action) -> String {
+        action.describe::<N>()
     }
 
     /// Does the step; whether it can happen, and changes anything.

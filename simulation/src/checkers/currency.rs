@@ -3,16 +3,19 @@
 //! Why it must hold: only a copy that holds the node's last accepted start, the epoch of each last opening and all marks may pass for
 //! current (I13; the bound is in decision 9). Any other one would serve old data, or be copied over newer ones.
 
-use crate::group::Store;
 use isthmus_catalog::{Mark, NodeRecord};
-use isthmus_engine::{Epoch, Seq};
+use isthmus_engine::{Epoch, Incarnation, Seq};
 
-/// kvdb has accepted a store's start, and had this record of its node until then.
+/// kvdb has accepted the start of a store that knows these `earlier` lives, and had this record of its node until then.
 ///
 /// # Errors
 /// When the store does not know the start before.
-pub fn is_accepted(store: &Store, before: &NodeRecord) -> Result<(), String> {
-    if before.incarnation != Some(store.incarnation) || store.earlier.contains(&before.starts) {
+pub fn is_accepted(
+    incarnation: Incarnation,
+    earlier: &[u64],
+    before: &NodeRecord,
+) -> Result<(), String> {
+    if before.incarnation != Some(incarnation) || earlier.contains(&before.starts) {
         return Ok(());
     }
     Err(format!(

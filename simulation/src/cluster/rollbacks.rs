@@ -222,7 +222,8 @@ impl Simulation {
             let (node, store) = (id_of(index), self.store_mut(index));
             if store.is_accepted(node, after)
                 && !store.is_accepted(node, before)
-                && let Err(what) = currency::is_accepted(store, &before.nodes[&node])
+                && let Err(what) =
+                    currency::is_accepted(store.incarnation, &store.earlier, &before.nodes[&node])
             {
                 self.fail("currency", what);
             }
