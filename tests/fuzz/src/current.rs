@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::target::Expect;
 
@@ -52,19 +52,6 @@ pub fn end() {
 pub fn number() -> Option<u64> {
     let current = lock();
     current.running.then_some(current.number)
-}
-
-/// Lets every panic during a case tell the case.
-pub fn tell_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let before = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |panic| {
-            crate::allocation::stop();
-            fail(&panic.to_string());
-            before(panic);
-        }));
-    });
 }
 
 /// Where inputs that failed are kept.

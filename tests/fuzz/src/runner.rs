@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 use std::path::Path;
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use crate::coverage::Coverage;
@@ -51,7 +52,7 @@ impl Runner {
     /// A runner that knows nothing yet.
     #[must_use]
     pub fn new(target: Box<dyn Target>, seed: u64) -> Runner {
-        current::tell_panics();
+        tell_panics();
         // Each target has its own stream, so that it runs the same cases alone and among others.
         let name = u64::from(crc32fast::hash(target.name().as_bytes()));
         Runner {
@@ -302,5 +303,18 @@ pub fn watch_for_endless_cases() {
                 std::process::exit(1);
             }
         }
+    });
+}
+
+/// Lets every panic during a case tell the case.
+fn tell_panics() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let before = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            allocation::stop();
+            current::fail(&panic.to_string());
+            before(panic);
+        }));
     });
 }
