@@ -5,6 +5,9 @@
     reason = "a test may fail loudly in its helpers, too"
 )]
 
+#[path = "tree/circles.rs"]
+mod circles;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
