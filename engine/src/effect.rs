@@ -2,6 +2,7 @@
 
 use crate::blocks::BlockRange;
 use crate::configuration::Configuration;
+use crate::damage::Damage;
 use crate::history::History;
 use crate::ids::{Epoch, NodeId, ReplicaId, Seq};
 use crate::log::{Entry, Token};
@@ -179,8 +180,8 @@ pub enum Effect {
     StopCopy,
     /// A rule was found broken (I10): this volume stops on this replica.
     Damaged {
-        /// What was found.
-        reason: String,
+        /// What was found. Boxed, since every effect is as large as the largest.
+        reason: Box<Damage>,
     },
     /// What was found is that this replica lacks records that it had confirmed. To be remembered durably: no later start may take what it holds for
     /// all there was, as long as the set counts on it.

@@ -2,10 +2,11 @@
 //!
 //! Nothing here does I/O, reads a clock or starts a thread: facts come in as events with the time as an argument,
 //! and decisions go out as effects. Reading order: [`ids`], [`blocks`], [`time`]; [`configuration`], [`history`], [`log`],
-//! [`message`], [`effect`]; then [`replica`].
+//! [`message`], [`damage`], [`effect`]; then [`replica`].
 
 pub mod blocks;
 pub mod configuration;
+pub mod damage;
 pub mod durable;
 pub mod effect;
 pub mod history;
@@ -18,6 +19,7 @@ pub mod time;
 
 pub use blocks::{BLOCK_BYTES, BlockRange, block_checksum};
 pub use configuration::{Configuration, View};
+pub use damage::Damage;
 pub use durable::Durable;
 pub use effect::{Change, ClientOp, Effect, Effects, NotServed, Proposal, ProposalKind};
 pub use history::History;

@@ -50,6 +50,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::configuration::{Configuration, View};
+use crate::damage::{Damage, Reach};
 use crate::durable::Durable;
 use crate::effect::{Change, ClientOp, Effect, Effects, NotServed, Proposal, ProposalKind};
 use crate::ids::{Epoch, NodeId, ReplicaId, Seq};
@@ -104,7 +105,7 @@ pub struct Replica {
     persisted: Token,
     next_tick: Time,
     /// Found broken (I10): the replica takes part in nothing any more.
-    damaged: Option<String>,
+    damaged: Option<Damage>,
     /// What was found is that it lacks records which it had confirmed (I13).
     is_short: bool,
     /// The disk does not let it take part now, for this reason.
@@ -265,7 +266,7 @@ pub enum Standing {
     /// Its disk does not let it take part, for this reason: it serves, promises and acknowledges nothing.
     Unable(String),
     /// Stopped, with the reason.
-    Damaged(String),
+    Damaged(Damage),
 }
 
 impl Replica {
@@ -628,12 +629,20 @@ impl Replica {
 
     /// Something is so that the rules rule out: this replica stops for good (I10). As one whose disk fails it gives the volume up, so that another
     /// one can serve it: whoever it has promised to, or was promised by, hears of it, and kvdb does, from the next tick on.
-    fn damage(&mut self, reason: String, effects: &mut Effects) {
+    fn damage(&mut self, reason: Damage, effects: &mut Effects) {
         self.step_down(NotServed::Damaged, effects);
         self.leave_primary(effects);
         self.damaged = Some(reason.clone());
         self.tell_unable(effects);
+        let reason = Box::new(reason);
         effects.push(Effect::Damaged { reason });
+    }
+
+    fn reach(&self) -> Reach {
+        Reach {
+            end: self.log.end(),
+            committed: self.log.committed(),
+        }
     }
 
     /// Whether this replica has stopped because a rule was broken.
@@ -749,7 +758,7 @@ impl Replica {
     }
 
     /// Stops taking part, because the host found the replica's disk or records broken.
-    pub fn stop(&mut self, reason: String, effects: &mut Effects) {
+    pub fn stop(&mut self, reason: Damage, effects: &mut Effects) {
         if self.damaged.is_none() {
             self.damage(reason, effects);
         }

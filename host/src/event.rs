@@ -1,8 +1,11 @@
 //! What happened to a replica. Programs decide by the value; `words` has the line for people.
 
+mod inability;
 mod words;
 
-use isthmus_engine::{Epoch, NodeId, Wait};
+pub use inability::{DiskWork, Inability};
+
+use isthmus_engine::{Damage, Epoch, NodeId, Wait};
 use std::time::Duration;
 
 /// What happened to a volume's replica on this node.
@@ -60,7 +63,7 @@ pub enum Event {
     /// A checkpoint failed, and is tried again.
     CheckpointFailed { error: String },
     /// Its disk does not let it take part.
-    Unable { reason: String },
+    Unable { reason: Inability },
     /// It takes part again.
     Able,
     /// The journal keeps the records of an unable replica no longer.
@@ -70,7 +73,7 @@ pub enum Event {
     /// The node's journal could not be trusted, and is made anew.
     JournalLost { error: String },
     /// A rule was broken: it takes no part any more.
-    Stopped { reason: String },
+    Stopped { reason: Damage },
     /// It could not be made, which is tried again.
     NotMade { reason: String },
     /// It was damaged, and an empty one takes its place.

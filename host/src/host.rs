@@ -12,13 +12,13 @@ mod scrub;
 mod tags;
 mod views;
 
-use crate::event::Event;
+use crate::event::{Event, Inability};
 use crate::lives::{Lives, owner_of};
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
 use crate::replica::Replica;
-use crate::status::{FaultKind, VolumeStatus};
+use crate::status::VolumeStatus;
 use crate::turns::Turns;
 use crate::wire::Malformed;
 use bytes::Bytes;
@@ -471,8 +471,9 @@ impl<D: Disk, R> Host<D, R> {
         }
         self.wake_all();
         for replica in self.replicas.values_mut() {
-            let reason = format!("{error}; look at the disk, then restart the node");
-            replica.fail(context!(self, now, outputs), FaultKind::Failing, reason);
+            let error = error.to_string();
+            let reason = Inability::JournalFailed { error };
+            replica.fail(context!(self, now, outputs), reason);
         }
     }
 

@@ -6,6 +6,7 @@
 
 use super::{Following, Phase, Primary, Replica, Role};
 use crate::configuration::{Configuration, View};
+use crate::damage::Damage;
 use crate::effect::{Change, Effect, Effects, NotServed};
 use crate::ids::{NodeId, ReplicaId};
 use crate::message::Message;
@@ -121,7 +122,8 @@ impl Replica {
             view.configuration.epoch != configuration.epoch || !view.eligible.is_empty()
         });
         if counts && configuration.in_sync.contains(&self.me) && !self.whole {
-            self.damage(format!("kvdb counts this replica as in sync at epoch {}, but it has not copied everything", configuration.epoch), effects);
+            let epoch = configuration.epoch;
+            self.damage(Damage::InSyncUncopied { epoch }, effects);
             return;
         }
         self.configuration = configuration;

@@ -2,6 +2,7 @@
 
 use super::{Replica, Role};
 use crate::configuration::Configuration;
+use crate::damage::Damage;
 use crate::effect::{Change, Effect, Effects};
 use crate::history::History;
 use crate::ids::{Epoch, NodeId, Seq};
@@ -49,11 +50,11 @@ impl Replica {
             return;
         }
         if to < self.log.committed() || to > self.log.end() {
-            let reason = format!(
-                "the primary on {from} rewinds to {to}, but this log is committed up to {} and ends at {}",
-                self.log.committed(),
-                self.log.end()
-            );
+            let reason = Damage::RewindOutsideLog {
+                primary: from,
+                to,
+                ours: self.reach(),
+            };
             match to > self.log.end() {
                 true => self.fall_short(reason, effects),
                 false => self.damage(reason, effects),
@@ -88,7 +89,8 @@ impl Replica {
             return;
         }
         if self.configuration.in_sync.contains(&self.me) {
-            self.damage(format!("the primary on {from} lets this replica join, but it is in the in-sync set of epoch {epoch}"), effects);
+            let primary = from;
+            self.damage(Damage::JoinWhileInSync { primary, epoch }, effects);
             return;
         }
         let Some(primary) = self.configuration.primary else {
@@ -158,12 +160,8 @@ impl Replica {
             .unwrap_or_default();
         if position.seq <= self.log.end() {
             if self.log.history().epoch_of(position.seq) != Some(position.epoch) {
-                self.damage(
-                    format!(
-                        "the primary on {from} sends {position}, but another record is held there"
-                    ),
-                    effects,
-                );
+                let primary = from;
+                self.damage(Damage::OtherRecordHeld { primary, position }, effects);
             }
             return;
         }

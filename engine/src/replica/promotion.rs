@@ -7,6 +7,7 @@
 use super::trial::{Joiner, OwnPace, Place};
 use super::wait::Wait;
 use super::{Member, Phase, Primary, Replica, Role, Stage, TICK};
+use crate::damage::{Damage, Reach};
 use crate::effect::{Effect, Effects, ProposalKind};
 use crate::history::History;
 use crate::ids::{Epoch, NodeId, ReplicaId, Seq};
@@ -233,10 +234,11 @@ impl Replica {
         }
         let common = self.log.history().common(self.log.end(), &history, end);
         if self.is_shown_short(from, (&history, end, committed), common) {
-            let reason = format!(
-                "the log on {from} (end {end}, committed {committed}) shows that ours (end {}, committed {ours}) has lost records",
-                self.log.end()
-            );
+            let reason = Damage::RecordsLost {
+                peer: from,
+                theirs: Reach { end, committed },
+                ours: self.reach(),
+            };
             return self.fall_short(reason, effects);
         }
         let Some(primary) = self.primary_mut() else {
@@ -297,10 +299,13 @@ impl Replica {
                     self.send(from, Message::Rewind { epoch, to: ours }, None, effects);
                     return;
                 }
-                let reason = format!(
-                    "{from} is in the in-sync set of epoch {epoch}, but its log (end {end}, committed {committed}) and ours (end {}, committed {ours}) have only {common:?} in common",
-                    self.log.end()
-                );
+                let reason = Damage::LogsDiverge {
+                    member: from,
+                    epoch,
+                    theirs: Reach { end, committed },
+                    ours: self.reach(),
+                    common,
+                };
                 self.damage(reason, effects);
                 return;
             };
@@ -362,10 +367,7 @@ impl Replica {
             return;
         };
         if durable < end || now < primary.wait_until {
-            self.damage(
-                "kvdb opened an epoch whose primary had not asked for it".into(),
-                effects,
-            );
+            self.damage(Damage::OpenedUnasked, effects);
             return;
         }
         primary.phase = Phase::Serving;

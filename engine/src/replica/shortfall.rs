@@ -1,6 +1,7 @@
 //! Another replica's log shows that this one lacks records which it had confirmed (I13): its disk went back, or its whole machine did.
 
 use super::{Replica, Role, Stage};
+use crate::damage::Damage;
 use crate::effect::{Effect, Effects};
 use crate::history::History;
 use crate::ids::{NodeId, Seq};
@@ -12,7 +13,7 @@ impl Replica {
         self.is_short
     }
 
-    pub(super) fn fall_short(&mut self, reason: String, effects: &mut Effects) {
+    pub(super) fn fall_short(&mut self, reason: Damage, effects: &mut Effects) {
         self.damage(reason, effects);
         self.is_short = true;
         effects.push(Effect::Short);

@@ -48,8 +48,10 @@ impl Replica {
     }
 
     pub(super) fn say_unable(&self, to: NodeId, effects: &mut Effects) {
-        let reason = self.damaged.as_ref().or(self.unable.as_ref());
-        let reason = reason.cloned().unwrap_or_default();
+        let reason = match &self.damaged {
+            Some(damage) => damage.to_string(),
+            None => self.unable.clone().unwrap_or_default(),
+        };
         self.send(to, Message::Unable { reason }, None, effects);
     }
 

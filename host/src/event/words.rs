@@ -20,11 +20,12 @@ impl Event {
                 "too slow: nobody waits for the replica on {} (its disk, its process or the link to it takes too long); it is in the set again once it has kept pace for {} s",
                 name(node), probation.as_secs().max(1)
             ),
-            Event::Frozen { why, .. } => format!("FROZEN: requests wait: {why}"),
+            Event::Frozen { why, .. } => format!("FROZEN: requests wait: {}", why.words(|node| name(&node))),
             Event::Thawed { waited } => format!("answers again, after {} ms", waited.as_millis()),
-            Event::ResyncBegun { source, bytes } => format!("resync from {source}: {bytes} bytes to compare"),
+            Event::ResyncBegun { source, bytes } => format!("resync from {}: {bytes} bytes to compare", name(source)),
             Event::Overwritten { primary, acknowledged, in_doubt } => format!(
-                "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {primary}: its content takes their place"
+                "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {}: its content takes their place",
+                name(primary)
             ),
             Event::Compared { differing_bytes } => format!(
                 "compared with the other replicas after its resync: {differing_bytes} bytes differ now"
@@ -63,7 +64,7 @@ impl Event {
             Event::RecordsGivenUp => "its records are given up, so that the journal can recycle: it will be compared whole".into(),
             Event::RecordsOfClosedGivenUp => "its records are given up, so that the journal can recycle: once it can be opened, it will be compared whole".into(),
             Event::JournalLost { error } => format!("JOURNAL LOST: {error}"),
-            Event::Stopped { reason } => format!("STOPPED: {reason}"),
+            Event::Stopped { reason } => format!("STOPPED: {}", reason.words(|node| name(&node))),
             Event::NotMade { reason } => format!(
                 "the replica could not be made, will be tried again: {reason}"
             ),

@@ -11,7 +11,7 @@ use crate::output::{Lane, Outputs};
 use crate::paths::folder;
 use crate::replica::{Recovering, ReplicaError, Stored};
 use bytes::Bytes;
-use isthmus_engine::{NodeId, Time, VolumeId};
+use isthmus_engine::{Damage, NodeId, Time, VolumeId};
 use isthmus_journal::Disk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -194,17 +194,11 @@ impl<D: Disk, R> Host<D, R> {
             return None;
         }
         if record.served && record.in_sync.contains(&self.me) {
-            let reason = format!(
-                "kvdb counts the replica on this node as in sync, but {} is not there: it was lost. Empty the data directory, so that the node comes back as a new replica",
-                folder(volume)
-            );
-            outputs.events.push((
-                volume,
-                Event::Stopped {
-                    reason: reason.clone(),
-                },
-            ));
-            self.closed.insert(volume, reason);
+            let reason = Damage::FolderLost {
+                folder: folder(volume),
+            };
+            self.closed.insert(volume, reason.to_string());
+            outputs.events.push((volume, Event::Stopped { reason }));
             return None;
         }
         Some(record.bytes)

@@ -56,7 +56,7 @@ impl<R> Replica<R> {
                 context
                     .outputs
                     .events
-                    .push((self.volume, Event::Stopped { reason }));
+                    .push((self.volume, Event::Stopped { reason: *reason }));
                 self.forget_questions(|_| true);
                 self.trust_nothing();
                 self.journal_distrust(context);

@@ -16,8 +16,8 @@ use crate::paths::{folder, mark_of, short_mark_of};
 use crate::wire::{self, TAG_CHANGE, decode_record, decode_value};
 use bytes::Bytes;
 use isthmus_engine::{
-    BLOCK_BYTES, Change, Durable, Effects, Replica as Engine, ReplicaId, Seq, Settings, Time,
-    VolumeId,
+    BLOCK_BYTES, Change, Damage, Durable, Effects, Replica as Engine, ReplicaId, Seq, Settings,
+    Time, VolumeId,
 };
 use isthmus_journal::{Disk, Lsn};
 use isthmus_mutation::Mutation;
@@ -313,11 +313,10 @@ impl<R> Recovering<R> {
         }
         let folder = folder(replica.volume);
         let reason = match self.broken {
-            Some(reason) => Some(format!("the journal of this replica makes no sense: {reason}")),
-            None => self.short.then(|| format!(
-                "acknowledged records were gone from its journal at an earlier start; it comes back, compared whole, with the next start of this node after the in-sync set is without it; if no other replica is left, remove {} from the data directory and start the node: then what it lacks is lost",
-                short_mark_of(&folder)
-            )),
+            Some(error) => Some(Damage::JournalUnsound { error }),
+            None => self.short.then(|| Damage::MarkedShort {
+                mark: short_mark_of(&folder),
+            }),
         };
         if let Some(reason) = reason {
             events.push((

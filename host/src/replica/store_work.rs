@@ -3,7 +3,7 @@
 use super::health::{ComparisonRead, MendingRead, kind_of};
 use super::resync::SourceRead;
 use super::{Context, Replica};
-use crate::event::Event;
+use crate::event::{DiskWork, Event};
 use isthmus_engine::{ClientOp, NodeId};
 use isthmus_journal::{Disk, OpId};
 use isthmus_volume::{StoreEvent, StoreOp};
@@ -184,7 +184,7 @@ impl<R> Replica<R> {
             }
             StoreEvent::Failed { op, error } => {
                 if self.window.note_failed(op) {
-                    self.disk_failed(context, "a committed record can't be applied", &error);
+                    self.disk_failed(context, DiskWork::Apply, &error);
                 } else {
                     let work = self.works.end(op);
                     self.store_failed(context, work, &error);
@@ -220,7 +220,7 @@ impl<R> Replica<R> {
                 // A lack of space passes; after anything else no later checkpoint can be relied on.
                 match kind_of(error) {
                     crate::status::FaultKind::Full => self.checkpoint.note_full(),
-                    _ => self.disk_failed(context, "a checkpoint can't be made", error),
+                    _ => self.disk_failed(context, DiskWork::Checkpoint, error),
                 }
             }
             Some(
@@ -232,17 +232,13 @@ impl<R> Replica<R> {
             )
             | None => {}
             Some(StoreWork::MergeRead { .. }) => {
-                self.disk_failed(context, "a block can't be read", error);
+                self.disk_failed(context, DiskWork::Read, error);
             }
             Some(StoreWork::TargetWrite(_)) => {
-                self.disk_failed(context, "a copied block can't be written", error);
+                self.disk_failed(context, DiskWork::Copy, error);
             }
             Some(StoreWork::Mend(..) | StoreWork::Repair) => {
-                self.disk_failed(
-                    context,
-                    "a good copy of a bad block can't be written",
-                    error,
-                );
+                self.disk_failed(context, DiskWork::Mend, error);
             }
         }
     }

@@ -21,6 +21,7 @@ fn a_member_that_committed_another_record_stops_on_that_volume_only_and_is_compa
         world.write(0, 1, 1500, 1, round).unwrap();
         world.run_until("the member stops", |world| has_stopped(&world.status(1, 1)));
         assert!(world.has_event(1, "STOPPED: up to record"));
+        assert!(world.has_event(1, "than the primary on node-1 "));
 
         // The primary goes on without it, and the other volume with it.
         world.write(0, 1, 0, 1, round + 10).unwrap();
@@ -32,6 +33,7 @@ fn a_member_that_committed_another_record_stops_on_that_volume_only_and_is_compa
         world.crash(1);
         world.start(1);
         world.run_until("it is back", |world| world.is_in_set(1, 1));
+        assert!(world.has_event(1, "resync from node-1:"));
         world.detach(0, 1);
         world.attach(1, 1);
         assert!(world.holds(1, 1, 1500, 1, round));

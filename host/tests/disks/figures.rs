@@ -72,7 +72,7 @@ fn a_freeze_and_what_ends_it_are_counted() {
     assert_eq!(measured.frozen_for, Duration::ZERO);
     assert!(measured.figures.frozen > Duration::from_millis(100));
     for said in [
-        "FROZEN: requests wait: waiting for the replica on n2",
+        "FROZEN: requests wait: waiting for the replica on node-2",
         "left the in-sync set: node-2; UNPROTECTED",
         "answers again, after ",
     ] {

@@ -72,7 +72,7 @@ fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime
             frozen: Some(reason),
         } => (VolumeRole::Frozen, true, reason.words(name)),
         Standing::Unable(reason) => (VolumeRole::Unable, false, reason.clone()),
-        Standing::Damaged(reason) => (VolumeRole::Stopped, false, reason.clone()),
+        Standing::Damaged(reason) => (VolumeRole::Stopped, false, reason.words(name)),
     };
     VolumeRuntime {
         volume: status.volume.0,

@@ -1,6 +1,7 @@
 //! A replica whose disk does not let it take part, and blocks that went bad.
 
 use super::*;
+use crate::damage::Damage;
 use crate::effect::NotServed;
 
 #[test]
@@ -87,7 +88,7 @@ fn a_replica_that_has_stopped_for_good_gives_the_volume_up() {
     let mut a = serving();
     write(&mut a, at(10), 1);
     a.take();
-    a.replica.stop("a broken rule".into(), &mut a.effects);
+    a.replica.stop(Damage::OpenedUnasked, &mut a.effects);
     let effects = a.take();
     let failed = Effect::Fail {
         op: ClientOp(1),
@@ -125,7 +126,7 @@ fn a_replica_that_has_stopped_for_good_gives_the_volume_up() {
 #[test]
 fn a_stopped_replica_whose_disk_fails_besides_may_forget_its_records_outside_of_the_set() {
     let mut b = following();
-    b.replica.stop("a broken rule".into(), &mut b.effects);
+    b.replica.stop(Damage::OpenedUnasked, &mut b.effects);
     b.replica
         .become_unable(at(20), "no space".into(), &mut b.effects);
     b.view(at(21), view(4, Some(A), true, &[A]));

@@ -256,7 +256,8 @@ impl<R> Replica<R> {
                 .and_then(|record| catalog.domains.get(&record.domain))
         };
         let me = self.engine.me();
-        if let Standing::Damaged(reason) = self.engine.standing(now) {
+        if let Standing::Damaged(damage) = self.engine.standing(now) {
+            let reason = damage.words(node);
             return Some(format!(
                 "the replica of {} on {} has stopped: {reason}",
                 record.name,

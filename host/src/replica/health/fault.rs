@@ -8,7 +8,7 @@
 //!
 //! No checkpoint is made while a committed record is missing, or a restart would count it as applied.
 
-use crate::event::Event;
+use crate::event::{DiskWork, Event, Inability};
 use crate::paths::{folder, mark_of};
 use crate::replica::{Context, Replica};
 use crate::status::{FaultKind, ReplicaFault};
@@ -31,7 +31,7 @@ pub(super) const SLOTS_AGAIN: u32 = 4;
 #[derive(Debug)]
 struct Fault {
     kind: FaultKind,
-    reason: String,
+    reason: Inability,
     since: Time,
     next_try: Time,
     way_back: WayBack,
@@ -97,7 +97,7 @@ impl Health {
     pub fn status(&self) -> Option<ReplicaFault> {
         self.fault.as_ref().map(|fault| ReplicaFault {
             kind: fault.kind,
-            reason: fault.reason.clone(),
+            reason: fault.reason.to_string(),
             since: fault.since,
         })
     }
@@ -120,12 +120,13 @@ impl Health {
 
 impl<R> Replica<R> {
     /// The disk does not let this replica take part.
-    pub fn fail(&mut self, context: &mut Context<'_, R>, kind: FaultKind, reason: String) {
+    pub fn fail(&mut self, context: &mut Context<'_, R>, reason: Inability) {
+        let kind = reason.kind();
         if let Some(fault) = &mut self.health.fault {
             // From bad to worse only.
             if fault.kind == FaultKind::Full && kind == FaultKind::Failing {
                 fault.kind = kind;
-                fault.reason.clone_from(&reason);
+                fault.reason = reason;
             }
             return;
         }
@@ -148,7 +149,7 @@ impl<R> Replica<R> {
         // Nor is anything copied from it that it is reading now: where a record could not be applied, its extents hold what was there before.
         self.forget_frames(|_| true);
         self.with_engine(context, |engine, now, effects| {
-            engine.become_unable(now, reason, effects)
+            engine.become_unable(now, reason.to_string(), effects)
         });
         self.fail_waiting(context);
         self.stop_mending();
@@ -160,23 +161,24 @@ impl<R> Replica<R> {
         now: Time,
         events: &mut Vec<(VolumeId, Event)>,
     ) {
-        let reason = "records of this replica were lost with the journal: it comes back by itself, compared whole, once the in-sync set is without it; if it is the only one in the set, what it lost can't be made good";
+        let reason = Inability::RecordsLost;
         events.push((
             self.volume,
             Event::Unable {
-                reason: reason.into(),
+                reason: reason.clone(),
             },
         ));
         self.health.fault = Some(Fault {
             kind: FaultKind::Lost,
-            reason: reason.into(),
+            reason: reason.clone(),
             since: now,
             next_try: now,
             would_fit: false,
             way_back: WayBack::Waiting,
         });
         let mut effects = Effects::new();
-        self.engine.become_unable(now, reason.into(), &mut effects);
+        self.engine
+            .become_unable(now, reason.to_string(), &mut effects);
         assert!(
             effects.is_empty(),
             "a replica that just started has no role"
@@ -340,15 +342,11 @@ impl<R> Replica<R> {
     pub(in crate::replica) fn disk_failed(
         &mut self,
         context: &mut Context<'_, R>,
-        what: &str,
+        work: DiskWork,
         error: &io::Error,
     ) {
-        let kind = kind_of(error);
-        let next = match kind {
-            FaultKind::Full => "free space: the replica then comes back by itself",
-            _ => "look at the disk, then restart the node",
-        };
-        self.fail(context, kind, format!("{what}: {error}; {next}"));
+        let (kind, error) = (kind_of(error), error.to_string());
+        self.fail(context, Inability::Refused { work, kind, error });
     }
 
     /// Whether a committed record is not in the extents because the disk refused it.

@@ -2,7 +2,7 @@
 //! (fault row 14). So a committed record finds its space, here and at every member that acknowledged it.
 
 use super::fault::{AGAIN, SLOTS_AGAIN, kind_of};
-use crate::event::Event;
+use crate::event::{DiskWork, Event, Inability};
 use crate::output::ClientError;
 use crate::replica::records::extents;
 use crate::replica::{Context, Replica};
@@ -245,7 +245,7 @@ impl<R> Replica<R> {
                     ));
                 }
             }
-            Err(error) => self.disk_failed(context, "no space can be reserved", &error),
+            Err(error) => self.disk_failed(context, DiskWork::Reserve, &error),
         }
         self.answer_askers(context);
     }
@@ -271,9 +271,8 @@ impl<R> Replica<R> {
                     .into(),
             )),
             Verdict::StepDown => {
-                let reason = "the disk of this node is full, and another in-sync replica has room; free space: the replica then comes back by itself";
-                self.fail(context, FaultKind::Full, reason.into());
-                Some(ClientError::NotServed(reason.into()))
+                self.fail(context, Inability::FullAsPrimary);
+Some(ClientError::NotServed(Inability::FullAsPrimary.to_string()))
             }
         }
     }

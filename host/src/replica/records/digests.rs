@@ -8,7 +8,7 @@
 use crate::digest::Digest;
 use crate::replica::{Context, Replica};
 use isthmus_catalog::Committed;
-use isthmus_engine::{Epoch, Message, NodeId, Position, Seq};
+use isthmus_engine::{Damage, Epoch, Message, NodeId, Position, Seq};
 
 /// The digest that came with a message, and the epoch under which it was sent; `rest` is what followed the message in its frame.
 pub(super) fn told_digest(message: &Message, rest: &[u8]) -> Option<(Epoch, Digest)> {
@@ -81,11 +81,12 @@ impl<R> Replica<R> {
         }
         match self.digest {
             Some(ours) if ours.contradicts(&theirs) => {
-                let reason = format!(
-                    "up to record {} this replica has committed other records than the primary on {from} (digest {:016x}, there {:016x}); \
-                     keep the logs, and copies of both replicas if you can; once the in-sync set is without this one, restart its node: it is then compared whole",
-                    ours.through, ours.value, theirs.value
-                );
+                let reason = Damage::DigestsDiffer {
+                    primary: from,
+                    through: ours.through,
+                    ours: ours.value,
+                    theirs: theirs.value,
+                };
                 self.with_engine(context, |engine, _, effects| engine.stop(reason, effects));
             }
             Some(ours) if ours.since == theirs.since => {}

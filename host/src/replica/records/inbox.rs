@@ -2,9 +2,9 @@
 
 use super::digests::told_digest;
 use super::window::Doubtful;
+use crate::event::Inability;
 use crate::output::Lane;
 use crate::replica::{Context, Replica};
-use crate::status::FaultKind;
 use crate::wire::{
     self, COPY_BLOCKS_MAX, Copying, Malformed, Payload, Record, TAG_COPY, TAG_MESSAGE, TAKES_LOST,
     decode_record, decode_value,
@@ -152,8 +152,7 @@ impl<R> Replica<R> {
                         return;
                     }
                     // To be said before it is acknowledged: the primary has room, or it would not have ordered it.
-                    let reason = "the disk of this node is full; free space: the replica then comes back by itself";
-                    self.fail(context, FaultKind::Full, reason.into());
+                    self.fail(context, Inability::FullAsSecondary);
                     return;
                 }
             }

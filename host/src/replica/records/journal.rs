@@ -1,7 +1,7 @@
 //! Records and changes go into the journal, and the engine hears when they are held and durable.
 
+use crate::event::Inability;
 use crate::replica::{Context, Replica};
-use crate::status::FaultKind;
 use crate::wire::{TAG_CHANGE, encode_value};
 use isthmus_engine::{Change, Entry, Token};
 use isthmus_journal::Lsn;
@@ -100,8 +100,7 @@ impl<R> Replica<R> {
     /// Neither durable nor ever to be called so: the replica can't go on in this process. (Room was looked for before; so the
     /// journal has failed.)
     fn journal_refused(&mut self, context: &mut Context<'_, R>) {
-        let reason = "the journal takes no more records: it is full, or its disk failed; look at the disk, then restart the node";
-        self.fail(context, FaultKind::Failing, reason.into());
+        self.fail(context, Inability::JournalRefuses);
     }
 
     /// The kernel has the journal up to `written`.

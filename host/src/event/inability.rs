@@ -1,0 +1,94 @@
+//! Why a replica's disk does not let it take part.
+
+use crate::status::FaultKind;
+use std::fmt;
+
+/// Why a replica is unable. Shown, it also says what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each variant's line covers its fields")]
+pub enum Inability {
+    /// It has no space for its primary's records.
+    FullAsSecondary,
+    /// It has no space for its clients' writes, and another member has.
+    FullAsPrimary,
+    /// The disk refused something that the replica can't do without.
+    Refused {
+        work: DiskWork,
+        kind: FaultKind,
+        error: String,
+    },
+    /// The node's journal could not be written.
+    JournalFailed { error: String },
+    /// The node's journal did not take a record.
+    JournalRefuses,
+    /// Records of it were lost with the journal.
+    RecordsLost,
+}
+
+/// What a disk was asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskWork {
+    /// To reserve space.
+    Reserve,
+    /// To apply a committed record.
+    Apply,
+    /// To make a checkpoint.
+    Checkpoint,
+    /// To read a block.
+    Read,
+    /// To write a block of a resync.
+    Copy,
+    /// To replace a bad block.
+    Mend,
+}
+
+impl Inability {
+    /// Which way leads back.
+    #[must_use]
+    pub fn kind(&self) -> FaultKind {
+        match self {
+            Inability::FullAsSecondary | Inability::FullAsPrimary => FaultKind::Full,
+            Inability::Refused { kind, .. } => *kind,
+            Inability::JournalFailed { .. } | Inability::JournalRefuses => FaultKind::Failing,
+            Inability::RecordsLost => FaultKind::Lost,
+        }
+    }
+}
+
+impl fmt::Display for Inability {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self {
+            Inability::FullAsSecondary => "the disk of this node is full",
+            Inability::FullAsPrimary => {
+                "the disk of this node is full, and another in-sync replica has room"
+            }
+            Inability::Refused { work, error, .. } => &format!("{}: {error}", work.failure()),
+            Inability::JournalFailed { error } => error,
+            Inability::JournalRefuses => {
+                "the journal takes no more records: it is full, or its disk failed"
+            }
+            Inability::RecordsLost => {
+                "records of this replica were lost with the journal: it comes back by itself, compared whole, once the in-sync set is without it"
+            }
+        };
+        let next = match self.kind() {
+            FaultKind::Full => "free space: the replica then comes back by itself",
+            FaultKind::Failing => "look at the disk, then restart the node",
+            FaultKind::Lost => "if it is the only one in the set, what it lost can't be made good",
+        };
+        write!(formatter, "{what}; {next}")
+    }
+}
+
+impl DiskWork {
+    fn failure(self) -> &'static str {
+        match self {
+            DiskWork::Reserve => "no space can be reserved",
+            DiskWork::Apply => "a committed record can't be applied",
+            DiskWork::Checkpoint => "a checkpoint can't be made",
+            DiskWork::Read => "a block can't be read",
+            DiskWork::Copy => "a copied block can't be written",
+            DiskWork::Mend => "a good copy of a bad block can't be written",
+        }
+    }
+}
