@@ -176,6 +176,14 @@ groups:
           summary: "{{ $labels.node }} knows no leader of kvdb"
           description: "Nothing can be committed there: the next loss of a replica freezes its volumes."
           runbook: docs/runbook.md#isthmuskvdbwithoutleader
+      - alert: IsthmusKvdbStopped
+        expr: isthmus_kvdb_stopped == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "kvdb has stopped on {{ $labels.node }}"
+          description: "The node does not vote, and hears of no decisions, until its disk works again."
+          runbook: docs/runbook.md#isthmuskvdbstopped
       - alert: IsthmusKvdbElections
         expr: increase(isthmus_kvdb_elections_total[15m]) > 5
         labels: {severity: warning}

@@ -1,6 +1,7 @@
 //! What happened to a replica. Programs decide by the value; `words` has the line for people.
 
 mod inability;
+mod kind;
 mod words;
 
 pub use inability::{DiskWork, Inability};

@@ -5,7 +5,7 @@
 //!
 //! Modules in reading order: `effects` (what the engine asks for is done), `clients` (requests in, replies out), `records` (journalled, sent, applied),
 //! `store_work` (what the extents are asked for), `maps` (where replicas may differ), `resync`, `checkpoint`, `recovery`, `health` (disks that are not what
-//! they should be), `growing`, `measuring` (what is counted and timed), `telling` (the log).
+//! they should be), `growing`, `measuring` (what is counted and timed), `tally` (what events add up to), `telling` (the log).
 
 mod checkpoint;
 mod clients;
@@ -18,6 +18,7 @@ mod records;
 mod recovery;
 mod resync;
 mod store_work;
+mod tally;
 mod telling;
 
 pub(crate) use recovery::Stored;
@@ -45,6 +46,7 @@ use resync::Resync;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use store_work::StoreWorks;
+use tally::Tally;
 use telling::Told;
 
 /// What a replica works with for the length of one call.
@@ -121,6 +123,7 @@ pub struct Replica<R> {
     scrub: Scrub,
     comparison: Comparison,
     measures: Measures,
+    tally: Tally,
     told: Told,
 }
 
@@ -322,9 +325,9 @@ impl<R> Replica<R> {
                 .map(|(replica, _, regions)| (replica, regions.dirty_bytes()))
                 .collect(),
             bad_blocks: self.mending.bad_count(),
-            checksum_errors: self.mending.found(),
+            checksum_errors: self.tally.bad_blocks,
             repaired_blocks: self.mending.mended(),
-            compared: self.comparison.status(),
+            compared: self.comparison.status(&self.tally),
             fault: self.health.status(),
             short_of_space_since: self.space.short_since(),
             overwritten: self.resync.overwritten(),

@@ -1,7 +1,8 @@
 //! What happens rarely is noted where it happens, through the `metrics` facade, into one recorder for the process.
 
 use crate::series::{
-    KVDB_COMMIT_SECONDS, KVDB_COMMITS_FAILED, KVDB_ELECTIONS, Kind, LOG_LEFT_OUT, Series,
+    EVENTS, KVDB_COMMIT_SECONDS, KVDB_COMMITS_FAILED, KVDB_ELECTIONS, Kind, LOG_LEFT_OUT, Series,
+    event_kinds,
 };
 use isthmus_kvdb::Kvdb;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
@@ -19,7 +20,8 @@ const UPKEEP: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_secs(1);
 
 /// All that is noted here.
-pub const NOTED: [Series; 4] = [
+pub const NOTED: [Series; 5] = [
+    EVENTS,
     KVDB_COMMIT_SECONDS,
     KVDB_COMMITS_FAILED,
     KVDB_ELECTIONS,
@@ -46,7 +48,13 @@ pub fn start(node: &str) -> anyhow::Result<PrometheusHandle> {
             Kind::Counter | Kind::FractionalCounter => {
                 metrics::describe_counter!(series.name, series.meaning);
                 // There from the start, so that its first increase shows.
-                metrics::counter!(series.name).increment(0);
+                if series == EVENTS {
+                    for kind in event_kinds() {
+                        metrics::counter!(series.name, "kind" => kind).increment(0);
+                    }
+                } else {
+                    metrics::counter!(series.name).increment(0);
+                }
             }
             Kind::Gauge => metrics::describe_gauge!(series.name, series.meaning),
             Kind::Histogram => {
@@ -63,6 +71,11 @@ pub fn start(node: &str) -> anyhow::Result<PrometheusHandle> {
         }
     });
     Ok(handle)
+}
+
+/// Something of one of the [`event_kinds`] has happened.
+pub fn note_event(kind: &'static str) {
+    metrics::counter!(EVENTS.name, "kind" => kind).increment(1);
 }
 
 /// A command was given to kvdb, and answered or not.

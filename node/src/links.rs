@@ -17,6 +17,7 @@ use crate::clock::now_ms;
 use crate::peers::Known;
 use crate::peers::{Outlet, SERVICE_PROBE};
 use crate::serve::DataPath;
+use crate::{counters, series};
 use bytes::Bytes;
 use fence::Fence;
 use history::History;
@@ -266,8 +267,14 @@ impl Links {
             }
         }
         match SeenKind::of_link(before, state) {
-            Some(kind @ SeenKind::NodeDown) => tracing::warn!(%peer, "{}", kind.words(name)),
-            Some(kind) => tracing::info!(%peer, "{}", kind.words(name)),
+            Some(kind @ SeenKind::NodeDown) => {
+                counters::note_event(series::NODE_DOWN);
+                tracing::warn!(%peer, "{}", kind.words(name));
+            }
+            Some(kind) => {
+                counters::note_event(series::NODE_BACK);
+                tracing::info!(%peer, "{}", kind.words(name));
+            }
             None => {}
         }
         let (probes, lost) = window.counts();

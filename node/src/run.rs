@@ -41,6 +41,7 @@ use isthmus_disk::DirectoryLock;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
+use metrics_exporter_prometheus::PrometheusHandle;
 use rustix::process::Signal;
 use std::path::Path;
 use std::sync::Arc;
@@ -124,6 +125,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     // A file at the size limit then fails to grow, instead of ending the process.
     let mut too_large = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()))?;
     let api = server::listen(config.listen.api).await?;
+    // Before the replicas are opened: what is found there counts.
+    let noted = counters::start(&config.node)?;
     let data = DataThread::start()?;
     let outlet = Outlet::default();
     let directory = OpenDirectory::open(config)?;
@@ -179,7 +182,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         "the socket for peers",
         async move { watched.failed().await },
     );
-    let metrics = start_metrics(config, &own, &mut parts).await?;
+    let metrics = start_metrics(config, &own, noted, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
     let cluster = Arc::new(Cluster::new(Arc::clone(&own), metrics));
@@ -269,13 +272,13 @@ fn actions(config: &Config) -> Actions {
     }
 }
 
-/// Notes events from now on, and answers Prometheus where the configuration says so.
+/// Counts elections from now on, and answers Prometheus where the configuration says so.
 async fn start_metrics(
     config: &Config,
     own: &Arc<OwnState>,
+    noted: PrometheusHandle,
     parts: &mut Parts,
 ) -> anyhow::Result<Arc<Metrics>> {
-    let noted = counters::start(&config.node)?;
     parts.run(
         "the count of elections",
         counters::count_elections(own.kvdb.clone()),

@@ -1,5 +1,6 @@
 //! Every series that a node has: what the page is written by, what `docs/metrics.md` is made from, and what alerts and dashboards may name.
 
+use isthmus_host::Event;
 use std::fmt::Write as _;
 
 /// What kind of series.
@@ -122,10 +123,22 @@ series! {
     KVDB_ELECTIONS = Counter "isthmus_kvdb_elections_total" NODE, "How often the term rose, as this node saw it, looking once a second.";
     KVDB_HAS_LEADER = Gauge "isthmus_kvdb_has_leader" NODE, "1 while this node knows a leader.";
     KVDB_LEADS = Gauge "isthmus_kvdb_is_leader" NODE, "1 while this node believes to lead.";
+    KVDB_STOPPED = Gauge "isthmus_kvdb_stopped" NODE, "1 while this node's kvdb has stopped: it does not vote, and hears of no decisions.";
     KVDB_VOTERS = Gauge "isthmus_kvdb_voters" NODE, "Voters, as this node knows.";
     KVDB_REVISION = Gauge "isthmus_kvdb_revision" NODE, "The catalog's revision that this node has applied.";
 
+    EVENTS = Counter "isthmus_events_total" ["node", "kind"], "What this node saw happen to other nodes and to its replicas; the log has the particulars.";
     LOG_LEFT_OUT = Counter "isthmus_log_lines_left_out_total" NODE, "Lines that were not written because one like them had just been.";
+}
+
+/// The kind of event for a node that has ceased to answer.
+pub const NODE_DOWN: &str = "node_down";
+/// And for one that answers again.
+pub const NODE_BACK: &str = "node_back";
+
+/// Every `kind` of [`EVENTS`].
+pub fn event_kinds() -> Vec<&'static str> {
+    [&[NODE_DOWN, NODE_BACK], Event::KINDS].concat()
 }
 
 /// All series, as Markdown.
@@ -149,5 +162,7 @@ pub fn document() -> String {
             series.meaning
         );
     }
+    let kinds = event_kinds().join("`, `");
+    let _ = writeln!(text, "\nThe kinds of `{}`: `{kinds}`.", EVENTS.name);
     text
 }

@@ -37,14 +37,11 @@ impl<R> Replica<R> {
             Effect::Confirm => context.outputs.confirm = true,
             Effect::Serving => {
                 let epoch = self.engine.configuration().epoch;
-                context
-                    .outputs
-                    .events
-                    .push((self.volume, Event::Serving { epoch }));
+                self.tell(context, Event::Serving { epoch });
                 self.look_at_attachment(context);
             }
             Effect::Demoted => {
-                context.outputs.events.push((self.volume, Event::Demoted));
+                self.tell(context, Event::Demoted);
                 self.fail_waiting(context);
                 if self.attachment.clients() > 0 {
                     context.outputs.demoted.push(self.volume);
@@ -53,10 +50,7 @@ impl<R> Replica<R> {
             Effect::StartCopy { from } => self.start_copying(context, from),
             Effect::StopCopy => self.resync.stop(),
             Effect::Damaged { reason } => {
-                context
-                    .outputs
-                    .events
-                    .push((self.volume, Event::Stopped { reason: *reason }));
+                self.tell(context, Event::Stopped { reason: *reason });
                 self.forget_questions(|_| true);
                 self.trust_nothing();
                 self.journal_distrust(context);

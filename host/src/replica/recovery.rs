@@ -9,6 +9,7 @@ use super::measuring::Measures;
 use super::records::{Doubtful, Inbox, JournalledChange, Outbox, Window};
 use super::resync::Resync;
 use super::store_work::StoreWorks;
+use super::tally::Tally;
 use super::telling::Told;
 use crate::digest::Digest;
 use crate::event::Event;
@@ -155,6 +156,7 @@ impl<R> Recovering<R> {
             scrub: Scrub::from(behind.scrub_at),
             comparison: Comparison::new(Findings::recovered(behind.findings, spec.blocks)),
             measures: Measures::default(),
+            tally: Tally::default(),
             told: Told::default(),
         };
         Ok(Recovering {

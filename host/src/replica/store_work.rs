@@ -211,12 +211,12 @@ impl<R> Replica<R> {
             }
             Some(StoreWork::Checkpoint) => {
                 self.checkpoint.failed(context.now);
-                context.outputs.events.push((
-                    self.volume,
+                self.tell(
+                    context,
                     Event::CheckpointFailed {
                         error: error.to_string(),
                     },
-                ));
+                );
                 // A lack of space passes; after anything else no later checkpoint can be relied on.
                 match kind_of(error) {
                     crate::status::FaultKind::Full => self.checkpoint.note_full(),

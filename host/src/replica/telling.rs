@@ -21,7 +21,7 @@ pub(super) struct Told {
 
 impl<R> Replica<R> {
     /// kvdb has another view of the volume.
-    pub(super) fn tell_of_set(&self, context: &mut Context<'_, R>, view: &View) {
+    pub(super) fn tell_of_set(&mut self, context: &mut Context<'_, R>, view: &View) {
         let Some(old) = self.engine.view().map(|old| &old.configuration) else {
             return;
         };
@@ -44,7 +44,7 @@ impl<R> Replica<R> {
             came,
             protected,
         };
-        context.outputs.events.push((self.volume, said));
+        self.tell(context, said);
     }
 
     /// Time has passed: who is left outside of the set because it is too slow? Said when it begins; that it is back, the set says.
@@ -58,7 +58,7 @@ impl<R> Replica<R> {
                 node: replica.node,
                 probation: replica.probation,
             };
-            context.outputs.events.push((self.volume, said));
+            self.tell(context, said);
         }
         self.told.slow = slow.iter().map(|replica| replica.node).collect();
     }
@@ -85,6 +85,6 @@ impl<R> Replica<R> {
             }
             _ => return,
         };
-        context.outputs.events.push((self.volume, said));
+        self.tell(context, said);
     }
 }

@@ -259,6 +259,7 @@ impl Page {
             (series::KVDB_TERM, kvdb.term),
             (series::KVDB_HAS_LEADER, flag(kvdb.leader.is_some())),
             (series::KVDB_LEADS, flag(kvdb.is_leader)),
+            (series::KVDB_STOPPED, flag(kvdb.stopped.is_some())),
             (series::KVDB_VOTERS, kvdb.voters.len() as u64),
             (series::KVDB_REVISION, sample.revision),
         ] {

@@ -4,6 +4,7 @@ use super::host_loop::HostLoop;
 use super::inputs::{AttachError, Attached, Client, Served, Ticket, answer};
 use crate::clock;
 use crate::clock::now_ms;
+use crate::counters;
 use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::{ClientError, Lane, Outcome, OutgoingFrame};
@@ -55,6 +56,7 @@ impl HostLoop {
             let name = record.map_or("?", |record| record.name.as_str());
             let (me, catalog) = (self.host.me().node, self.host.catalog());
             self.freezes.note(now_ms(), me, name, &event, catalog);
+            counters::note_event(event.kind());
             let words = event.words(volume, catalog);
             if event.is_trouble() {
                 tracing::warn!(volume = name, id = %volume, %epoch, "{words}");

@@ -2,6 +2,7 @@
 
 use crate::rounds::SOON;
 use isthmus_api::{EventList, SeenEvent, SeenKind};
+use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
 use tests::{Node, verify};
@@ -14,6 +15,16 @@ fn seen(cluster: &Cluster, kind: SeenKind, subject: &str) -> SeenEvent {
         seen.rfind(|it| it.from == "a1" && it.subject == subject)
             .filter(|it| it.kind == kind)
     })
+}
+
+/// How many events of a kind a1 tells Prometheus of.
+fn counted(cluster: &Cluster, kind: &str) -> Option<u64> {
+    let page = http::text(cluster.addresses(Node::A1).api(), "/metrics").ok()?;
+    let mut lines = page
+        .lines()
+        .filter(|it| it.starts_with("isthmus_events_total{"));
+    let line = lines.find(|it| it.contains(&format!("kind=\"{kind}\"")))?;
+    line.rsplit_once(' ')?.1.parse().ok()
 }
 
 #[test]
@@ -31,7 +42,7 @@ fn a_death_and_the_freeze_that_it_causes_are_told_with_their_ends() {
     assert!(frozen.since_ms < frozen.at_ms, "{frozen:?}");
     wait_until("explain gives the same reason", SOON, || {
         let said = cluster.done(&["explain", "volume", "held"]);
-        said.contains(&frozen.reason).then_some(())
+        (said.contains(&frozen.reason) && said.contains("frozen since ")).then_some(())
     });
 
     cluster.start_node(Node::B1);
@@ -40,6 +51,10 @@ fn a_death_and_the_freeze_that_it_causes_are_told_with_their_ends() {
         down.at_ms
     );
     seen(&cluster, SeenKind::IoThawed, "held");
+    for kind in ["node_down", "node_back", "io_frozen", "io_thawed"] {
+        wait_until(kind, SOON, || counted(&cluster, kind).filter(|it| *it > 0));
+    }
+    assert_eq!(counted(&cluster, "stopped"), Some(0));
     let table = cluster.done(&["get", "events"]);
     println!("{table}");
     for line in [

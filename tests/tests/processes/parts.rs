@@ -68,6 +68,15 @@ fn a_node_whose_kvdb_has_stopped_is_no_voter_until_its_disk_works_again() {
         until_said(&cluster, node, "kvdb status", "(answering: a1, w1)");
         until_said(&cluster, node, "kvdb status", "b1: its kvdb has stopped");
     }
+    for (node, line) in [
+        (Node::A1, "isthmus_kvdb_stopped{node=\"a1\"} 0"),
+        (Node::B1, "isthmus_kvdb_stopped{node=\"b1\"} 1"),
+    ] {
+        wait_until(line, SOON, || {
+            let page = http::text(cluster.addresses(node).api(), "/metrics").ok()?;
+            page.contains(line).then_some(())
+        });
+    }
     assert_served(&mut session, 4096);
     cluster.disk(Node::B1).set_faults(Faults::none());
     until_all_is_well(&cluster);

@@ -130,12 +130,12 @@ impl<R> Replica<R> {
             }
             return;
         }
-        context.outputs.events.push((
-            self.volume,
+        self.tell(
+            context,
             Event::Unable {
                 reason: reason.clone(),
             },
-        ));
+        );
         self.health.fault = Some(Fault {
             kind,
             reason: reason.clone(),
@@ -260,7 +260,7 @@ impl<R> Replica<R> {
         if able && self.health.fault.take().is_some() {
             self.health.backoff.able_since = Some(context.now);
             self.space.found();
-            context.outputs.events.push((self.volume, Event::Able));
+            self.tell(context, Event::Able);
             self.tell_wanted(context);
         }
     }
@@ -329,13 +329,10 @@ impl<R> Replica<R> {
             return;
         }
         context.journal.release(stream, context.journal.next());
-        context
-            .outputs
-            .events
-            .push((self.volume, Event::RecordsGivenUp));
         if fault.kind == FaultKind::Full {
             fault.kind = FaultKind::Lost;
         }
+        self.tell(context, Event::RecordsGivenUp);
     }
 
     /// Something that this replica can't do without has failed.

@@ -38,8 +38,6 @@ const RETRY: Duration = Duration::from_secs(30);
 pub(in crate::replica) struct Mending {
     /// Found bad, and not mended or written since.
     bad: BTreeSet<u64>,
-    /// Blocks that became bad, in all.
-    found: u64,
     /// Blocks mended from a peer, in all.
     mended: u64,
     questions: BTreeMap<u64, Question>,
@@ -137,10 +135,6 @@ impl Mending {
         asked.chain(retry).min()
     }
 
-    pub fn found(&self) -> u64 {
-        self.found
-    }
-
     pub fn mended(&self) -> u64 {
         self.mended
     }
@@ -206,15 +200,14 @@ impl<R> Replica<R> {
             }
         }
         if new > 0 {
-            self.mending.found += new;
             self.mending.next_retry = context.now + RETRY;
-            context.outputs.events.push((
-                self.volume,
+            self.tell(
+                context,
                 Event::BadBlocks {
                     count: new,
                     first: blocks[0],
                 },
-            ));
+            );
         }
         if !self.engine.mending_sources().is_empty() {
             self.mending.queue(blocks);
@@ -486,14 +479,14 @@ impl<R> Replica<R> {
             .is_some_and(|question| question.answered && question.writes == 0);
         if done && let Some(question) = self.mending.questions.remove(&id) {
             if question.mended > 0 {
-                context.outputs.events.push((
-                    self.volume,
+                self.tell(
+                    context,
                     Event::Repaired {
                         count: question.mended,
                         first: question.range.start,
                         source: question.to,
                     },
-                ));
+                );
             }
             let bad = question.bad & !question.touched;
             self.mending_ended(question.range, question.blocks & !bad);

@@ -228,7 +228,7 @@ impl<R> Replica<R> {
                 // What a single write wanted may fit where there is no room to speak of.
                 if again {
                     self.space.found();
-                    context.outputs.events.push((self.volume, Event::SpaceBack));
+                    self.tell(context, Event::SpaceBack);
                 }
             }
             Ok(()) => {}
@@ -236,13 +236,13 @@ impl<R> Replica<R> {
                 self.space.next_try = context.now + AGAIN;
                 if self.space.short_since.is_none() {
                     self.space.short_since = Some(context.now);
-                    context.outputs.events.push((
-                        self.volume,
+                    self.tell(
+                        context,
                         Event::NoSpace {
                             wanted_mib: wanted.max(1),
                             error: error.to_string(),
                         },
-                    ));
+                    );
                 }
             }
             Err(error) => self.disk_failed(context, DiskWork::Reserve, &error),

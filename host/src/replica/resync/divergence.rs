@@ -34,7 +34,7 @@ impl<R> Replica<R> {
             acknowledged,
             in_doubt,
         };
-        context.outputs.events.push((self.volume, event));
+        self.tell(context, event);
         context.outputs.overwritten.push((self.volume, overwritten));
         self.resync.overwritten = Some(overwritten);
     }

@@ -159,13 +159,8 @@ impl<R> Replica<R> {
             return;
         };
         target.total_bytes = self.maps.todo_bytes();
-        context.outputs.events.push((
-            self.volume,
-            Event::ResyncBegun {
-                source: target.from,
-                bytes: target.total_bytes,
-            },
-        ));
+        let (source, bytes) = (target.from, target.total_bytes);
+        self.tell(context, Event::ResyncBegun { source, bytes });
         self.ask(context);
         self.checkpoint_if_due(context);
     }

@@ -3,6 +3,7 @@
 use super::findings::{Findings, Origin, Ruling, StoredFindings};
 use super::round::Round;
 use crate::event::Event;
+use crate::replica::tally::Tally;
 use crate::replica::{Context, Replica};
 use crate::status::Compared;
 use crate::wire::PIECE_BLOCKS;
@@ -43,8 +44,6 @@ pub(in crate::replica) struct Comparison {
     backoff: Duration,
     passed_at: Option<Time>,
     pub(super) compared_bytes: u64,
-    pub(super) found_blocks: u64,
-    pub(super) mended_blocks: u64,
 }
 
 /// Why a piece is compared.
@@ -89,8 +88,6 @@ impl Comparison {
             backoff: Duration::ZERO,
             passed_at: None,
             compared_bytes: 0,
-            found_blocks: 0,
-            mended_blocks: 0,
         }
     }
 
@@ -126,13 +123,13 @@ impl Comparison {
         (!self.findings.differing.is_empty()).then_some(self.next_review)
     }
 
-    pub(in crate::replica) fn status(&self) -> Compared {
+    pub(in crate::replica) fn status(&self, tally: &Tally) -> Compared {
         let differing = &self.findings.differing;
         Compared {
             bytes: self.compared_bytes,
             passed_at: self.passed_at,
-            found_blocks: self.found_blocks,
-            mended_blocks: self.mended_blocks,
+            found_blocks: tally.different_blocks,
+            mended_blocks: tally.mended_blocks,
             differing_bytes: differing.dirty_bytes(),
             differing: differing.iter_runs(0).take(RANGES_SHOWN_MAX).collect(),
             differs_from: self.findings.others.iter().copied().collect(),
@@ -340,7 +337,7 @@ impl<R> Replica<R> {
             let event = Event::Compared {
                 differing_bytes: bytes,
             };
-            context.outputs.events.push((self.volume, event));
+            self.tell(context, event);
             // Or a later process would take the source's word for what happens from now on.
             self.want_checkpoint();
         }

@@ -162,17 +162,10 @@ impl<R> Replica<R> {
                 self.mending.note_mended(count);
                 Event::RepairedByComparison { place, source }
             }
-            Proof::Resync => {
-                self.comparison.found_blocks += count;
-                self.comparison.mended_blocks += count;
-                Event::DifferentFromSource { place, source }
-            }
-            Proof::Ruling => {
-                self.comparison.mended_blocks += count;
-                Event::MendedByRuling { place, source }
-            }
+            Proof::Resync => Event::DifferentFromSource { place, source },
+            Proof::Ruling => Event::MendedByRuling { place, source },
         };
-        context.outputs.events.push((self.volume, event));
+        self.tell(context, event);
     }
 
     /// Raises the alarm. Returns whether any of the blocks is news.
@@ -198,12 +191,11 @@ impl<R> Replica<R> {
             return false;
         }
         indexes(news).for_each(|index| findings.differing.mark(block(index)));
-        self.comparison.found_blocks += u64::from(news.count_ones());
         let event = Event::Different {
             place: place(piece, news),
             others: others.into_iter().collect(),
         };
-        context.outputs.events.push((self.volume, event));
+        self.tell(context, event);
         self.want_checkpoint();
         true
     }
@@ -226,10 +218,7 @@ impl<R> Replica<R> {
         }
         findings.tidy();
         if findings.differing.is_empty() {
-            context
-                .outputs
-                .events
-                .push((self.volume, Event::EqualAgain));
+            self.tell(context, Event::EqualAgain);
             self.want_checkpoint();
         }
         true
