@@ -30,6 +30,7 @@ mod joiners;
 mod leases;
 mod membership;
 mod mending;
+mod mistakes;
 mod pacing;
 mod promotion;
 mod serving;

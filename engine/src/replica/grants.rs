@@ -3,7 +3,7 @@
 //! The giver counts from when it answered, plus drift; the holder from when it asked. So the holder's right always ends first,
 //! whatever the message took. A giver that knows of a higher epoch gives no more.
 
-use super::{Given, Member, Phase, Primary, Replica, Role, Stage};
+use super::{Given, Phase, Primary, Replica, Role, Stage};
 use crate::effect::{Effect, Effects};
 use crate::ids::{Epoch, NodeId, Seq};
 use crate::message::Message;
@@ -202,7 +202,7 @@ impl Replica {
             && primary
                 .members
                 .values()
-                .filter(|member| self.waits_for(member, Member::counts))
+                .filter(|member| member.counts() && !self.overlooks_by_mistake(member))
                 .all(|member| member.grant_until > now || Mutation::ServePastGrants.is_on())
     }
 

@@ -6,15 +6,27 @@
 //! reach the extents. What waits, waits in here, and is failed when the replica steps down.
 
 use super::wait::Wait;
-use super::{Member, Phase, Primary, ReadState, Replica, Role, Stage};
+use super::{Phase, Primary, ReadState, Replica, Role, Stage, mistakes};
 use crate::blocks::BlockRange;
 use crate::effect::{ClientOp, Effect, Effects, NotServed, ProposalKind};
 use crate::ids::{NodeId, Position, Seq};
 use crate::log::{Entry, RecordKind};
 use crate::message::Message;
 use crate::time::Time;
-use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
+
+/// Up to which record each step may go now.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Progress {
+    /// Durable at every member.
+    pub committed: Seq,
+    /// May go into the extents.
+    pub applied: Seq,
+    /// Writes may be answered.
+    pub answered: Seq,
+    /// Flushes may be answered.
+    pub flushed: Seq,
+}
 
 impl Replica {
     /// Whether the next write can be ordered here.
@@ -99,10 +111,7 @@ impl Replica {
         };
         let through = primary.answered;
         primary.flushes.push((op, through));
-        if Mutation::FlushWithoutPeers.is_on() {
-            // The members are asked at the next tick, as without a flush.
-            effects.push(Effect::Sync);
-        } else {
+        if !mistakes::syncs_alone(effects) {
             self.make_durable(now, through, effects);
         }
         self.serve(now, effects);
@@ -142,7 +151,7 @@ impl Replica {
         let Role::Primary(primary) = &self.role else {
             return;
         };
-        let may_read = self.may_serve(now, primary) || Mutation::DeliverWithoutRight.is_on();
+        let may_read = self.may_serve(now, primary) || mistakes::delivers_without_right();
         let Some(primary) = self.primary_mut() else {
             return;
         };
@@ -206,23 +215,8 @@ impl Replica {
             return;
         };
         if self.may_serve(now, primary) {
-            let awaited = || {
-                let members = primary.members.values();
-                members.filter(|member| self.waits_for(member, Member::is_awaited))
-            };
-            let durable = awaited().map(|member| member.durable).min();
-            let held = awaited().map(|member| member.held).min();
-            let committed = self.log.durable().min(durable.unwrap_or(Seq(u64::MAX)));
-            let committed = self.unless_mistaken(Mutation::AcknowledgeBeforePeers, committed);
-            let answered = match self.held_is_enough() {
-                true => self
-                    .log
-                    .held()
-                    .min(held.unwrap_or(Seq(u64::MAX)))
-                    .max(committed),
-                false => committed,
-            };
-            self.commit(now, committed, answered, effects);
+            let progress = self.unless_mistaken(self.progress(primary));
+            self.commit(now, progress, effects);
         }
         self.answer_reads(now, effects);
         let Role::Primary(primary) = &self.role else {
@@ -239,28 +233,33 @@ impl Replica {
         }
     }
 
-    /// Whether acknowledgements, or the right to serve, wait for this member.
-    pub(super) fn waits_for(&self, member: &Member, waits: impl Fn(&Member) -> bool) -> bool {
-        let is_asked_out = matches!(self.asked, Some((ProposalKind::Shrink, _)));
-        if Mutation::AcknowledgeDuringShrink.is_on() && is_asked_out && member.lost.is_some() {
-            return false;
+    /// I1: no further than the slowest member that is awaited.
+    fn progress(&self, primary: &Primary) -> Progress {
+        let (mut durable, mut held) = (self.log.durable(), self.log.held());
+        for member in primary.members.values() {
+            if member.is_awaited() && !self.overlooks_by_mistake(member) {
+                durable = durable.min(member.durable);
+                held = held.min(member.held);
+            }
         }
-        if Mutation::AcknowledgeWithoutSlowMembers.is_on()
-            && self.slow.contains(&member.replica.node)
-        {
-            return false;
+        Progress {
+            committed: durable,
+            applied: durable,
+            answered: if self.held_is_enough() { held } else { durable },
+            flushed: durable,
         }
-        waits(member)
     }
 
-    fn commit(&mut self, now: Time, committed: Seq, answered: Seq, effects: &mut Effects) {
-        let acknowledged = committed;
-        let committed = self.unless_mistaken(Mutation::ReadUncommitted, committed);
-        if committed > self.log.committed() && self.log.commit(committed) > 0 {
-            effects.push(Effect::Apply { through: committed });
+    fn commit(&mut self, now: Time, progress: Progress, effects: &mut Effects) {
+        let Progress {
+            committed,
+            applied,
+            answered,
+            flushed,
+        } = progress;
+        if applied > self.log.committed() && self.log.commit(applied) > 0 {
+            effects.push(Effect::Apply { through: applied });
         }
-        let committed = self.log.committed().min(acknowledged);
-        let synced = self.unless_mistaken(Mutation::FlushWithoutPeers, committed);
         let Some(primary) = self.primary_mut() else {
             return;
         };
@@ -279,20 +278,12 @@ impl Replica {
             effects.push(Effect::Acknowledge { op });
         }
         primary.flushes.retain(|(op, through)| {
-            if *through <= synced {
+            if *through <= flushed {
                 effects.push(Effect::Acknowledge { op: *op });
             }
-            *through > synced
+            *through > flushed
         });
         Primary::note_synced(&mut primary.syncing, now, committed);
-    }
-
-    /// `committed`. Only under this deliberate mistake, what is durable here counts as if every member had it.
-    fn unless_mistaken(&self, mistake: Mutation, committed: Seq) -> Seq {
-        match mistake.is_on() {
-            true => self.log.durable(),
-            false => committed,
-        }
     }
 
     fn answer_reads(&mut self, now: Time, effects: &mut Effects) {
