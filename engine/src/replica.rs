@@ -17,7 +17,8 @@
 //! Where to find which invariant: I4 (fence by epoch) and the grants' side of I3 in `adoption` and `grants`; I3 and I5 (promotion,
 //! reconcile) in `promotion` and `following`; I1, I9, I11 (acknowledge, step down, read committed) in `serving`,
 //! for volumes that answer what is held also in `flushing`; I2 (shrink) in `membership`, I6 (grow) in `joiners`, what slow links and slow
-//! replicas have to do with them in `pacing` and `trial`; I7 (divergence) in `following` and in [`Change::Rebase`]; I13 in `shortfall`.
+//! replicas have to do with them in `pacing` and `trial`; I7 (divergence) in `following` and in [`Change::Rebase`]; I10 in `stop`; I13 in `shortfall`.
+//! Messages come in through `sessions`, kvdb is asked through `proposals`, and `standing` says what the replica is now.
 //!
 //! Extents hold committed entries only, so reconciling cuts and fills logs and never undoes data; why this keeps the rules is in
 //! `docs/decisions/0001-extents-hold-committed-records-only.md`.
@@ -33,14 +34,19 @@ mod mending;
 mod mistakes;
 mod pacing;
 mod promotion;
+mod proposals;
 mod serving;
+mod sessions;
 mod shortfall;
+mod standing;
+mod stop;
 mod trial;
 mod unable;
 mod wait;
 
 pub use grants::Grant;
 pub use joiners::SlowReplica;
+pub use standing::Standing;
 pub use wait::Wait;
 
 #[cfg(test)]
@@ -51,20 +57,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::configuration::{Configuration, View};
-use crate::damage::{Damage, Reach};
+use crate::damage::Damage;
 use crate::durable::Durable;
-use crate::effect::{Change, ClientOp, Effect, Effects, NotServed, Proposal, ProposalKind};
+use crate::effect::{Change, ClientOp, Effect, Effects, ProposalKind};
 use crate::ids::{Epoch, NodeId, ReplicaId, Seq};
 use crate::log::{Log, Token};
-use crate::message::Message;
 use crate::settings::Settings;
 use crate::time::Time;
 use trial::{Joiner, OwnPace, Trial};
 
 /// How often a primary, or a replica that waits for something, looks at its clock.
 const TICK: Duration = Duration::from_millis(100);
-/// After how long a proposal without an answer, or whose answer changed nothing, is made again.
-const PROPOSAL_PATIENCE: Duration = Duration::from_secs(1);
 /// How long a joiner that was lost is left alone before it is greeted again.
 const JOIN_BACKOFF: Duration = Duration::from_secs(1);
 
@@ -240,36 +243,6 @@ enum Stage {
     Aligned,
 }
 
-/// What a replica is now, for people and for whoever decides about clients.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// Not in use here.
-    Idle,
-    /// Behind a primary; `joining` while it copies.
-    Following {
-        /// The primary's node.
-        primary: NodeId,
-        /// Whether it is copying.
-        joining: bool,
-    },
-    /// About to serve; `waits_for` says what is missing.
-    Promoting {
-        /// For people.
-        waits_for: Wait,
-    },
-    /// Serving; `frozen` says why I/O waits, if it does.
-    Serving {
-        /// For people.
-        frozen: Option<Wait>,
-    },
-    /// Giving up its rights.
-    Releasing,
-    /// Its disk does not let it take part, for this reason: it serves, promises and acknowledges nothing.
-    Unable(String),
-    /// Stopped, with the reason.
-    Damaged(Damage),
-}
-
 impl Replica {
     /// A replica as recovery found it. `now` is its start: whatever grant an earlier process gave counts from here.
     #[must_use]
@@ -406,124 +379,6 @@ impl Replica {
         }
     }
 
-    /// What this replica is now.
-    #[must_use]
-    pub fn standing(&self, now: Time) -> Standing {
-        if let Some(reason) = &self.damaged {
-            return Standing::Damaged(reason.clone());
-        }
-        if let Some(reason) = &self.unable {
-            return Standing::Unable(reason.clone());
-        }
-        match &self.role {
-            Role::Idle => Standing::Idle,
-            Role::Following(following) => Standing::Following {
-                primary: following.primary,
-                joining: following.joining,
-            },
-            Role::Primary(primary) => match primary.phase {
-                Phase::Promoting => Standing::Promoting {
-                    waits_for: self.promotion_waits_for(now, primary),
-                },
-                Phase::Serving => Standing::Serving {
-                    frozen: self.frozen_because(now, primary),
-                },
-                Phase::Releasing => Standing::Releasing,
-            },
-        }
-    }
-
-    /// A session with a peer is up: nothing of an earlier one will arrive any more.
-    pub fn on_session_up(&mut self, now: Time, peer: NodeId, effects: &mut Effects) {
-        self.on_session_down(now, peer, effects);
-        self.sessions.insert(peer);
-        self.look_for_primary(now);
-        if self.takes_no_part() {
-            self.say_unable(peer, effects);
-            return;
-        }
-        self.prepare_member(now, peer, effects);
-    }
-
-    /// The session with a peer is gone, with everything in it.
-    pub fn on_session_down(&mut self, now: Time, peer: NodeId, effects: &mut Effects) {
-        self.sessions.remove(&peer);
-        self.unable_peers.remove(&peer);
-        match &mut self.role {
-            Role::Following(following) if following.primary == peer => {
-                if following.joining {
-                    effects.push(Effect::StopCopy);
-                }
-                self.role = Role::Idle;
-                self.sync_what_is_held(effects);
-            }
-            Role::Following(_) | Role::Idle => {}
-            Role::Primary(_) => self.member_lost(now, peer, effects),
-        }
-        self.look_for_primary(now);
-    }
-
-    /// A message from a peer, over the session that is up.
-    pub fn on_message(&mut self, now: Time, from: NodeId, message: Message, effects: &mut Effects) {
-        if matches!(message, Message::Unable { .. }) {
-            self.unable_peers.insert(from);
-        }
-        if self.takes_no_part() {
-            self.on_message_while_unable(from, &message, effects);
-            return;
-        }
-        match message {
-            Message::Prepare { configuration } => {
-                self.on_prepare(now, from, configuration, effects)
-            }
-            Message::Rewind { epoch, to } => self.on_rewind(now, from, epoch, to, effects),
-            Message::Join {
-                epoch,
-                common,
-                start,
-                history,
-                dirty,
-            } => {
-                self.on_join(now, from, epoch, (common, start, history, dirty), effects);
-            }
-            Message::Append {
-                epoch,
-                entry,
-                committed,
-            } => self.on_append(now, from, epoch, entry, committed, effects),
-            Message::Configure { configuration } => {
-                self.on_configure(now, from, configuration, effects)
-            }
-            Message::GrantRequest {
-                epoch,
-                asked,
-                committed,
-            } => {
-                self.on_grant_request(now, from, epoch, asked, committed, effects);
-            }
-            Message::GiveUp { epoch } => self.on_give_up(now, from, epoch, effects),
-            Message::Report {
-                epoch,
-                history,
-                end,
-                committed,
-            } => {
-                self.on_report(now, from, epoch, (history, end, committed), effects);
-            }
-            Message::Acked { epoch, durable } => {
-                self.on_member_holds(now, from, epoch, (durable, durable), effects);
-            }
-            Message::Copied { epoch } => self.on_copied_by(now, from, epoch, effects),
-            Message::Grant { epoch, asked } => self.on_grant(now, from, epoch, asked, effects),
-            Message::Stale { epoch } => self.on_stale(now, from, epoch, effects),
-            Message::Unable { .. } => self.on_unable(now, from, effects),
-            Message::Held { epoch, held } => {
-                self.on_member_holds(now, from, epoch, (held, Seq::ZERO), effects);
-            }
-            Message::Sync { epoch } => self.on_sync(from, epoch, effects),
-        }
-    }
-
     /// Everything handed to the journal up to `token` is durable.
     pub fn on_persisted(&mut self, now: Time, token: Token, effects: &mut Effects) {
         assert!(
@@ -578,80 +433,6 @@ impl Replica {
         token
     }
 
-    fn send(&self, to: NodeId, message: Message, after: Option<Token>, effects: &mut Effects) {
-        if self.sessions.contains(&to) {
-            effects.push(Effect::Send {
-                to,
-                message,
-                after: after.filter(|token| *token > self.persisted),
-            });
-        }
-    }
-
-    /// Asks kvdb, unless something was asked just now. Returns whether it did.
-    fn propose(
-        &mut self,
-        now: Time,
-        kind: ProposalKind,
-        replicas: BTreeSet<ReplicaId>,
-        effects: &mut Effects,
-    ) -> bool {
-        if self
-            .asked
-            .is_some_and(|(_, at)| now.since(at) < PROPOSAL_PATIENCE)
-        {
-            return false;
-        }
-        let epoch = match (kind, &self.view) {
-            (ProposalKind::Promote, Some(view)) => view.configuration.epoch,
-            // A change that was asked for before may have given it a newer epoch, which it does not take any more.
-            (ProposalKind::Release, Some(view)) if self.takes_no_part() => view.configuration.epoch,
-            _ => self.configuration.epoch,
-        };
-        self.asked = Some((kind, now));
-        effects.push(Effect::Propose(Proposal {
-            kind,
-            epoch,
-            replicas,
-        }));
-        true
-    }
-
-    /// kvdb has answered the last proposal. A refusal or a failure is asked again later, if it still is wanted then.
-    pub fn on_answer(&mut self, now: Time, done: bool) {
-        if done {
-            return;
-        }
-        if let Some((_, at)) = &mut self.asked {
-            // Asked again after a pause, not at once: kvdb may be without a leader.
-            *at = now - (PROPOSAL_PATIENCE - PROPOSAL_PATIENCE / 5);
-        }
-    }
-
-    /// Something is so that the rules rule out: this replica stops for good (I10). As one whose disk fails it gives the volume up, so that another
-    /// one can serve it: whoever it has promised to, or was promised by, hears of it, and kvdb does, from the next tick on.
-    fn damage(&mut self, reason: Damage, effects: &mut Effects) {
-        self.step_down(NotServed::Damaged, effects);
-        self.leave_primary(effects);
-        self.damaged = Some(reason.clone());
-        self.tell_unable(effects);
-        let reason = Box::new(reason);
-        effects.push(Effect::Damaged { reason });
-    }
-
-    fn reach(&self) -> Reach {
-        Reach {
-            end: self.log.end(),
-            committed: self.log.committed(),
-        }
-    }
-
-    /// Whether this replica has stopped because a rule was broken.
-    #[must_use]
-    pub fn is_damaged(&self) -> bool {
-        self.damaged.is_some()
-    }
-
     /// Whether this replica has stopped, or its disk does not let it take part.
     fn takes_no_part(&self) -> bool {
         self.damaged.is_some() || self.unable.is_some()
@@ -687,81 +468,6 @@ impl Replica {
     pub fn forget_read(&mut self, op: ClientOp) {
         if let Some(primary) = self.primary_mut() {
             primary.reads.remove(&op);
-        }
-    }
-
-    /// Whether something is to be done for the volume's replicas that only a primary can do, and that could be this one now: one that may be in sync
-    /// and isn't, or that lost power, is brought back; one that is counted as in sync and can't take part leaves the set. Each has a session.
-    #[must_use]
-    pub fn could_bring_back(&self) -> bool {
-        let Some(view) = &self.view else { return false };
-        let in_sync = &view.configuration.in_sync;
-        let free = view
-            .configuration
-            .primary
-            .is_none_or(|primary| primary == self.me);
-        let lacks = view.eligible.iter().chain(&view.rebooted).any(|replica| {
-            (!in_sync.contains(replica) || view.rebooted.contains(replica))
-                && self.sessions.contains(&replica.node)
-                && !self.is_too_slow(view, replica.node)
-        });
-        let is_unable = |replica: &ReplicaId| self.unable_peers.contains(&replica.node);
-        let domain = |replica: &ReplicaId| view.domains.get(&replica.node);
-        let is_broken = in_sync.iter().filter(|it| is_unable(it)).any(|broken| {
-            let mut others = in_sync.iter().filter(|other| !is_unable(other));
-            view.may_degrade || others.any(|other| domain(other) == domain(broken))
-        });
-        // Where several could, one does: in the preferred domain before others, then the lowest number.
-        let rank = |node: NodeId| {
-            let domain = view.domains.get(&node).copied();
-            let is_preferred = view.preferred_domain.is_some() && domain == view.preferred_domain;
-            (!is_preferred, node)
-        };
-        let is_first = in_sync.difference(&view.rebooted).all(|other| {
-            !self.sessions.contains(&other.node)
-                || is_unable(other)
-                || rank(self.me.node) < rank(other.node)
-        });
-        self.damaged.is_none()
-            && self.unable.is_none()
-            && self.whole
-            && free
-            && is_first
-            && in_sync.contains(&self.me)
-            && view.eligible.contains(&self.me)
-            && !view.rebooted.contains(&self.me)
-            && (lacks || is_broken)
-    }
-
-    /// Up to where a joiner is known to hold the log; none for whoever does not copy from this primary. Nothing that it copies may be newer: else it
-    /// could be whole, and hold a mixture.
-    #[must_use]
-    pub fn held_by_joiner(&self, node: NodeId) -> Option<Seq> {
-        let Role::Primary(primary) = &self.role else {
-            return None;
-        };
-        let member = primary.members.get(&node)?;
-        let copies = member.joiner.is_some() && member.stage == Stage::Aligned;
-        copies.then_some(member.held)
-    }
-
-    /// The nodes that copy from this primary.
-    #[must_use]
-    pub fn joiners(&self) -> BTreeSet<NodeId> {
-        let Role::Primary(primary) = &self.role else {
-            return BTreeSet::new();
-        };
-        let joining = primary
-            .members
-            .iter()
-            .filter(|(_, member)| member.joiner.is_some() && member.stage == Stage::Aligned);
-        joining.map(|(node, _)| *node).collect()
-    }
-
-    /// Stops taking part, because the host found the replica's disk or records broken.
-    pub fn stop(&mut self, reason: Damage, effects: &mut Effects) {
-        if self.damaged.is_none() {
-            self.damage(reason, effects);
         }
     }
 }

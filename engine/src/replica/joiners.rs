@@ -15,7 +15,7 @@
 use super::trial::{Joiner, OwnPace, Place, Trial};
 use super::{Member, Phase, Primary, Replica, Role, Stage, TICK};
 use crate::effect::{Effects, ProposalKind};
-use crate::ids::{Epoch, NodeId};
+use crate::ids::{Epoch, NodeId, ReplicaId, Seq};
 use crate::log::Entry;
 use crate::message::Message;
 use crate::settings::Settings;
@@ -121,6 +121,74 @@ impl Primary {
 }
 
 impl Replica {
+    /// Whether something is to be done for the volume's replicas that only a primary can do, and that could be this one now: one that may be in sync
+    /// and isn't, or that lost power, is brought back; one that is counted as in sync and can't take part leaves the set. Each has a session.
+    #[must_use]
+    pub fn could_bring_back(&self) -> bool {
+        let Some(view) = &self.view else { return false };
+        let in_sync = &view.configuration.in_sync;
+        let free = view
+            .configuration
+            .primary
+            .is_none_or(|primary| primary == self.me);
+        let lacks = view.eligible.iter().chain(&view.rebooted).any(|replica| {
+            (!in_sync.contains(replica) || view.rebooted.contains(replica))
+                && self.sessions.contains(&replica.node)
+                && !self.is_too_slow(view, replica.node)
+        });
+        let is_unable = |replica: &ReplicaId| self.unable_peers.contains(&replica.node);
+        let domain = |replica: &ReplicaId| view.domains.get(&replica.node);
+        let is_broken = in_sync.iter().filter(|it| is_unable(it)).any(|broken| {
+            let mut others = in_sync.iter().filter(|other| !is_unable(other));
+            view.may_degrade || others.any(|other| domain(other) == domain(broken))
+        });
+        // Where several could, one does: in the preferred domain before others, then the lowest number.
+        let rank = |node: NodeId| {
+            let domain = view.domains.get(&node).copied();
+            let is_preferred = view.preferred_domain.is_some() && domain == view.preferred_domain;
+            (!is_preferred, node)
+        };
+        let is_first = in_sync.difference(&view.rebooted).all(|other| {
+            !self.sessions.contains(&other.node)
+                || is_unable(other)
+                || rank(self.me.node) < rank(other.node)
+        });
+        self.damaged.is_none()
+            && self.unable.is_none()
+            && self.whole
+            && free
+            && is_first
+            && in_sync.contains(&self.me)
+            && view.eligible.contains(&self.me)
+            && !view.rebooted.contains(&self.me)
+            && (lacks || is_broken)
+    }
+
+    /// Up to where a joiner is known to hold the log; none for whoever does not copy from this primary. Nothing that it copies may be newer: else it
+    /// could be whole, and hold a mixture.
+    #[must_use]
+    pub fn held_by_joiner(&self, node: NodeId) -> Option<Seq> {
+        let Role::Primary(primary) = &self.role else {
+            return None;
+        };
+        let member = primary.members.get(&node)?;
+        let copies = member.joiner.is_some() && member.stage == Stage::Aligned;
+        copies.then_some(member.held)
+    }
+
+    /// The nodes that copy from this primary.
+    #[must_use]
+    pub fn joiners(&self) -> BTreeSet<NodeId> {
+        let Role::Primary(primary) = &self.role else {
+            return BTreeSet::new();
+        };
+        let joining = primary
+            .members
+            .iter()
+            .filter(|(_, member)| member.joiner.is_some() && member.stage == Stage::Aligned);
+        joining.map(|(node, _)| *node).collect()
+    }
+
     /// Greets replicas that may join and aren't in the set. What has to be noted before they are copied over:
     /// see `note_copy_first`.
     pub(super) fn greet(&mut self, now: Time, effects: &mut Effects) {

@@ -2,9 +2,11 @@
 
 use super::*;
 use crate::blocks::BlockRange;
+use crate::effect::Proposal;
 use crate::history::History;
 use crate::ids::{DomainId, Incarnation, Position};
 use crate::log::{Entry, RecordKind};
+use crate::message::Message;
 
 mod flushing;
 mod joiners;
