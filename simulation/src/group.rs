@@ -5,12 +5,15 @@
 //! takes what came of it ([`Group::take_outputs`]). Replaced are: the transport (calls get lost, late, or cut off), the kernel's disk, the
 //! process (an executor), and the clock. Everything above these seams is the code of `isthmusd`.
 //!
-//! Reading order: `plan`, `store`, `process` (one life of a member), `shared_disk`, `wires`, `calls`, `released` (who runs the version before), [`forming`] (a new cluster), `generations` (one goes
+//! Reading order: `plan`, `store`, `process` (one life of a member), `lives` (its start and end), `events`,
+//! `shared_disk`, `wires`, `calls`, `released` (who runs the version before), [`forming`] (a new cluster), `generations` (one goes
 //! on alone), `rollbacks` (disks go back), [`soak`] (a group alone, under everything).
 
 mod calls;
+mod events;
 pub mod forming;
 mod generations;
+mod lives;
 mod plan;
 mod process;
 mod released;
@@ -24,15 +27,14 @@ use crate::checkers::history::{Begun, History};
 use crate::checkers::versions::Versions;
 use crate::checkers::votes::Votes;
 use crate::clock::NodeClock;
-use crate::schedule::{MICROSECOND, MILLISECOND, SECOND, Schedule};
+use crate::schedule::{MILLISECOND, SECOND, Schedule};
 use bytes::Bytes;
-use isthmus_catalog::{BootId, Catalog, Command, Level, Lineage};
+use isthmus_catalog::{Catalog, Command, Level, Lineage};
 use isthmus_engine::{Incarnation, NodeId};
-use isthmus_kvdb::{KvdbConfig, KvdbMetrics};
-use isthmus_mutation::Mutation;
+use isthmus_kvdb::KvdbMetrics;
 use isthmus_simulated_disk::{Random, Temper};
 use parking_lot::Mutex;
-use process::{CallAnswer, Process, Said, Service};
+use process::{CallAnswer, Process, Service};
 use shared_disk::SharedDisk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -339,137 +341,6 @@ impl Group {
         self.failure.get_or_insert(what);
     }
 
-    /// Starts a member's process on its disk; a store of another incarnation is formatted anew. Returns the process's life.
-    pub fn start(
-        &mut self,
-        index: usize,
-        incarnation: Incarnation,
-        starts: u64,
-        formation: Option<Formation>,
-    ) -> u64 {
-        self.start_on(index, Store::new(incarnation, starts), formation)
-    }
-
-    /// The same, for a store with a past.
-    pub fn start_on(&mut self, index: usize, started: Store, formation: Option<Formation>) -> u64 {
-        let incarnation = started.seat();
-        let now = self.now();
-        let (seed, client) = (self.random.next_u64(), self.random.next_u64());
-        let identity = self.random.next_u64();
-        let plan = self.plan;
-        let member = &mut self.members[index];
-        assert!(member.process.is_none(), "one process a member");
-        member.life += 1;
-        member.disk.advance(now);
-        let nodes = (1..=plan.members as u32).map(NodeId).collect();
-        let mut config = KvdbConfig::new(member.node, incarnation, client, nodes);
-        config.lineage = member.lineage.clone();
-        config.folder = generations::folder(&member.lineage);
-        config.forms_at = plan.forms_at;
-        config.snapshot_entries = plan.snapshot_entries;
-        config.election_timeout = plan.election_timeout;
-        let store = Some((incarnation, member.lineage.clone()));
-        if member.formatted != store {
-            let mut disk = member.disk.clone();
-            let formatted =
-                isthmus_kvdb::format_with(&mut disk, &config.folder, plan.shape, identity);
-            if let Err(error) = formatted {
-                self.fail(format!("member {index} can't be formatted: {error}"));
-                return 0;
-            }
-            member.formatted = store;
-        }
-        let (life, node, version) = (member.life, member.node, member.version);
-        member.store = started.clone();
-        let history = self.history_of(index);
-        let is_released = version.is_released();
-        self.versions
-            .starts(node, (started.incarnation, started.starts), is_released);
-        let member = &mut self.members[index];
-        let observe = move |applied: u64, catalog: &Catalog| {
-            history.lock().applied(index, life, applied, catalog);
-        };
-        member.process = Some(Process::start(
-            seed,
-            member.clock.at(now).0,
-            config,
-            (started, BootId(member.boot), version),
-            member.disk.clone(),
-            Box::new(observe),
-            formation,
-        ));
-        self.run(index);
-        life
-    }
-
-    /// Ends a member's process; with `power_lost` also its machine, with what no sync covered.
-    pub fn stop(&mut self, index: usize, power_lost: bool) {
-        let now = self.now();
-        let shows = self.random.below(1000 * SECOND);
-        let member = &mut self.members[index];
-        drop(member.process.take());
-        member.disk.advance(now);
-        member.disk.abandon(power_lost);
-        if power_lost {
-            member.clock = NodeClock::new(now, shows, member.rate);
-            if !Mutation::ForgetReboot.is_on() {
-                member.boot += 1;
-            }
-        }
-        member.is_paused = false;
-        member.backlog.clear();
-        member.wake_at = u64::MAX;
-        if !power_lost {
-            self.close_sessions(index);
-        }
-        // Who waits for its answers hears that the connection is gone, or nothing.
-        let lost: Vec<u64> = self
-            .calls
-            .iter()
-            .filter(|(_, call)| call.to == index)
-            .map(|(number, _)| *number)
-            .collect();
-        for call in lost {
-            if self.random.chance(1, 2) {
-                self.answer(index, call, Err(io::ErrorKind::ConnectionReset.into()));
-            }
-        }
-    }
-
-    /// The member's disk is replaced by an empty one, while no process runs.
-    pub fn replace_disk(&mut self, index: usize) {
-        let (now, seed) = (self.now(), self.random.next_u64());
-        let member = &mut self.members[index];
-        assert!(
-            member.process.is_none(),
-            "a disk is replaced while nothing runs"
-        );
-        member.disk = SharedDisk::new(seed);
-        member.disk.advance(now);
-        member.formatted = None;
-        // An empty store begins in the first generation, as `isthmusd` makes it.
-        member.lineage = Lineage::default();
-    }
-
-    /// Stops a member's process (SIGSTOP).
-    pub fn pause(&mut self, index: usize) {
-        self.members[index].is_paused = true;
-    }
-
-    /// Lets it go on: timers and input are due at once, in an order that nobody chose.
-    pub fn resume(&mut self, index: usize) {
-        if !std::mem::replace(&mut self.members[index].is_paused, false) {
-            return;
-        }
-        if self.random.chance(1, 2) {
-            self.run(index);
-        }
-        while let Some(inbound) = self.members[index].backlog.pop_front() {
-            self.give(index, inbound);
-        }
-        self.run(index);
-    }
-
     /// Cuts the way from one member to another, or makes it whole.
     pub fn set_cut(&mut self, from: usize, to: usize, is_cut: bool) {
         self.wires.set_cut(from, to, is_cut);
@@ -553,199 +424,5 @@ impl Group {
             self.run(index);
         }
         is_asked
-    }
-
-    fn take(&mut self, event: Event) {
-        self.mix(self.schedule.now());
-        match event {
-            Event::Wake(index) => {
-                let member = &mut self.members[index];
-                if member.wake_at == self.schedule.now() {
-                    member.wake_at = u64::MAX;
-                    self.run(index);
-                }
-            }
-            Event::Deliver { to, life, inbound } => {
-                let member = &mut self.members[to];
-                if member.life != life || member.process.is_none() {
-                    return;
-                }
-                if member.is_paused {
-                    member.backlog.push_back(inbound);
-                } else {
-                    self.give(to, inbound);
-                    self.run(to);
-                }
-            }
-            Event::Sessions => {
-                self.look_at_sessions();
-                self.look_at_roll_calls();
-            }
-            Event::Look => {
-                self.schedule.after(LOOK, Event::Look);
-                for index in 0..self.members.len() {
-                    let Some(metrics) = self.metrics(index) else {
-                        continue;
-                    };
-                    if let Some(reason) = metrics.stopped {
-                        self.fail(format!("member {index} has stopped: {reason}"));
-                    }
-                    let incarnation = self.name_of(index);
-                    if let Err(what) =
-                        self.votes
-                            .knows(index, incarnation, self.members[index].life, metrics.term)
-                    {
-                        self.fail(what);
-                    }
-                }
-            }
-        }
-    }
-
-    fn give(&mut self, index: usize, inbound: Inbound) {
-        match inbound {
-            Inbound::Request {
-                call,
-                from,
-                service,
-                request,
-            } => {
-                self.mix_bytes(&request);
-                let request = match service {
-                    Service::Kvdb => self.as_read(index, request),
-                    Service::NewerCatalog(_) | Service::ConfirmedCatalog => request,
-                };
-                let from = self.members[from].node;
-                if let Some(process) = &self.members[index].process {
-                    process.serve(call, from, service, request);
-                }
-            }
-            Inbound::SessionOver(peer) => {
-                self.mix(peer as u64);
-                if let Some(process) = &self.members[index].process {
-                    process.lose(peer);
-                }
-            }
-            Inbound::Answer { call, result } => {
-                if let Ok(bytes) = &result {
-                    self.mix_bytes(bytes);
-                }
-                let result = result.map(|answer| self.answer_as_read(index, answer));
-                let answer = self.calls.remove(&call).and_then(|call| call.answer);
-                if let Some(answer) = answer {
-                    // Whoever asked may have given up.
-                    drop(openraft::rt::OneshotSender::send(answer, result));
-                }
-            }
-        }
-    }
-
-    /// Lets a process do all that it can do now.
-    fn run(&mut self, index: usize) {
-        let now = self.now();
-        let member = &self.members[index];
-        if member.is_paused {
-            return;
-        }
-        let Some(process) = &member.process else {
-            return;
-        };
-        member.disk.advance(now);
-        for said in process.run(member.clock.at(now).0) {
-            self.hear(index, said);
-        }
-        let member = &mut self.members[index];
-        let Some(process) = &member.process else {
-            return;
-        };
-        let timer = process.next_timer();
-        let timer = timer.map(|at| member.clock.when(isthmus_engine::Time(at)));
-        let ready = process.is_ready().then_some(now);
-        let next = [timer, member.disk.next_event(), ready];
-        if let Some(at) = next.into_iter().flatten().min() {
-            let at = at.max(now + MICROSECOND);
-            if at < member.wake_at || member.wake_at <= now {
-                member.wake_at = at;
-                self.schedule.at(at, Event::Wake(index));
-            }
-        }
-    }
-
-    fn hear(&mut self, index: usize, said: Said) {
-        let life = self.members[index].life;
-        match said {
-            Said::Call {
-                to,
-                service,
-                request,
-                within,
-                answer,
-            } => {
-                if service == Service::Kvdb {
-                    self.note_sent(index, &request);
-                }
-                self.send_request(index, to, (service, request), within, answer);
-            }
-            Said::Served { call, answer } => {
-                let incarnation = self.name_of(index);
-                let request = self.calls.get(&call).map(|call| call.request.clone());
-                if let Some(vote) =
-                    request.and_then(|request| isthmus_kvdb::given_vote(&request, &answer))
-                    && let Err(what) = self.votes.gives(index, incarnation, life, vote)
-                {
-                    self.fail(what);
-                }
-                self.answer(index, call, Ok(answer));
-            }
-            Said::Broken(reason) => self.fail(format!("member {index} (life {life}): {reason}")),
-            Said::TooOld(refusal) if self.newest().level == Level::FIRST => {
-                self.fail(format!("member {index} (life {life}): {refusal}"));
-            }
-            Said::TooOld(_) => self.is_too_old(index),
-            Said::WentBack(finding) => self.is_found_out(index, finding),
-            Said::Registered => {
-                self.mix(index as u64);
-                self.outputs.push(Output::Registered {
-                    member: index,
-                    life,
-                });
-            }
-            Said::News(catalog) => {
-                self.mix(catalog.revision);
-                self.outputs.push(Output::News {
-                    member: index,
-                    life,
-                    catalog,
-                });
-            }
-            Said::Proposed { token, id, result } => {
-                let begun = self.operations.remove(&(index, life, token));
-                if let (Some(begun), Ok(answer)) = (begun, &result) {
-                    let history = self.history_of(index);
-                    history.lock().answered(begun, id, answer);
-                }
-                self.mix(token);
-                self.outputs.push(Output::Proposed {
-                    member: index,
-                    life,
-                    token,
-                    result,
-                });
-            }
-            Said::Confirmed { token, result } => {
-                let begun = self.operations.remove(&(index, life, token));
-                if let (Some(begun), Some(catalog)) = (begun, &result) {
-                    let history = self.history_of(index);
-                    history.lock().confirmed(begun, catalog);
-                }
-                self.mix(token);
-                self.outputs.push(Output::Confirmed {
-                    member: index,
-                    life,
-                    token,
-                    result,
-                });
-            }
-        }
     }
 }
