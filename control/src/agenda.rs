@@ -6,11 +6,12 @@
 //! ```
 //!
 //! The caller does what is in brackets. A controller has one turn at a time, and the turns of different ones overlap: one that waits for
-//! nodes or for kvdb delays no other.
+//! nodes or for kvdb delays no other. A turn with [`Detail::Roster`] goes from `begin` straight to `look`.
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::domains::Domains;
 use crate::level::Rise;
+use crate::members::Members;
 use crate::moves::Moves;
 use crate::policy::{Policy, Sites};
 use crate::positions::Positions;
@@ -23,7 +24,7 @@ use std::time::Duration;
 pub const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// What the leader's configuration says.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
     /// For how long its own grants last.
     pub lease: Duration,
@@ -46,16 +47,19 @@ pub enum Topic {
     Positions,
     /// [`Rise`].
     Level,
+    /// [`Members`].
+    Members,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 5] = [
+    pub const ALL: [Topic; 6] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
         Topic::Positions,
         Topic::Level,
+        Topic::Members,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -65,6 +69,7 @@ impl Topic {
             Topic::Moves => Box::new(Moves::new(settings.move_time_max)),
             Topic::Positions => Box::new(Positions),
             Topic::Level => Box::new(Rise),
+            Topic::Members => Box::new(Members::default()),
         }
     }
 }
@@ -89,31 +94,56 @@ pub struct Agenda {
 #[derive(Debug)]
 struct Item {
     controller: Box<dyn Controller>,
+    is_listed: bool,
     due: Time,
+    /// Whether kvdb has applied something since its last turn began, and it cares.
+    has_news: bool,
     turn: Option<Turn>,
     waits: BTreeMap<String, String>,
+}
+
+impl Item {
+    /// `None` while no turn can begin.
+    fn due_in(&self, now: Time) -> Option<Duration> {
+        let due = if self.has_news { now } else { self.due };
+        (self.is_listed && self.turn.is_none()).then(|| due.since(now))
+    }
 }
 
 impl Agenda {
     /// All are due, and have seen nothing.
     pub fn new(settings: Settings) -> Agenda {
+        Agenda::of(settings, |_| true)
+    }
+
+    /// The same where only some topics get turns.
+    pub fn of(settings: Settings, is_listed: impl Fn(Topic) -> bool) -> Agenda {
         let items = Topic::ALL.map(|topic| Item {
             controller: topic.controller(&settings),
+            is_listed: is_listed(topic),
             due: Time(0),
+            has_news: false,
             turn: None,
             waits: BTreeMap::new(),
         });
         Agenda { settings, items }
     }
 
+    /// kvdb has applied something. Who [follows that](Controller::follows_news) is due now, or as soon as its turn ends.
+    pub fn note_news(&mut self) {
+        for item in &mut self.items {
+            item.has_news = item.controller.follows_news();
+        }
+    }
+
     /// Begins the turns that are due. The catalog need not be confirmed.
     pub fn begin(&mut self, catalog: &Catalog, now: Time) -> Vec<Turn> {
         let mut turns = Vec::new();
         for (topic, item) in Topic::ALL.into_iter().zip(&mut self.items) {
-            if item.turn.is_some() || now < item.due {
+            if item.due_in(now) != Some(Duration::ZERO) {
                 continue;
             }
-            item.due = now + PAUSE_MAX;
+            (item.due, item.has_news) = (now + PAUSE_MAX, false);
             let Some(detail) = item.controller.needs(catalog) else {
                 item.controller = topic.controller(&self.settings);
                 item.waits.clear();
@@ -159,10 +189,8 @@ impl Agenda {
 
     /// How long until [`Agenda::begin`] is to be called again, if no turn ends before.
     pub fn pause(&self, now: Time) -> Duration {
-        let resting = self.items.iter().filter(|item| item.turn.is_none());
-        resting
-            .map(|item| item.due.since(now))
-            .fold(PAUSE_MAX, Duration::min)
+        let pauses = self.items.iter().filter_map(|item| item.due_in(now));
+        pauses.fold(PAUSE_MAX, Duration::min)
     }
 
     /// What a controller waited for at its last look.

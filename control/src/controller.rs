@@ -1,6 +1,7 @@
 //! The shape of everything that a leader does by itself.
 
 use crate::report::{ReplicaReport, Report, Reports};
+use isthmus_catalog::members::{Roster, Step};
 use isthmus_catalog::{Catalog, Command};
 use isthmus_engine::{NodeId, Time, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +20,18 @@ pub trait Controller: Debug + Send {
     fn outlasts_doubt(&self) -> bool {
         false
     }
+
+    /// Whether it is due whenever kvdb has applied something.
+    fn follows_news(&self) -> bool {
+        false
+    }
 }
 
 /// How much the nodes are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
+    /// Not at all, and the catalog is not confirmed: the leader only reads how kvdb's group stands.
+    Roster,
     /// What they say of themselves.
     Nodes,
     /// Their replicas, too: that takes time in the number of volumes.
@@ -33,10 +41,12 @@ pub enum Detail {
 /// What a controller decides by.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// The catalog, confirmed by a majority.
+    /// The catalog, confirmed by a majority unless the detail is [`Detail::Roster`].
     pub catalog: &'a Catalog,
     /// Who votes in kvdb now.
     pub voters: &'a BTreeSet<NodeId>,
+    /// How kvdb's group stands, if that is the detail.
+    pub roster: Option<&'a Roster>,
     /// What the nodes say.
     pub reports: &'a Reports,
     /// This machine's time, read after the reports came.
@@ -45,7 +55,19 @@ pub struct View<'a> {
     pub now_ms: u64,
 }
 
-impl View<'_> {
+impl<'a> View<'a> {
+    /// The view for [`Detail::Roster`]. All else in it is empty.
+    pub fn of_roster(catalog: &'a Catalog, roster: &'a Roster, now: Time) -> View<'a> {
+        View {
+            catalog,
+            voters: const { &BTreeSet::new() },
+            roster: Some(roster),
+            reports: const { &Reports::new() },
+            now,
+            now_ms: 0,
+        }
+    }
+
     /// What a node says, if its process [is registered](crate::Process::is_registered).
     pub fn registered(&self, node: NodeId) -> Option<&Report> {
         let report = self.reports.get(&node);
@@ -68,6 +90,8 @@ impl View<'_> {
 pub struct Findings {
     /// For kvdb, one after the other, each with its reason for the audit trail.
     pub commands: Vec<(Command, String)>,
+    /// A change of kvdb's group.
+    pub step: Option<Step>,
     /// Warnings for the log.
     pub notes: Vec<String>,
     /// What things in progress wait for, by their names.

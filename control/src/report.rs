@@ -69,6 +69,8 @@ pub struct ReplicaReport {
     pub may_serve: bool,
     /// Whether a client has come since the volume was moved here.
     pub welcomed: bool,
+    /// Whether it holds the whole volume.
+    pub is_whole: bool,
     /// Whether it is unable or stopped.
     pub is_broken: bool,
     /// Whether its disk is full or fails.

@@ -1,7 +1,7 @@
 //! How a question reaches the leader: here, if this node leads; else by asking it; else over any node that reaches it.
 
 use futures_util::future::{Either, select};
-use isthmus_catalog::{Answer, Catalog, Command, Refusal, Request};
+use isthmus_catalog::{Answer, Catalog, Cause, Command, Refusal, Request};
 use isthmus_engine::NodeId;
 use openraft::ReadPolicy;
 use openraft::errors::{
@@ -24,6 +24,21 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(100);
 const ATTEMPT_WITHIN: Duration = Duration::from_secs(1);
 
 impl<R: Runtime> Kvdb<R> {
+    /// Commits a command, and returns how the catalog answered. Tries, also over other nodes, for [`crate::KvdbConfig::within`];
+    /// the command is applied at most once.
+    ///
+    /// # Errors
+    /// `Unavailable`, when that was not long enough: the command may have been applied, or may be later.
+    pub async fn propose(&self, command: Command, cause: Cause) -> Result<Answer, KvdbError> {
+        let request = Request {
+            id: self.next_request(),
+            cause,
+            command,
+        };
+        self.propose_request(request, self.shared.config.within)
+            .await
+    }
+
     /// Commits a request whose id was made by [`Kvdb::next_request`]: a repeat of it, after an error, is applied once.
     ///
     /// # Errors

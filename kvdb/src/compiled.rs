@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use isthmus_catalog::Request;
+use isthmus_catalog::members::Step;
 use isthmus_engine::NodeId;
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ pub fn on_tokio<'a>(
     kvdb: &'a Kvdb,
     detour: &'a Detour,
     request: Request,
-) -> [BoxFuture<'a, ()>; 7] {
+    step: Step,
+) -> [BoxFuture<'a, ()>; 8] {
     let within = Duration::ZERO;
     let nothing = || (String::new(), 0, Default::default(), Default::default());
     let (name, id, domains, nodes) = nothing();
@@ -26,6 +28,7 @@ pub fn on_tokio<'a>(
         kvdb.confirm_within(within).map(drop).boxed(),
         kvdb.serve(NodeId(0), Bytes::new()).map(drop).boxed(),
         kvdb.form(name, id, domains, nodes, cause).map(drop).boxed(),
+        kvdb.take_step(step).boxed(),
         kvdb.stop().boxed(),
         detour.confirm(within).map(drop).boxed(),
     ]

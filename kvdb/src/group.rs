@@ -1,7 +1,7 @@
 //! The types with which openraft is used here.
 
-use isthmus_catalog::{Answer, Lineage, Request};
-use isthmus_engine::{Incarnation, NodeId};
+use isthmus_catalog::{Answer, Request, RequestId};
+use openraft::entry::RaftEntry;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::impls::{BoxedErrorSource, InlineBatch, ProgressResponder};
 use openraft::vote::RaftLeaderId;
@@ -10,35 +10,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::marker::PhantomData;
 
-use crate::machine::CatalogMachine;
 use crate::runtime::{Runtime, Tokio};
 
-/// A member of the Raft group: a node with one incarnation of its store (I12), in one generation of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct MemberId {
-    /// The node.
-    pub node: NodeId,
-    /// Of its store; other than the first generation, with the generation's id mixed in. Both are random, so that no member of one
-    /// generation is one of another: none can take what was meant for, or said by, what it was before.
-    pub incarnation: Incarnation,
-}
-
-impl MemberId {
-    /// The member that a store's incarnation is in the generation with this lineage.
-    #[must_use]
-    pub fn of(node: NodeId, incarnation: Incarnation, lineage: &Lineage) -> MemberId {
-        MemberId {
-            node,
-            incarnation: Incarnation(incarnation.0 ^ lineage.id()),
-        }
-    }
-}
-
-impl fmt::Display for MemberId {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}/{}", self.node, self.incarnation)
-    }
-}
+pub use isthmus_catalog::members::MemberId;
 
 /// A request as an entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +50,6 @@ impl<R: Runtime> RaftTypeConfig for Types<R> {
     type ErrorSource = BoxedErrorSource;
 }
 
-pub(crate) type Raft<R> = openraft::Raft<Types<R>, CatalogMachine<R>>;
 type Committed = <LeaderId<u64, MemberId> as RaftLeaderId>::Committed;
 pub(crate) type Vote = openraft::impls::Vote<LeaderId<u64, MemberId>>;
 pub(crate) type Entry = openraft::Entry<Committed, EntryPayload<Proposal, MemberId, EmptyNode>>;
@@ -85,6 +58,27 @@ pub(crate) type LogId = openraft::alias::LogIdOf<Types<Tokio>>;
 pub(crate) type Membership = openraft::alias::StoredMembershipOf<Types<Tokio>>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types<Tokio>>;
 pub(crate) type Snapshot = openraft::alias::SnapshotOf<Types<Tokio>, bytes::Bytes>;
+
+/// Names an entry in all pasts: a leader that went back may give the same log id to another request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EntryName {
+    pub id: LogId,
+    /// None where it is not known, or the entry is Raft's own.
+    pub request: Option<RequestId>,
+}
+
+impl EntryName {
+    pub(crate) fn of(entry: &Entry) -> EntryName {
+        let request = match &entry.payload {
+            EntryPayload::Normal(proposal) => Some(proposal.0.id),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        };
+        EntryName {
+            id: entry.log_id(),
+            request,
+        }
+    }
+}
 
 /// The codec's kinds of this crate.
 pub(crate) mod kind {

@@ -1,42 +1,23 @@
 //! What a node holds of kvdb.
 
-use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRecord, Level, NodeRecord, Request, RequestId,
-};
-use isthmus_engine::{DomainId, NodeId};
-use isthmus_journal::Disk;
-use openraft::{Config, EmptyNode, SnapshotPolicy};
+use isthmus_catalog::{Catalog, RequestId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::admission::Gate;
+use crate::assembly::Assembly;
 use crate::config::KvdbConfig;
 use crate::error::KvdbError;
-use crate::group::{MemberId, Raft};
+use crate::group::MemberId;
 use crate::log_store::LogStore;
-use crate::machine::{CatalogMachine, Observer};
-use crate::membership;
+use crate::machine::Raft;
 use crate::metrics::KvdbMetrics;
-use crate::network::Network;
 use crate::peers::Peers;
-use crate::roll_call::{self, Gate};
 use crate::runtime::{self, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
-use crate::serve::Assembly;
-use crate::storage::{DiskOwner, Storage};
+use crate::storage::Storage;
 use crate::watch::CatalogWatch;
-
-/// Entries in one message at most; bytes are bounded apart from that.
-const ENTRIES_MAX: u64 = 256;
-/// Entries that stay in the log behind a snapshot, for members that are a little late.
-const ENTRIES_KEPT: u64 = 64;
-/// A member that is further behind gets a snapshot.
-const ENTRIES_BEHIND_MAX: u64 = 5000;
-/// How long installing a snapshot may take.
-const INSTALL_MS_MAX: u64 = 30_000;
 
 /// kvdb on this node. Clones are the same one.
 pub struct Kvdb<R: Runtime = Tokio> {
@@ -58,9 +39,9 @@ pub(crate) struct Shared<R: Runtime> {
     pub(crate) log: LogStore<R>,
     pub(crate) assembly: Mutex<Option<Assembly>>,
     pub(crate) gate: Mutex<Gate<R>>,
-    storage: Storage<R>,
-    published: WatchReceiverOf<R, Arc<Catalog>>,
-    requests: AtomicU64,
+    pub(crate) storage: Storage<R>,
+    pub(crate) published: WatchReceiverOf<R, Arc<Catalog>>,
+    pub(crate) requests: AtomicU64,
 }
 
 impl<R: Runtime> Drop for Shared<R> {
@@ -77,145 +58,7 @@ impl<R: Runtime> Drop for Shared<R> {
     }
 }
 
-impl Kvdb {
-    /// Starts kvdb on a store that [`crate::format`] has made. Needs a running tokio runtime. The disk is kvdb's own: it
-    /// moves to a thread that does nothing else.
-    ///
-    /// # Errors
-    /// `Store`, when the store is not there, damaged, or can't be read; `Stopped`, when Raft can't start.
-    pub fn start<D: Disk + Send + 'static>(
-        config: KvdbConfig,
-        disk: D,
-        peers: Arc<dyn Peers>,
-    ) -> impl Future<Output = Result<Kvdb, KvdbError>> + Send {
-        let own = |owner: DiskOwner<Tokio>| owner.start_thread(disk);
-        Kvdb::start_on_tokio(config, Box::new(own), peers)
-    }
-
-    /// Not generic, so that Raft on tokio is compiled here, and not in every crate that starts it.
-    fn start_on_tokio(
-        config: KvdbConfig,
-        own: Own<Tokio>,
-        peers: Arc<dyn Peers>,
-    ) -> BoxFuture<Result<Kvdb, KvdbError>> {
-        Box::pin(Kvdb::start_with(config, own, peers, Box::new(|_, _| {})))
-    }
-}
-
-/// What begins the owner of a disk.
-pub type Own<R> = Box<dyn FnOnce(DiskOwner<R>) -> io::Result<()> + Send>;
-
-type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
-
 impl<R: Runtime> Kvdb<R> {
-    /// Starts kvdb on any runtime: `own` sees to it that the disk's owner runs, on a thread or in a task. `observe` is told of all
-    /// that is applied.
-    ///
-    /// # Errors
-    /// As [`Kvdb::start`].
-    pub async fn start_with(
-        config: KvdbConfig,
-        own: Own<R>,
-        peers: Arc<dyn Peers>,
-        observe: Observer,
-    ) -> Result<Kvdb<R>, KvdbError> {
-        let (storage, mut recovered) = Storage::start(config.folder.clone(), own).await?;
-        let (publisher, published) = runtime::watch::<R, _>(Arc::new(Catalog::default()));
-        let snapshot = recovered.snapshot.take();
-        let machine = CatalogMachine::new(snapshot, storage.clone(), publisher, observe)?;
-        let log = LogStore::new(recovered, storage.clone());
-        let member = config.member();
-        let raft_config =
-            raft_config(&config).map_err(|error| KvdbError::Store(error.to_string()))?;
-        let network = Network {
-            peers: peers.clone(),
-        };
-        let started = Raft::new(member, Arc::new(raft_config), network, log.clone(), machine).await;
-        let raft = started.map_err(|error| KvdbError::Stopped(error.to_string()))?;
-        let calls_the_roll = published.borrow_watched().level > Level::FIRST;
-        raft.runtime_config().elect(!calls_the_roll);
-        let shared = Arc::new(Shared {
-            gate: Mutex::new(Gate::new(calls_the_roll)),
-            config,
-            raft,
-            peers,
-            log,
-            assembly: Mutex::new(None),
-            storage,
-            published,
-            requests: AtomicU64::new(0),
-        });
-        // They end with Raft.
-        runtime::spawn::<R>(membership::converge(Arc::downgrade(&shared)));
-        runtime::spawn::<R>(Box::pin(roll_call::attend(Arc::downgrade(&shared))));
-        Ok(Kvdb { shared })
-    }
-
-    /// Whether this node belongs to a Raft group, of which it may be the first and only member.
-    ///
-    /// # Errors
-    /// `Stopped`.
-    pub async fn is_initialized(&self) -> Result<bool, KvdbError> {
-        self.shared
-            .raft
-            .is_initialized()
-            .await
-            .map_err(|error| KvdbError::Stopped(error.to_string()))
-    }
-
-    /// Forms the cluster, with this node as its first voter; other nodes become members as they register. Exactly one node of
-    /// a new cluster may do this. Repeating it on that node is fine.
-    ///
-    /// # Errors
-    /// Those of [`Kvdb::propose`]; a cluster with another id is an answer.
-    pub async fn form(
-        &self,
-        cluster_name: String,
-        cluster_id: u64,
-        domains: BTreeMap<DomainId, DomainRecord>,
-        nodes: BTreeMap<NodeId, NodeRecord>,
-        cause: Cause,
-    ) -> Result<Answer, KvdbError> {
-        if !self.is_initialized().await? {
-            let members = BTreeMap::from([(self.member(), EmptyNode::new())]);
-            let begun = self.shared.raft.initialize(members).await;
-            begun.map_err(|error| KvdbError::Stopped(error.to_string()))?;
-        }
-        let domains = domains.into_iter().collect();
-        let nodes = nodes.into_iter().collect();
-        let command = match self.shared.config.forms_at {
-            Level::FIRST => Command::Form {
-                cluster_name,
-                cluster_id,
-                domains,
-                nodes,
-            },
-            level => Command::FormAt {
-                level,
-                cluster_name,
-                cluster_id,
-                domains,
-                nodes,
-            },
-        };
-        self.propose(command, cause).await
-    }
-
-    /// Commits a command, and returns how the catalog answered. Tries, also over other nodes, for [`KvdbConfig::within`];
-    /// the command is applied at most once.
-    ///
-    /// # Errors
-    /// `Unavailable`, when that was not long enough: the command may have been applied, or may be later.
-    pub async fn propose(&self, command: Command, cause: Cause) -> Result<Answer, KvdbError> {
-        let request = Request {
-            id: self.next_request(),
-            cause,
-            command,
-        };
-        self.propose_request(request, self.shared.config.within)
-            .await
-    }
-
     /// A new request id, for [`Kvdb::propose_request`].
     pub fn next_request(&self) -> RequestId {
         let number = self.shared.requests.fetch_add(1, Ordering::Relaxed);
@@ -304,34 +147,4 @@ impl<R: Runtime> Shared<R> {
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         self.published.borrow_watched().clone()
     }
-
-    pub(crate) fn published(&self) -> WatchReceiverOf<R, Arc<Catalog>> {
-        self.published.clone()
-    }
-}
-
-fn raft_config(config: &KvdbConfig) -> Result<Config, openraft::ConfigError> {
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let raft = Config {
-        cluster_name: "isthmus".to_owned(),
-        heartbeat_interval: ms(config.heartbeat),
-        // openraft adds a time between these two to the longer one: nobody votes for another leader before that is over.
-        election_timeout_min: ms(config.election_timeout / 2),
-        election_timeout_max: ms(config.election_timeout),
-        install_snapshot_timeout: INSTALL_MS_MAX,
-        max_payload_entries: ENTRIES_MAX,
-        replication_lag_threshold: ENTRIES_BEHIND_MAX,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_entries),
-        max_in_snapshot_log_to_keep: ENTRIES_KEPT,
-        enable_pre_vote: Some(true),
-        // A leader sends entries on while its own disk still writes them, and a crash may lose them there. Leading on in the same
-        // term it would give their places to others, which members that hold the first ones could not tell from these.
-        enable_leader_restore: Some(false),
-        // The roll call switches it on.
-        enable_elect: false,
-        // A member that went back gets the log again.
-        allow_log_reversion: Some(true),
-        ..Config::default()
-    };
-    raft.validate()
 }

@@ -7,20 +7,32 @@
 //!   back as another member, which has given no vote yet. Messages name the member that they are for.
 //! * Vote and log are records of a journal of kvdb's own. One thread owns the disk: nothing is synced on a thread of the
 //!   runtime. The applied catalog is in memory; its snapshots are files, and the log is purged only up to a durable one.
-//! * Who votes follows the catalog ([`isthmus_catalog::Catalog::voters`]): the leader converges to it all the time.
+//! * kvdb does not choose its members. It tells how the group stands ([`Kvdb::roster`]), and does what a controller has decided
+//!   ([`Kvdb::take_step`]).
 //!
-//! Reading order: [`peers`] (the seam to the network), [`handle`], `ask` (how a command reaches the leader), `detour` (how news comes
-//! while it can't be reached), `serve`,
-//! `membership`, `roll_call` (whether this member may take part), `succession` (the leader's process is gone), then what openraft asks for: `group` (its types), `network`, `log_store`, `machine`, and below these
-//! `storage`: `records`, `retained`, `writer`, `snapshots`. [`decoders`] is the way in for tests that feed them anything.
+//! The layers, each of which uses only those after it:
+//!
+//! 1. `start`; `serve` (what peers are answered).
+//! 2. `roll_call` (whether this member may take part), `succession` (the leader's process is gone), `detour` (how news comes while the
+//!    leader can't be reached), `membership`, `compaction`.
+//! 3. `ask` (how a command reaches the leader); `gate` (what is let through before the roll call is over).
+//! 4. [`handle`], and the state that it holds: `admission`, `assembly`.
+//! 5. What openraft asks for: `network`, `log_store`, `machine`.
+//! 6. `wire` and [`peers`] (the seam to the network); `storage`; `group` (openraft's types).
+//!
+//! [`decoders`] is the way in for tests that feed them anything.
 
+mod admission;
 mod ask;
+mod assembly;
+mod compaction;
 #[cfg(not(test))]
 mod compiled;
 mod config;
 pub mod decoders;
 mod detour;
 mod error;
+mod gate;
 mod group;
 pub mod handle;
 mod log_store;
@@ -32,11 +44,13 @@ pub mod peers;
 mod roll_call;
 mod runtime;
 mod serve;
+mod start;
 mod storage;
 mod succession;
 mod watch;
 mod wire;
 
+pub use admission::Admission;
 #[cfg(not(test))]
 #[doc(hidden)]
 pub use compiled::on_tokio;
@@ -44,12 +58,12 @@ pub use config::KvdbConfig;
 pub use detour::{Bypass, Detour};
 pub use error::KvdbError;
 pub use group::MemberId;
-pub use handle::{Kvdb, Own};
+pub use handle::Kvdb;
 pub use machine::Observer;
 pub use metrics::KvdbMetrics;
 pub use peers::Peers;
-pub use roll_call::Admission;
 pub use runtime::{Runtime, Tokio};
+pub use start::{Own, Upkeep};
 pub use storage::{AwaitedDisk, DiskOwner, force, format, format_with};
 pub use watch::CatalogWatch;
 pub use wire::{GivenVote, given_vote};

@@ -1,23 +1,28 @@
 //! openraft's log and vote: in memory back to the last purge for reading, in the journal for keeping.
 
 use bytes::Bytes;
-use isthmus_catalog::{RequestId, codec};
+use futures_util::task::AtomicWaker;
+use isthmus_catalog::codec;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
+use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::future::poll_fn;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::task::Poll;
 
-use crate::group::{Entry, LogId, Types, Vote, kind};
+use crate::group::{Entry, EntryName, LogId, Types, Vote, kind};
 use crate::runtime::Runtime;
 use crate::storage::{Flushed, Record, Recovered, Storage};
 use crate::wire::ENTRIES_BYTES_MAX;
 
+/// Bytes of log after which a snapshot is made, however few its entries are.
+const BYTES_MAX: usize = 8 << 20;
 /// How far the log grows while no snapshot can be written. The journal recycles only while the log fills less than a quarter of it.
 const BYTES_WITHOUT_SNAPSHOT_MAX: usize = 10 << 20;
 
@@ -31,30 +36,11 @@ struct Memory {
     entries: BTreeMap<u64, (Entry, usize)>,
 }
 
-/// Names an entry in all pasts: a leader that went back may give the same log id to another request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct EntryName {
-    pub id: LogId,
-    /// None where it is not known, or the entry is Raft's own.
-    pub request: Option<RequestId>,
-}
-
-impl EntryName {
-    pub(crate) fn of(entry: &Entry) -> EntryName {
-        let request = match &entry.payload {
-            EntryPayload::Normal(proposal) => Some(proposal.0.id),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
-        };
-        EntryName {
-            id: entry.log_id(),
-            request,
-        }
-    }
-}
-
 /// The log. Clones read and write the same one.
 pub(crate) struct LogStore<R: Runtime> {
     memory: Arc<Mutex<Memory>>,
+    /// Who waits in [`LogStore::until_large`].
+    large: Arc<AtomicWaker>,
     storage: Storage<R>,
 }
 
@@ -62,6 +48,7 @@ impl<R: Runtime> Clone for LogStore<R> {
     fn clone(&self) -> LogStore<R> {
         LogStore {
             memory: Arc::clone(&self.memory),
+            large: Arc::clone(&self.large),
             storage: self.storage.clone(),
         }
     }
@@ -82,6 +69,7 @@ impl<R: Runtime> LogStore<R> {
         };
         LogStore {
             memory: Arc::new(Mutex::new(memory)),
+            large: Arc::default(),
             storage,
         }
     }
@@ -113,6 +101,18 @@ impl<R: Runtime> LogStore<R> {
                 (memory.purged).is_some_and(|last| name.id <= last && name.id.index <= last.index)
             }
         }
+    }
+
+    /// Returns once the log has so many bytes that a snapshot is due. For one caller at a time.
+    pub(crate) async fn until_large(&self) {
+        poll_fn(|context| {
+            self.large.register(context.waker());
+            match self.bytes() > BYTES_MAX {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
+        .await;
     }
 
     /// Bytes of all entries in the log.
@@ -252,6 +252,9 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
                     entry: bytes,
                 });
             }
+        }
+        if self.bytes() > BYTES_MAX {
+            self.large.wake();
         }
         self.storage.append(records, Flushed::Raft(callback)).await
     }

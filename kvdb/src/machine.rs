@@ -21,6 +21,8 @@ const ENTRIES_AT_ONCE: usize = 256;
 /// catalog with it. Simulations check histories by it.
 pub type Observer = Box<dyn FnMut(u64, &Catalog) + Send + Sync>;
 
+pub(crate) type Raft<R> = openraft::Raft<Types<R>, CatalogMachine<R>>;
+
 /// The applied catalog.
 pub struct CatalogMachine<R: Runtime> {
     catalog: Arc<Catalog>,

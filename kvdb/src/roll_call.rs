@@ -7,13 +7,9 @@
 //!               └── the leader lacks what is committed here ──▶ Outvoted
 //! ```
 //!
-//! Reading order: `tally` (what is asked, and what follows from the answers), `gate` (what is let through meanwhile), `rounds` (who asks when).
+//! Reading order: `tally` (what follows from the answers), `rounds` (who asks when). What is let through meanwhile is in `crate::gate`.
 
-mod gate;
 mod rounds;
 mod tally;
 
-pub use gate::Admission;
-pub(crate) use gate::Gate;
 pub(crate) use rounds::attend;
-pub(crate) use tally::{Call, Presence};

@@ -2,26 +2,14 @@
 
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
-use isthmus_catalog::codec::{ENVELOPE_BYTES, PAYLOAD_BYTES_MAX};
 use isthmus_engine::NodeId;
 use std::time::Duration;
 
-use crate::group::{MemberId, Snapshot, SnapshotMeta, Vote};
+use crate::assembly::assemble;
+use crate::group::{MemberId, Snapshot};
 use crate::handle::{Kvdb, Shared};
 use crate::runtime::{Runtime, WatchReceiver as _};
 use crate::wire::{self, Message, Protocol, Reply, SnapshotChunk};
-
-/// Bytes of a snapshot at most.
-const SNAPSHOT_BYTES_MAX: u64 = (ENVELOPE_BYTES + PAYLOAD_BYTES_MAX) as u64;
-
-/// A snapshot on its way. At most one: a node follows one leader.
-pub(crate) struct Assembly {
-    from: NodeId,
-    vote: Vote,
-    meta: SnapshotMeta,
-    total_bytes: u64,
-    data: Vec<u8>,
-}
 
 impl<R: Runtime> Kvdb<R> {
     /// Answers what node `from` has asked by [`crate::Peers::call`]. Any bytes get an answer, in bounded time.
@@ -100,7 +88,7 @@ impl<R: Runtime> Shared<R> {
     }
 
     async fn take_chunk(&self, from: NodeId, chunk: SnapshotChunk) -> Reply<R> {
-        let assembled = match self.assemble(from, chunk) {
+        let assembled = match assemble(&mut self.assembly.lock(), from, chunk) {
             Ok(None) => return Reply::NextChunk,
             Ok(Some(assembled)) => assembled,
             Err(reason) => return Reply::Failed(reason.to_owned()),
@@ -125,51 +113,5 @@ impl<R: Runtime> Shared<R> {
             .install_full_snapshot(assembled.vote, snapshot)
             .await;
         installed.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Snapshot)
-    }
-
-    /// Adds a chunk; returns the whole when this was the last one.
-    fn assemble(
-        &self,
-        from: NodeId,
-        chunk: SnapshotChunk,
-    ) -> Result<Option<Assembly>, &'static str> {
-        let mut assembly = self.assembly.lock();
-        if chunk.total_bytes > SNAPSHOT_BYTES_MAX {
-            return Err("the snapshot is too large");
-        }
-        if chunk.offset == 0 {
-            let SnapshotChunk {
-                vote,
-                meta,
-                total_bytes,
-                ..
-            } = &chunk;
-            *assembly = Some(Assembly {
-                from,
-                vote: *vote,
-                meta: meta.clone(),
-                total_bytes: *total_bytes,
-                data: Vec::new(),
-            });
-        }
-        let begun = assembly.as_mut().filter(|begun| {
-            begun.from == from
-                && begun.vote == chunk.vote
-                && begun.meta == chunk.meta
-                && begun.total_bytes == chunk.total_bytes
-        });
-        let begun = begun.ok_or("another snapshot is on its way")?;
-        let is_next = begun.data.len() as u64 == chunk.offset;
-        let fits = begun.data.len() as u64 + chunk.data.len() as u64 <= begun.total_bytes;
-        if !is_next || !fits || chunk.data.is_empty() {
-            *assembly = None;
-            return Err("a piece of the snapshot is missing");
-        }
-        begun.data.extend_from_slice(&chunk.data);
-        if (begun.data.len() as u64) < begun.total_bytes {
-            Ok(None)
-        } else {
-            Ok(assembly.take())
-        }
     }
 }

@@ -8,15 +8,15 @@
 //! Raft lets anybody stand at any time: nothing but time rests on this.
 
 use isthmus_catalog::Catalog;
+use isthmus_catalog::members::is_witness;
 use isthmus_engine::NodeId;
 use openraft::raft::TransferLeaderRequest;
 use std::time::Duration;
 
+use crate::admission::Admission;
 use crate::group::{MemberId, Vote};
 use crate::handle::Kvdb;
-use crate::membership::is_witness;
 use crate::metrics::{RaftMetrics, members};
-use crate::roll_call::Admission;
 use crate::runtime::{self, Runtime, WatchReceiver as _};
 
 /// How often a voter stands. The others may hear a moment later that the leader is gone, and say no before.

@@ -2,9 +2,10 @@
 
 use isthmus_catalog::Catalog;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::error::KvdbError;
-use crate::runtime::{Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
+use crate::runtime::{self, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
 
 /// Shows each new state of the applied catalog; states that come fast may be skipped, the last one never is.
 pub struct CatalogWatch<R: Runtime = Tokio>(pub(crate) WatchReceiverOf<R, Arc<Catalog>>);
@@ -22,5 +23,14 @@ impl<R: Runtime> CatalogWatch<R> {
     pub async fn changed(&mut self) -> Result<(), KvdbError> {
         let stopped = |_| KvdbError::Stopped("it was told to".to_owned());
         self.0.changed().await.map_err(stopped)
+    }
+
+    /// The same, but returns after `within` at the latest.
+    ///
+    /// # Errors
+    /// `Stopped`.
+    pub async fn changed_or_after(&mut self, within: Duration) -> Result<(), KvdbError> {
+        let changed = runtime::timeout::<R, _>(within, self.changed()).await;
+        changed.unwrap_or(Ok(()))
     }
 }

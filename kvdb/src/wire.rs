@@ -9,10 +9,10 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
-use crate::group::{MemberId, SnapshotMeta, Types, Vote, kind};
+use crate::group::{EntryName, LogId, MemberId, SnapshotMeta, Types, Vote, kind};
 use crate::peers::CALL_BYTES_MAX;
-use crate::roll_call::{Call, Presence};
 use crate::runtime::{Runtime, Tokio};
 
 /// Bytes of a snapshot in one message.
@@ -45,6 +45,37 @@ pub(crate) struct SnapshotChunk {
     pub total_bytes: u64,
     pub offset: u64,
     pub data: Vec<u8>,
+}
+
+/// The roll call: what do you hold?
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Call {
+    /// The id of the caller's generation.
+    pub generation: u64,
+    pub member: MemberId,
+    /// A random number of the caller's process.
+    pub process: u64,
+    pub committed: Option<EntryName>,
+}
+
+/// What a member holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Presence {
+    /// A random number of its process.
+    pub process: u64,
+    /// Whether that process ran beside an earlier one of the caller: they were not restored together.
+    pub outlived_caller: bool,
+    pub vote: Vote,
+    pub last: Option<LogId>,
+    pub committed: Option<LogId>,
+    /// Who votes by its log: two sets while that changes.
+    pub voters: Vec<BTreeSet<NodeId>>,
+    /// Whether a majority has confirmed since the call that it leads.
+    pub leads: bool,
+    /// Whether its log holds what the caller has committed.
+    pub holds_callers: bool,
+    /// What the caller had confirmed to it as its leader.
+    pub caller_confirmed: Option<LogId>,
 }
 
 /// For the leader.

@@ -11,9 +11,10 @@ use crate::clock::now_ms;
 use crate::pages::Span;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_catalog::Catalog;
+use isthmus_catalog::members::Step;
 use isthmus_control::agenda::PAUSE_MAX;
 use isthmus_control::{Agenda, Detail, Reports, Settings, Topic, Turn, View};
-use isthmus_engine::NodeId;
+use isthmus_kvdb::Kvdb;
 use proposer::Proposer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,11 +26,13 @@ enum Progress {
     Seen(Turn, Arc<Catalog>, Reports),
     Unconfirmed(Turn),
     Proposed(Turn),
+    Stepped(Turn),
 }
 
 /// Runs until it is dropped. `client` is a random number of this process, used for nothing else.
 pub async fn run<A: ClusterAccess>(
     cluster: Arc<A>,
+    kvdb: Kvdb,
     settings: Settings,
     client: u64,
     waiting: UpdatesWaiting,
@@ -38,14 +41,22 @@ pub async fn run<A: ClusterAccess>(
     let mut tasks = JoinSet::new();
     let mut leading: Option<Agenda> = None;
     let mut pause = PAUSE_MAX;
+    let mut news = kvdb.watch();
+    // A step may outlast the agenda that it came from.
+    let mut is_stepping = false;
     loop {
         let progress = tokio::select! {
             // No task is cancelled, and a panic ends the process.
             Some(joined) = tasks.join_next() => joined.ok(),
+            Ok(()) = news.changed() => {
+                leading.iter_mut().for_each(Agenda::note_news);
+                None
+            }
             () = sleep(pause) => None,
         };
-        let kvdb = cluster.kvdb();
-        if kvdb.leader != Some(cluster.this_node().0) {
+        is_stepping &= !matches!(progress, Some(Progress::Stepped(_)));
+        let metrics = kvdb.metrics();
+        if metrics.leader != Some(cluster.this_node()) {
             (leading, pause) = (None, PAUSE_MAX);
             waiting.set(&BTreeMap::new());
             continue;
@@ -55,7 +66,8 @@ pub async fn run<A: ClusterAccess>(
             Some(Progress::Seen(turn, catalog, reports)) => {
                 let view = View {
                     catalog: &catalog,
-                    voters: &kvdb.voters.into_iter().map(NodeId).collect(),
+                    voters: &metrics.voters,
+                    roster: None,
                     reports: &reports,
                     now: clock::now(),
                     now_ms: now_ms(),
@@ -76,20 +88,38 @@ pub async fn run<A: ClusterAccess>(
                 agenda.doubt(turn.topic);
                 agenda.end(turn);
             }
-            Some(Progress::Proposed(turn)) => agenda.end(turn),
+            Some(Progress::Proposed(turn) | Progress::Stepped(turn)) => agenda.end(turn),
             None => {}
         }
         for turn in agenda.begin(&cluster.local(), clock::now()) {
-            tasks.spawn(see(Arc::clone(&cluster), turn));
+            if turn.detail > Detail::Roster {
+                tasks.spawn(see(Arc::clone(&cluster), turn));
+            } else if !is_stepping && let Some(step) = next_step(agenda, turn, &kvdb) {
+                is_stepping = true;
+                let kvdb = kvdb.clone();
+                tasks.spawn(async move {
+                    kvdb.take_step(step).await;
+                    Progress::Stepped(turn)
+                });
+            } else {
+                agenda.end(turn);
+            }
         }
         waiting.set(agenda.waits(Topic::Domains));
         pause = agenda.pause(clock::now());
     }
 }
 
+/// A look that needs only what this node's kvdb knows.
+fn next_step(agenda: &mut Agenda, turn: Turn, kvdb: &Kvdb) -> Option<Step> {
+    let (catalog, roster) = (kvdb.catalog(), kvdb.roster()?);
+    let view = View::of_roster(&catalog, &roster, clock::now());
+    agenda.look(turn, &view).step
+}
+
 async fn see<A: ClusterAccess>(cluster: Arc<A>, turn: Turn) -> Progress {
     let span = match turn.detail {
-        Detail::Nodes => Span::NONE,
+        Detail::Roster | Detail::Nodes => Span::NONE,
         Detail::Replicas => Span::ALL,
     };
     let (catalog, observations) =

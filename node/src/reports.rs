@@ -48,6 +48,7 @@ fn replica(said: &VolumeRuntime) -> ReplicaReport {
         committed: Seq(said.committed_seq),
         may_serve: said.may_serve,
         welcomed: said.welcomed,
+        is_whole: said.whole,
         is_broken: matches!(said.role, VolumeRole::Unable | VolumeRole::Stopped),
         has_fault: said.disk.fault.is_some(),
     }

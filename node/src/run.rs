@@ -202,6 +202,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         "the loop of the controllers",
         control::run(
             cluster,
+            kvdb.clone(),
             control_settings(config),
             random::number()?,
             waiting,

@@ -33,6 +33,7 @@ fn acts(agenda: &mut Agenda, turn: Turn, catalog: &Catalog, nodes: &[u32], secon
     let view = View {
         catalog,
         voters: &[NodeId(2)].into(),
+        roster: None,
         reports: &reports(nodes),
         now: at(second),
         now_ms: 0,
@@ -102,4 +103,22 @@ fn a_node_that_was_not_asked_for_its_replicas_proves_no_fence() {
     assert!(!acts(&mut agenda, turn, &confirmed, &[1, 2, 3], 0));
     let turn = begin(&mut agenda, Topic::Domains, &confirmed, 1).unwrap();
     assert!(acts(&mut agenda, turn, &confirmed, &[1, 2, 3], 1));
+}
+
+#[test]
+fn news_makes_the_members_due_at_once_also_if_it_comes_during_their_turn() {
+    let (mut agenda, catalog) = (agenda(), formed());
+    for turn in agenda.begin(&catalog, at(0)) {
+        agenda.end(turn);
+    }
+    agenda.note_news();
+    let [turn] = agenda.begin(&catalog, at(0)).try_into().unwrap();
+    assert_eq!((turn.topic, turn.detail), (Topic::Members, Detail::Roster));
+    agenda.note_news();
+    assert_eq!(agenda.begin(&catalog, at(0)), [], "one step at a time");
+    acts(&mut agenda, turn, &catalog, &[], 0);
+    assert_eq!(agenda.pause(at(0)), Duration::ZERO);
+    let turn = begin(&mut agenda, Topic::Members, &catalog, 0).unwrap();
+    agenda.end(turn);
+    assert_eq!(agenda.begin(&catalog, at(0)), []);
 }

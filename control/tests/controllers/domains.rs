@@ -92,6 +92,7 @@ fn step(
         &View {
             catalog,
             voters: &voters,
+            roster: None,
             reports: seen,
             now: START + after,
             now_ms: 1_795_341_840_000 + u64::try_from(after.as_millis()).unwrap(),

@@ -101,6 +101,7 @@ impl World {
         let view = View {
             catalog: &self.catalog,
             voters: &self.voters,
+            roster: None,
             reports: &self.seen,
             now: START + after,
             now_ms: 0,

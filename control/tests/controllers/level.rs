@@ -37,6 +37,7 @@ fn the_level_rises_by_itself_when_all_nodes_have_run_the_new_version_for_a_day()
         let view = View {
             catalog: &catalog,
             voters: &[].into(),
+            roster: None,
             reports,
             now: Time(0),
             now_ms: 0,

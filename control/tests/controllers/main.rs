@@ -7,3 +7,4 @@ mod cluster;
 mod domains;
 mod failover;
 mod level;
+mod places;

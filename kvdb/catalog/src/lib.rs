@@ -13,6 +13,7 @@ pub mod command;
 pub mod difference;
 pub mod evidence;
 pub mod level;
+pub mod members;
 pub mod plan;
 pub mod record;
 pub mod volumes;

@@ -7,14 +7,13 @@ use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 use std::sync::Weak;
 
-use super::gate::Admission;
-use super::tally::{Call, Presence, Tally};
-use crate::group::MemberId;
+use super::tally::Tally;
+use crate::admission::Admission;
+use crate::group::{EntryName, MemberId};
 use crate::handle::{Kvdb, Shared};
-use crate::log_store::EntryName;
 use crate::metrics::members;
 use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
-use crate::wire::{self, Message, Reply};
+use crate::wire::{self, Call, Message, Presence, Reply};
 
 /// What is carried from round to round.
 struct Rounds<R: Runtime> {

@@ -1,42 +1,10 @@
-//! The roll call's question, its answers, and what follows from them.
+//! What follows from the answers to a roll call.
 
 use isthmus_engine::NodeId;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::group::{LogId, MemberId, Vote};
-use crate::log_store::EntryName;
-
-/// What do you hold?
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Call {
-    /// The id of the caller's generation.
-    pub generation: u64,
-    pub member: MemberId,
-    /// A random number of the caller's process.
-    pub process: u64,
-    pub committed: Option<EntryName>,
-}
-
-/// What a member holds.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Presence {
-    /// A random number of its process.
-    pub process: u64,
-    /// Whether that process ran beside an earlier one of the caller: they were not restored together.
-    pub outlived_caller: bool,
-    pub vote: Vote,
-    pub last: Option<LogId>,
-    pub committed: Option<LogId>,
-    /// Who votes by its log: two sets while that changes.
-    pub voters: Vec<BTreeSet<NodeId>>,
-    /// Whether a majority has confirmed since the call that it leads.
-    pub leads: bool,
-    /// Whether its log holds what the caller has committed.
-    pub holds_callers: bool,
-    /// What the caller had confirmed to it as its leader.
-    pub caller_confirmed: Option<LogId>,
-}
+use crate::group::LogId;
+use crate::wire::Presence;
 
 impl Presence {
     fn counts_as_voter(&self, node: NodeId) -> bool {

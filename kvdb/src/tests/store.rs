@@ -8,7 +8,6 @@ use crate::runtime::{self, Tokio};
 use crate::storage::{Flushed, Record, Recovered, Storage};
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, codec};
-use isthmus_engine::{Incarnation, NodeId};
 use isthmus_simulated_disk::SharedDisk;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
@@ -16,15 +15,6 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{RaftLogReader, RaftSnapshotBuilder, StorageError};
 use std::sync::Arc;
 use std::time::Duration;
-
-impl From<u64> for MemberId {
-    fn from(number: u64) -> MemberId {
-        MemberId {
-            node: NodeId(number as u32),
-            incarnation: Incarnation(number),
-        }
-    }
-}
 
 fn formatted(seed: u64) -> SharedDisk {
     let mut disk = SharedDisk::new(seed);

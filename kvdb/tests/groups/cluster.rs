@@ -5,7 +5,8 @@ use isthmus_catalog::{
     Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Lineage, NodeRecord,
     Request, RequestId,
 };
-use isthmus_engine::{DomainId, Incarnation, NodeId};
+use isthmus_control::{BareAgenda, members};
+use isthmus_engine::{DomainId, Incarnation, NodeId, Time};
 use isthmus_journal::Disk;
 use isthmus_kvdb::peers::PeerAnswer;
 use isthmus_kvdb::{Kvdb, KvdbConfig, KvdbMetrics, Peers};
@@ -14,7 +15,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub(super) const WITHIN: Duration = Duration::from_secs(20);
 
@@ -23,6 +24,21 @@ pub(super) fn formatted(seed: u64) -> SharedDisk {
     let mut disk = SharedDisk::new(seed);
     isthmus_kvdb::format(&mut disk, "raft", seed).unwrap();
     disk
+}
+
+/// Runs the controller of kvdb's members until kvdb stops.
+async fn control_members(kvdb: Kvdb) {
+    let (mut agenda, mut news) = (BareAgenda::default(), kvdb.watch());
+    let begun = Instant::now();
+    loop {
+        let now = Time(0) + begun.elapsed();
+        if let Some(step) = agenda.turn(&news.newest(), kvdb.roster(), now) {
+            kvdb.take_step(step).await;
+        }
+        if news.changed_or_after(members::PERIOD).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Who runs, and which ways are cut.
@@ -178,6 +194,7 @@ impl Cluster {
             wires: self.wires.clone(),
         };
         let kvdb = Kvdb::start(config, disk, Arc::new(peers)).await.unwrap();
+        tokio::spawn(control_members(kvdb.clone()));
         self.wires.lock().running.insert(node, kvdb);
     }
 
@@ -250,6 +267,14 @@ impl Cluster {
         for segment in 0..8 {
             self.disks[&node].fail_writes(&format!("raft/journal/segment-{segment:04}"));
         }
+    }
+
+    pub(super) fn has_snapshot(&self, node: NodeId) -> bool {
+        (0..2).any(|file| {
+            self.disks[&node]
+                .dump(&format!("raft/snapshot-{file}"))
+                .is_some()
+        })
     }
 
     pub(super) fn crash_disk(&self, node: NodeId) {

@@ -353,6 +353,18 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_large_entries_bring_a_snapshot_at_every_member() {
+    let cluster = Cluster::formed().await;
+    let all_have_one = || NODES.into_iter().all(|node| cluster.has_snapshot(node));
+    assert!(!all_have_one());
+    let (kvdb, large) = (cluster.kvdb(NodeId(1)), create(&"v".repeat(200 << 10)));
+    for _ in (0..200).take_while(|_| !all_have_one()) {
+        kvdb.propose(large.clone(), cause()).await.unwrap();
+    }
+    assert!(all_have_one());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_that_talk_nonsense_get_an_answer() {
     let cluster = Cluster::formed().await;
     let kvdb = cluster.kvdb(NodeId(1));

@@ -1,7 +1,7 @@
 //! Handlers that say which nodes hold a volume, and which nodes there are: a second replica in a site, a node that is replaced, and one that is
 //! off by an operator's word.
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN, reports};
 use crate::api::changes::{earlier, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
@@ -11,7 +11,6 @@ use crate::api::places::node_named;
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
 use crate::api::{input, links, room};
-use crate::reports::can_serve;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -19,6 +18,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use isthmus_api::{AddReplica, ApiError, FenceNode, LinkAction, NodeFenced, NodeRemoved};
 use isthmus_catalog::{Answer, Command};
+use isthmus_control::places::removal;
 use std::sync::Arc;
 
 /// POST /v1/volumes/{name}/replicas
@@ -63,16 +63,8 @@ pub async fn remove_replica<A: ClusterAccess>(
     let (volume, _) = volume_named(&catalog, &name)?;
     let node = node_named(&catalog, &node)?;
     let facts = reads::facts(api.cluster.as_ref()).await;
-    let mut answering = facts.answering();
-    answering.retain(|node| {
-        let runtime = facts.runtime(*node, volume);
-        runtime.is_some_and(|runtime| runtime.whole && can_serve(runtime))
-    });
-    let command = Command::RemoveReplica {
-        volume,
-        node,
-        answering,
-    };
+    let reports = reports(&facts.catalog, &facts.observations);
+    let command = removal(&facts.catalog, &reports, volume, node);
     propose(&api, id, cause, command).await?;
     shown(&api, &name).await
 }

@@ -78,6 +78,7 @@ impl Simulation {
             let view = View {
                 catalog,
                 voters: &leader.voters(catalog, &reports),
+                roster: None,
                 reports: &reports,
                 now: leader.now,
                 now_ms: self.schedule.now() / MILLISECOND,
@@ -96,14 +97,16 @@ impl Simulation {
 
     fn begin_to_lead(&mut self, leader: &Leader) -> Control {
         self.checkers.failing_over.begins_anew();
+        let settings = Settings {
+            lease: self.lease_of(leader.member),
+            policy: self.policy(),
+            move_time_max: MOVE_TIME_MAX,
+        };
         Control {
             member: leader.member,
             life: leader.life,
-            agenda: Agenda::new(Settings {
-                lease: self.lease_of(leader.member),
-                policy: self.policy(),
-                move_time_max: MOVE_TIME_MAX,
-            }),
+            // The members have their turns in the group's processes, which also run without a cluster.
+            agenda: Agenda::of(settings, |topic| topic != Topic::Members),
             commands: BTreeMap::new(),
         }
     }

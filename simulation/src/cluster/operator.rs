@@ -1,11 +1,13 @@
 //! The operator, who deactivates and activates sites at any time, also the wrong one, also against what was asked just before.
 
 use super::control::LOOK;
-use super::node::{Node, id_of};
+use super::node::id_of;
 use super::{Event, Simulation};
 use crate::scenario::{WITNESS, Wish};
 use crate::schedule::{MICROSECOND, SECOND};
 use isthmus_catalog::{Catalog, Command, DomainState, VolumePolicy};
+use isthmus_control::Detail;
+use isthmus_control::places::removal;
 use isthmus_engine::{BLOCK_BYTES, DomainId, Epoch, NodeId, Seq, Standing, VolumeId};
 use std::collections::BTreeSet;
 
@@ -64,11 +66,9 @@ impl Simulation {
             }
             Wish::RemoveReplica { volume, node } => {
                 if let Some(volume) = self.volume_numbered(volume) {
-                    self.ask_kvdb(Command::RemoveReplica {
-                        volume,
-                        node: id_of(node),
-                        answering: self.answering_whole(volume),
-                    });
+                    let asked = self.leader().map_or(WITNESS, |leader| leader.member);
+                    let reports = self.reports(asked, Detail::Replicas);
+                    self.ask_kvdb(removal(self.kvdb.catalog(), &reports, volume, id_of(node)));
                 }
             }
             Wish::FinishUpgrade { late_us } => self.finish_upgrade(late_us),
@@ -131,25 +131,6 @@ impl Simulation {
         let answering = nodes.filter(|node| node.answers() && node.reaches_kvdb && node.registered);
         let answering = answering.map(|node| node.id);
         answering.chain([id_of(WITNESS)]).collect()
-    }
-
-    /// Those whose replica of the volume is whole and able to serve, as `isthmusd` asks before a removal.
-    fn answering_whole(&self, volume: VolumeId) -> BTreeSet<NodeId> {
-        let now = self.schedule.now();
-        let is_whole = |node: &Node| {
-            let status = node
-                .host
-                .iter()
-                .flat_map(|host| host.status(node.clock.at(now)));
-            status.into_iter().any(|status| {
-                status.volume == volume
-                    && status.whole
-                    && !matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_))
-            })
-        };
-        let mut answering = self.answering();
-        answering.retain(|id| self.nodes.by_id(*id).is_some_and(is_whole));
-        answering
     }
 
     /// Does what the cluster leaves to an operator.

@@ -8,13 +8,14 @@ use isthmus_catalog::{
     Answer, BootId, Catalog, Cause, Command, DomainRecord, Finding, Level, NodeRecord, Refusal,
     Request, RequestId,
 };
-use isthmus_engine::{DomainId, NodeId};
+use isthmus_control::{BareAgenda, members};
+use isthmus_engine::{DomainId, NodeId, Time};
 use isthmus_kvdb::peers::PeerAnswer;
 use isthmus_kvdb::{
     Admission, Bypass, Detour, Kvdb, KvdbConfig, KvdbError, KvdbMetrics, Observer, Peers, Runtime,
 };
 use isthmus_simulated_runtime::{Executor, SimulatedRuntime};
-use openraft::rt::{AsyncRuntime, Oneshot};
+use openraft::rt::{AsyncRuntime, Instant as _, Oneshot};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -216,7 +217,9 @@ impl Process {
             };
             match Kvdb::start_with(config, Box::new(own), outlet.clone(), observe).await {
                 Err(error) => sayings.lock().push(Said::Broken(error.to_string())),
-                Ok(kvdb) => {
+                Ok((kvdb, upkeep)) => {
+                    drop(SimulatedRuntime::spawn(control_members(kvdb.clone())));
+                    drop(SimulatedRuntime::spawn(upkeep));
                     let detour = Detour::new(kvdb.clone(), outlet, peers);
                     let known = kvdb.catalog().nodes.get(&me).and_then(|it| it.incarnation);
                     let running = Up {
@@ -338,6 +341,21 @@ impl Process {
             let peer = NodeId(member as u32 + 1);
             self.executor
                 .spawn(async move { kvdb.session_over(peer).await });
+        }
+    }
+}
+
+/// Runs the controller of kvdb's members until kvdb stops.
+async fn control_members(kvdb: Kvdb<Simulated>) {
+    let (mut agenda, mut news) = (BareAgenda::default(), kvdb.watch());
+    let begun = <SimulatedRuntime as AsyncRuntime>::Instant::now();
+    loop {
+        let now = Time(0) + begun.elapsed();
+        if let Some(step) = agenda.turn(&news.newest(), kvdb.roster(), now) {
+            kvdb.take_step(step).await;
+        }
+        if news.changed_or_after(members::PERIOD).await.is_err() {
+            return;
         }
     }
 }

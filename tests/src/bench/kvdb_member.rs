@@ -11,8 +11,9 @@ use bytes::Bytes;
 use isthmus_catalog::{
     Answer, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, VolumePolicy,
 };
+use isthmus_control::{BareAgenda, members};
 use isthmus_disk::FileDisk;
-use isthmus_engine::{DomainId, Incarnation, NodeId};
+use isthmus_engine::{DomainId, Incarnation, NodeId, Time};
 use isthmus_kvdb::peers::PeerAnswer;
 use isthmus_kvdb::{Kvdb, KvdbConfig, Peers};
 use isthmus_transport::{Authority, Config, Handler, Lane, SessionId, Transport};
@@ -132,6 +133,7 @@ async fn start(role: Role<'_>) -> anyhow::Result<Kvdb> {
     isthmus_kvdb::format(&mut disk()?, &config.folder, u64::from(role.number))?;
     let way = Arc::new(Way::default());
     let kvdb = Kvdb::start(config, disk()?, way.clone()).await?;
+    tokio::spawn(control_members(kvdb.clone()));
     let address = |number: u32| SocketAddr::from((Ipv4Addr::LOCALHOST, role.port + number as u16));
     let authority = role.folder.join("tls");
     let certificates = isthmus_transport::CertificateFiles {
@@ -151,6 +153,21 @@ async fn start(role: Role<'_>) -> anyhow::Result<Kvdb> {
     let transport = Arc::new(Transport::start(config, Arc::new(serving))?);
     ensure!(way.0.set(transport).is_ok(), "a member has one transport");
     Ok(kvdb)
+}
+
+/// Runs the controller of kvdb's members until kvdb stops.
+async fn control_members(kvdb: Kvdb) {
+    let (mut agenda, mut news) = (BareAgenda::default(), kvdb.watch());
+    let begun = Instant::now();
+    loop {
+        let now = Time(0) + begun.elapsed();
+        if let Some(step) = agenda.turn(&news.newest(), kvdb.roster(), now) {
+            kvdb.take_step(step).await;
+        }
+        if news.changed_or_after(members::PERIOD).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Certificates for all members.

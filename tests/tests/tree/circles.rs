@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// Crates that are not held to it.
-const EXCEPTIONS: [&str; 2] = ["kvdb", "kvdb/catalog"];
+const EXCEPTIONS: [&str; 1] = ["kvdb/catalog"];
 
 /// Each module with the names that it takes from the crate's root.
 type Imports = BTreeMap<String, BTreeSet<String>>;

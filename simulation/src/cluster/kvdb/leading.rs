@@ -172,6 +172,7 @@ fn replicas(node: &Node, now: u64) -> BTreeMap<VolumeId, ReplicaReport> {
                 Standing::Promoting { .. } | Standing::Serving { .. }
             ),
             welcomed: status.welcomed,
+            is_whole: status.whole,
             is_broken: matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_)),
             has_fault: status.fault.is_some(),
         };

@@ -3,89 +3,16 @@
 use isthmus_catalog::{Command, Finding, Level};
 use isthmus_engine::NodeId;
 use openraft::raft::AppendEntriesRequest;
-use std::collections::{BTreeMap, BTreeSet};
 
-use crate::group::{LogId, Types, Vote};
+use crate::admission::{Admission, Gate};
+use crate::group::{EntryName, LogId, Types};
 use crate::handle::{Kvdb, Shared};
-use crate::log_store::EntryName;
 use crate::metrics::members;
-use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
+use crate::runtime::{Instant as _, Runtime, WatchReceiver as _};
 use crate::wire::{Protocol, Question};
 
 const CALLING: &str = "this node waits to hear what the other voters hold";
 const OUTVOTED: &str = "this node has committed what kvdb's leader lacks";
-
-/// How far a member takes part.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Admission {
-    /// Not yet: it asks the others.
-    Calling,
-    /// It takes the log, does not stand for election, and votes only for the newest log that it has heard of.
-    CatchingUp,
-    /// In everything.
-    Current,
-    /// Not in this process: it has committed what the leader lacks, so a majority went back.
-    Outvoted,
-}
-
-/// What a member knows of its own standing.
-pub(crate) struct Gate<R: Runtime> {
-    pub(super) admission: Admission,
-    /// Whether its first roll call is over.
-    pub(super) was_admitted: bool,
-    /// The log that it has to reach.
-    pub(super) floor: Option<LogId>,
-    /// What others know as committed: the floor never sinks below it.
-    pub(super) committed: Option<LogId>,
-    pub(super) lost_entries: bool,
-    /// Whether this process is known to have run beside another that outlived the one before.
-    pub(super) was_outlived: bool,
-    /// The first process of each node that this one met; none where it began without a roll call, and so can't tell.
-    met: Option<BTreeMap<NodeId, u64>>,
-    /// Who has spoken to it while it called: its own log may not know them.
-    pub(super) knocked: BTreeSet<NodeId>,
-    /// Nodes without which it went on, until the catalog knows.
-    pub(super) unheard: BTreeSet<NodeId>,
-    /// Peers whose sessions have ended since `led_at`.
-    parted: BTreeSet<NodeId>,
-    /// A leader, and its entry in the place of one that is committed here.
-    contradiction: Option<(Vote, EntryName)>,
-    /// When it last followed a leader, or led a majority.
-    led_at: InstantOf<R>,
-}
-
-impl<R: Runtime> Gate<R> {
-    pub(crate) fn new(calls_the_roll: bool) -> Gate<R> {
-        Gate {
-            admission: match calls_the_roll {
-                true => Admission::Calling,
-                false => Admission::Current,
-            },
-            was_admitted: !calls_the_roll,
-            floor: None,
-            committed: None,
-            lost_entries: false,
-            was_outlived: !calls_the_roll,
-            met: calls_the_roll.then(BTreeMap::new),
-            knocked: BTreeSet::new(),
-            unheard: BTreeSet::new(),
-            parted: BTreeSet::new(),
-            contradiction: None,
-            led_at: runtime::now::<R>(),
-        }
-    }
-
-    /// Notes a peer's process. Returns whether this one may have run beside an earlier one of that node.
-    pub(super) fn meet(&mut self, node: NodeId, process: u64) -> bool {
-        (self.met.as_mut()).is_none_or(|met| *met.entry(node).or_insert(process) != process)
-    }
-
-    /// It is in touch with the group.
-    pub(super) fn note_contact(&mut self) {
-        self.parted.clear();
-        self.led_at = runtime::now::<R>();
-    }
-}
 
 impl<R: Runtime> Kvdb<R> {
     /// How far this member takes part.
@@ -112,7 +39,7 @@ impl<R: Runtime> Kvdb<R> {
 }
 
 impl<R: Runtime> Shared<R> {
-    pub(super) fn admit(&self, gate: &mut Gate<R>, admission: Admission) {
+    pub(crate) fn admit(&self, gate: &mut Gate<R>, admission: Admission) {
         if gate.admission != admission && gate.admission != Admission::Outvoted {
             tracing::debug!(?admission, "kvdb's roll call");
             gate.admission = admission;
