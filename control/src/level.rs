@@ -5,7 +5,7 @@
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::Reports;
-use isthmus_catalog::{Catalog, Command, Level, NodeReport, NodeTerms};
+use isthmus_catalog::{Catalog, ClusterCommand, Command, Level, NodeReport, NodeTerms};
 use isthmus_engine::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -64,5 +64,5 @@ pub fn by_itself_in(catalog: &Catalog, reports: &Reports) -> Option<Duration> {
 pub fn rise(catalog: &Catalog, reports: &Reports) -> Command {
     let reports = versions(catalog, reports);
     let to = catalog.plan_level(&reports).to;
-    Command::RaiseLevel { to, reports }
+    Command::Cluster(ClusterCommand::RaiseLevel { to, reports })
 }

@@ -6,7 +6,7 @@
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::ReplicaReport;
-use isthmus_catalog::{Catalog, Command, Relocation};
+use isthmus_catalog::{Catalog, Command, Relocation, VolumeCommand};
 use isthmus_engine::{Time, VolumeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,15 +43,19 @@ impl Moves {
 
 impl Controller for Moves {
     fn needs(&self, catalog: &Catalog) -> Option<Detail> {
-        (!catalog.relocations.is_empty()).then_some(Detail::Replicas)
+        catalog
+            .volumes
+            .relocations()
+            .next()
+            .map(|_| Detail::Replicas)
     }
 
     fn look(&mut self, view: &View<'_>) -> Findings {
         let mut findings = Findings::again_after(PERIOD);
-        let (wanted, answering) = (&view.catalog.relocations, view.answering());
+        let answering = view.answering();
         self.moves
-            .retain(|volume, seen| wanted.get(volume) == Some(&seen.relocation));
-        for (&volume, &relocation) in wanted {
+            .retain(|volume, seen| view.catalog.relocation(*volume) == Some(&seen.relocation));
+        for (volume, relocation) in view.catalog.volumes.relocations() {
             let seen = self.moves.entry(volume).or_insert(Move {
                 relocation,
                 since: view.now,
@@ -71,7 +75,7 @@ impl Controller for Moves {
             } else {
                 continue;
             };
-            let command = Command::EndRelocation { volume, to };
+            let command = Command::Volume(VolumeCommand::EndRelocation { volume, to });
             findings.commands.push((command, why.to_owned()));
         }
         findings

@@ -10,7 +10,7 @@
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::ReplicaReport;
-use isthmus_catalog::{Catalog, Command, DeactivationPlan, DomainRole, DomainState};
+use isthmus_catalog::{Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState};
 use isthmus_engine::{DomainId, NodeId, Time};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,10 +104,10 @@ impl Sites {
                     ..
                 }) => self.keep(catalog, id, refusal.to_string(), findings),
                 Ok(plan) if plan.lost.is_empty() || Mutation::FailOverWithLoss.is_on() => {
-                    let command = Command::FailOver {
+                    let command = Command::Domain(DomainCommand::FailOver {
                         domain: id,
                         answering,
-                    };
+                    });
                     let why = format!(
                         "failover policy: no voter has heard it for {} ms",
                         silence.as_millis()
@@ -149,9 +149,13 @@ impl Sites {
             let since = *self.back.entry(id).or_insert(now);
             if now.since(since) >= self.policy.after {
                 let why = "failover policy: auto_activate".to_owned();
-                findings
-                    .commands
-                    .push((Command::Activate { domain: id }, why));
+                findings.commands.push((
+                    Command::Domain(DomainCommand::Activate {
+                        domain: id,
+                        name: None,
+                    }),
+                    why,
+                ));
             }
         }
     }

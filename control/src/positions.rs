@@ -1,7 +1,7 @@
 //! Completes the report of the newest failover.
 
 use crate::controller::{Controller, Detail, Findings, View};
-use isthmus_catalog::{Catalog, Command, FailoverReport, FailoverVolume};
+use isthmus_catalog::{Catalog, Command, DomainCommand, FailoverReport, FailoverVolume};
 use std::time::Duration;
 
 const PERIOD: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ impl Controller for Positions {
         let positions: Vec<_> = missing(failover).filter_map(position).collect();
         if !positions.is_empty() {
             let name = failover.name.clone();
-            let command = Command::NoteFailover { name, positions };
+            let command = Command::Domain(DomainCommand::NoteFailover { name, positions });
             findings.commands.push((command, failover.name.clone()));
         }
         findings

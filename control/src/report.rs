@@ -48,7 +48,8 @@ impl Process {
                 && record.incarnation == self.incarnation
                 && starts_counted(record.starts) == self.starts
         });
-        let is_compared = catalog.evidence.marks.is_empty() || self.acted_on_revision > 0;
+        let is_compared =
+            self.acted_on_revision > 0 || catalog.volumes.values().all(|it| it.mark.is_none());
         is_known && is_compared
     }
 

@@ -396,8 +396,7 @@ impl<D: Disk, R> Host<D, R> {
         self.each_awake(|host, volume| {
             if let Some(replica) = host.replicas.get_mut(&volume) {
                 // Without a mark the members were never reconciled, and may differ.
-                if replica.engine().is_short() && host.catalog.evidence.marks.contains_key(&volume)
-                {
+                if replica.engine().is_short() && host.catalog.mark(volume).is_some() {
                     outputs.went_back = Some(volume);
                     return;
                 }

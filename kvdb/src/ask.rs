@@ -1,7 +1,7 @@
 //! How a question reaches the leader: here, if this node leads; else by asking it; else over any node that reaches it.
 
 use futures_util::future::{Either, select};
-use isthmus_catalog::{Answer, Catalog, Cause, Command, Refusal, Request};
+use isthmus_catalog::{Answer, Catalog, Cause, ClusterCommand, Command, Level, Refusal, Request};
 use isthmus_engine::NodeId;
 use openraft::ReadPolicy;
 use openraft::errors::{
@@ -290,11 +290,14 @@ impl<R: Runtime> Shared<R> {
 
     async fn commit(&self, request: &Request) -> Reply<R> {
         // A generation begins with it, and nobody asks for it in one.
-        if matches!(request.command, Command::ForceGeneration { .. }) {
+        if matches!(
+            request.command,
+            Command::Cluster(ClusterCommand::ForceGeneration { .. })
+        ) {
             return Reply::Failed("a generation is not forced by a majority".to_owned());
         }
         // What a member does not know it refuses together with all that comes with it: so nothing of a later level gets into the log.
-        if let Command::RaiseLevel { to, reports } = &request.command {
+        if let Command::Cluster(ClusterCommand::RaiseLevel { to, reports }) = &request.command {
             // Just elected, it may not have applied yet that a node went back to a version that can't read this.
             // (In a box, since the compiler gives up on futures that are nested too deeply.)
             if let Err(reply) = Box::pin(self.catch_up()).await {
@@ -303,7 +306,9 @@ impl<R: Runtime> Shared<R> {
             if let Err(refusal) = self.catalog().check_rise(*to, reports) {
                 return Reply::Answer(Answer::Refused(refusal));
             }
-        } else if let Command::FormAt { cluster_id, .. } = &request.command {
+        } else if let Command::Cluster(ClusterCommand::Form { cluster_id, .. }) = &request.command
+            && request.command.level() > Level::FIRST
+        {
             if let Err(reply) = Box::pin(self.catch_up()).await {
                 return reply;
             }

@@ -1,6 +1,6 @@
 //! Which of Raft's messages reach a member that has not proven yet that it is current.
 
-use isthmus_catalog::{Command, Finding, Level};
+use isthmus_catalog::{Command, Finding, Level, NodeCommand};
 use isthmus_engine::NodeId;
 use openraft::raft::AppendEntriesRequest;
 
@@ -62,8 +62,7 @@ impl<R: Runtime> Shared<R> {
 
     /// The same for one question. A start waits for the note of who was silent: if it is refused, this process ends, and the next one finds a leader.
     pub(crate) fn may_put(&self, question: &Question) -> Result<(), &'static str> {
-        let is_start =
-            matches!(question, Question::Propose(it) if matches!(it.command, Command::Start(_)));
+        let is_start = matches!(question, Question::Propose(it) if matches!(it.command, Command::Node(NodeCommand::Start(_))));
         match is_start && !self.gate.lock().unheard.is_empty() {
             true => Err("this node first tells kvdb which voters were silent"),
             false => self.may_ask(),

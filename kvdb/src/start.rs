@@ -1,7 +1,9 @@
 //! A member is put together and started; the first one forms the cluster.
 
 use futures_util::future::select;
-use isthmus_catalog::{Answer, Catalog, Cause, Command, DomainRecord, Level, NodeRecord};
+use isthmus_catalog::{
+    Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, Level, NodeEntry,
+};
 use isthmus_engine::{DomainId, NodeId};
 use isthmus_journal::Disk;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
@@ -142,7 +144,7 @@ impl<R: Runtime> Kvdb<R> {
         cluster_name: String,
         cluster_id: u64,
         domains: BTreeMap<DomainId, DomainRecord>,
-        nodes: BTreeMap<NodeId, NodeRecord>,
+        nodes: BTreeMap<NodeId, NodeEntry>,
         cause: Cause,
     ) -> Result<Answer, KvdbError> {
         if !self.is_initialized().await? {
@@ -150,23 +152,13 @@ impl<R: Runtime> Kvdb<R> {
             let begun = self.shared.raft.initialize(members).await;
             begun.map_err(|error| KvdbError::Stopped(error.to_string()))?;
         }
-        let domains = domains.into_iter().collect();
-        let nodes = nodes.into_iter().collect();
-        let command = match self.shared.config.forms_at {
-            Level::FIRST => Command::Form {
-                cluster_name,
-                cluster_id,
-                domains,
-                nodes,
-            },
-            level => Command::FormAt {
-                level,
-                cluster_name,
-                cluster_id,
-                domains,
-                nodes,
-            },
-        };
+        let command = Command::Cluster(ClusterCommand::Form {
+            level: self.shared.config.forms_at,
+            cluster_name,
+            cluster_id,
+            domains: domains.into_iter().collect(),
+            nodes: nodes.into_iter().collect(),
+        });
         self.propose(command, cause).await
     }
 }

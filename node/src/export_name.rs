@@ -96,7 +96,7 @@ mod tests {
             handover: Handover::default(),
             served: false,
             replicas: BTreeSet::new(),
-            unprotected_since_ms: None,
+            ..VolumeRecord::default()
         };
         let mut catalog = Catalog::default();
         catalog.volumes.insert(VolumeId(7), record);

@@ -10,7 +10,9 @@
 use crate::random;
 use crate::store::{self, Store};
 use anyhow::Context;
-use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Refusal, Request, RequestId};
+use isthmus_catalog::{
+    Answer, Catalog, Cause, ClusterCommand, Command, Lineage, Refusal, Request, RequestId,
+};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::KvdbError;
 use parking_lot::Mutex;
@@ -139,7 +141,7 @@ pub fn apply(folder: &Path, store: &mut Store, change: Change) -> anyhow::Result
                     number: 0,
                 },
                 cause,
-                command: Command::ForceGeneration { id: lineage.id() },
+                command: Command::Cluster(ClusterCommand::ForceGeneration { id: lineage.id() }),
             };
             let (cluster, before) = (store.cluster, store.lineage.clone());
             let force = |held: Catalog| {

@@ -9,7 +9,7 @@ use crate::store::Store;
 use isthmus_catalog::NodeTerms;
 use isthmus_catalog::{
     Answer, BootId, Command, DomainRecord, DomainRole, DomainState, Finding, Level, LockId,
-    NodeRecord, Refusal, Start,
+    NodeCommand, NodeEntry, Refusal, Start,
 };
 use isthmus_config::{Config, Member, NodeRole, Role};
 use isthmus_engine::{DomainId, NodeId, ReplicaId};
@@ -58,10 +58,11 @@ pub async fn join(
     }
     let record = || Box::new(record(&config, config.this_member()));
     if is_diskless {
-        let command = Command::AddDiskless {
+        let command = Command::Node(NodeCommand::Add {
             node: store.node,
             record: record(),
-        };
+            is_diskless: true,
+        });
         propose(&kvdb, &config, "be one of its nodes", command).await?;
     }
     admitted(&kvdb, &links, &store).await;
@@ -83,10 +84,11 @@ pub async fn join(
     }
     if answer == Answer::Refused(Refusal::UnknownNode(store.node)) && !is_diskless {
         // It was not there when the cluster was formed: it comes to it now.
-        let add = Command::AddNode {
+        let add = Command::Node(NodeCommand::Add {
             node: store.node,
             record: record(),
-        };
+            is_diskless: false,
+        });
         propose(&kvdb, &config, "be one of its nodes", add).await?;
         propose(&kvdb, &config, "register this start", command).await?;
     } else {
@@ -109,13 +111,13 @@ fn start_command(
 ) -> Command {
     let (node, incarnation, starts) = (store.node, store.incarnation, store.starts);
     match level {
-        Level::FIRST => Command::NodeStartedIn {
+        Level::FIRST => Command::Node(NodeCommand::Started {
             node,
             incarnation,
             starts,
-            boot,
-        },
-        _ => Command::Start(Box::new(Start {
+            boot: Some(boot),
+        }),
+        _ => Command::Node(NodeCommand::Start(Box::new(Start {
             replica: ReplicaId { node, incarnation },
             starts,
             earlier: store.earlier.clone(),
@@ -123,14 +125,18 @@ fn start_command(
             lock,
             terms: terms(config),
             renewal: store.renewal,
-        })),
+        }))),
     }
 }
 
 /// The node may have moved since the cluster heard of it last.
 async fn say_where(kvdb: &Kvdb, config: &Config, node: NodeId) -> anyhow::Result<()> {
     let record = Box::new(record(config, config.this_member()));
-    let command = Command::AddNode { node, record };
+    let command = Command::Node(NodeCommand::Add {
+        node,
+        record,
+        is_diskless: false,
+    });
     let answer = propose_any(kvdb, config, "say where this node is", command).await?;
     if let Answer::Refused(refusal) = answer {
         tracing::warn!(%refusal, "the cluster does not take over what this node's file says of it");
@@ -188,7 +194,7 @@ async fn propose_any(
     command: Command,
 ) -> anyhow::Result<Answer> {
     let renewal = match &command {
-        Command::Start(start) => start.renewal.as_ref(),
+        Command::Node(NodeCommand::Start(start)) => start.renewal.as_ref(),
         _ => None,
     };
     let why = renewal.map_or_else(|| "start".to_owned(), age_of_copy);
@@ -229,7 +235,7 @@ fn members(
     config: &Config,
 ) -> (
     BTreeMap<DomainId, DomainRecord>,
-    BTreeMap<NodeId, NodeRecord>,
+    BTreeMap<NodeId, NodeEntry>,
 ) {
     let now_ms = crate::clock::now_ms();
     let domains = config.domains.iter().map(|domain| {
@@ -253,15 +259,13 @@ fn members(
     (domains.collect(), nodes.collect())
 }
 
-fn record(config: &Config, member: &Member) -> NodeRecord {
-    NodeRecord {
+fn record(config: &Config, member: &Member) -> NodeEntry {
+    NodeEntry {
         name: member.name.clone(),
         domain: config.domain_id_of(member),
         peer_address: member.peer_address.to_string(),
         api_address: member.api_address.to_string(),
         nbd_address: member.nbd_address.map(|address| address.to_string()),
-        incarnation: None,
-        starts: 0,
     }
 }
 

@@ -242,9 +242,8 @@ impl Checkers {
         for (volume, record) in &after.volumes {
             let old = before.volumes.get(volume);
             // One that may lack what it held counts as it is, by the operator's word.
-            let rebooted = before.rebooted.get(volume);
-            let taken = rebooted.is_some_and(|rebooted| !rebooted.is_disjoint(&record.in_sync))
-                && !after.rebooted.contains_key(volume);
+            let taken = old.is_some_and(|old| !old.rebooted.is_disjoint(&record.in_sync))
+                && record.rebooted.is_empty();
             if taken || old.is_some_and(|old| !record.in_sync.is_subset(&old.in_sync)) {
                 self.goes_on_without(*volume, Loss::Accepted);
             }

@@ -17,7 +17,7 @@ mod versions;
 use crate::checkers::Kind;
 use crate::group::Version;
 use crate::schedule::MICROSECOND;
-use isthmus_catalog::{Command, Durability, Level, OnPeerLoss, VolumePolicy};
+use isthmus_catalog::{Command, Durability, Level, OnPeerLoss, VolumeCommand, VolumePolicy};
 use isthmus_control::Policy;
 use isthmus_engine::{DomainId, Settings};
 use isthmus_journal::Shape;
@@ -221,19 +221,20 @@ impl VolumePlan {
         let bytes = self.made_with_blocks.unwrap_or(self.blocks) * isthmus_engine::BLOCK_BYTES;
         let (block_bytes, policy) = (512, self.policy());
         match self.replicas_a_site {
-            1 => Command::CreateVolume {
+            1 => Command::Volume(VolumeCommand::Create {
                 name,
                 bytes,
                 block_bytes,
                 policy,
-            },
-            replicas_per_domain => Command::CreateVolumeWith {
+                replicas_per_domain: 1,
+            }),
+            replicas_per_domain => Command::Volume(VolumeCommand::Create {
                 name,
                 bytes,
                 block_bytes,
                 policy,
                 replicas_per_domain,
-            },
+            }),
         }
     }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 use isthmus_catalog as catalog;
+use isthmus_catalog::{ClusterCommand, VolumeCommand};
 use isthmus_engine::Incarnation;
 use simulation::group::soak::soak;
 use simulation::group::{Group, GroupPlan, MEMBERS, Output, Version};
@@ -151,10 +152,10 @@ fn a_new_leader_raises_the_level_by_nothing_that_is_out_of_date() {
             let (starts, terms) = (record.starts, Version::default().terms());
             (*node, catalog::NodeReport { starts, terms })
         });
-        let rise = catalog::Command::RaiseLevel {
+        let rise = catalog::Command::Cluster(ClusterCommand::RaiseLevel {
             to: catalog::Level::NEWEST,
             reports: reports.collect(),
-        };
+        });
         let (back, asked) = (2, 1 - leader);
         group.stop(back, false);
         group.set_version(back, Version::Released);
@@ -184,19 +185,20 @@ fn a_voter_says_who_was_silent_before_it_registers_its_start() {
         let mut versions = versions.iter();
         let started = versions.find(|it| it.nodes.get(&node).is_some_and(|it| it.starts == 2));
         assert!(
-            started.unwrap().evidence.unconfirmed.contains_key(&node),
+            !started.unwrap().nodes[&node].went_on_without.is_empty(),
             "seed {seed}"
         );
     }
 }
 
 fn create(name: &str) -> catalog::Command {
-    catalog::Command::CreateVolume {
+    catalog::Command::Volume(VolumeCommand::Create {
         name: name.to_owned(),
         bytes: 1 << 20,
         block_bytes: 4096,
         policy: catalog::VolumePolicy::default(),
-    }
+        replicas_per_domain: 1,
+    })
 }
 
 #[test]

@@ -99,7 +99,7 @@ impl Fence {
     /// How it is known that a node of the domain serves nothing, if it is without waiting.
     fn end_of(&self, view: &View<'_>, node: NodeId) -> Option<String> {
         let name = view.catalog.node_name(node);
-        if view.catalog.declared_off.contains(&node) {
+        if view.catalog.is_declared_off(node) {
             return Some(format!("{name} is off, as an operator said"));
         }
         let report = view.registered(node)?;
@@ -209,7 +209,7 @@ impl Fence {
                     let serves = |volume: &&VolumeRecord| {
                         volume.primary.is_some_and(|primary| primary.node == node)
                     };
-                    !catalog.declared_off.contains(&node) && forwarded.iter().any(serves)
+                    !catalog.is_declared_off(node) && forwarded.iter().any(serves)
                 }
             }
         };
@@ -244,7 +244,7 @@ impl Fence {
         }
         let acted = |node: NodeId| {
             let report = view.registered(node);
-            catalog.declared_off.contains(&node)
+            catalog.is_declared_off(node)
                 || report.is_some_and(|report| report.process.acted_on_revision >= self.revision)
         };
         if givers.clone().any(|replica| acted(replica.node)) {

@@ -2,7 +2,7 @@
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::domains::step::{Step, Update};
-use isthmus_catalog::{Catalog, Command, DomainUpdate, UpdateAction, UpdateStatus};
+use isthmus_catalog::{Catalog, Command, DomainCommand, DomainUpdate, UpdateAction, UpdateStatus};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -52,9 +52,10 @@ impl Controller for Domains {
                 }
                 Step::End(end) => {
                     let update = name.clone();
-                    findings
-                        .commands
-                        .push((Command::EndUpdate { update, end }, name));
+                    findings.commands.push((
+                        Command::Domain(DomainCommand::EndUpdate { update, end }),
+                        name,
+                    ));
                 }
             }
         }

@@ -35,14 +35,17 @@ fn catalog() -> Catalog {
             created_ms: 0,
         };
         catalog.domains.insert(DomainId(id), domain);
-        let node = NodeRecord {
+        let entry = isthmus_catalog::NodeEntry {
             name: format!("n{id}"),
             domain: DomainId(id),
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
+        };
+        let node = NodeRecord {
             incarnation: Some(member(id).incarnation),
             starts: 1,
+            ..entry.into()
         };
         catalog.nodes.insert(NodeId(id), node);
     }

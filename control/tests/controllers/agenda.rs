@@ -1,6 +1,6 @@
 use crate::cluster::{apply, formed};
 use crate::domains::{deactivating, reports};
-use isthmus_catalog::{Catalog, Command};
+use isthmus_catalog::{Catalog, Command, DomainCommand};
 use isthmus_control::{Agenda, Detail, Policy, Settings, Topic, Turn, View};
 use isthmus_engine::{DomainId, NodeId, Time};
 use std::time::Duration;
@@ -95,8 +95,16 @@ fn a_turn_from_an_earlier_time_as_leader_decides_nothing() {
 fn a_node_that_was_not_asked_for_its_replicas_proves_no_fence() {
     let (confirmed, _) = deactivating();
     let (mut local, domain, proof) = (confirmed.clone(), DomainId(1), String::new());
-    apply(&mut local, 20, Command::Deactivated { domain, proof });
-    apply(&mut local, 21, Command::Activate { domain });
+    apply(
+        &mut local,
+        20,
+        Command::Domain(DomainCommand::Deactivated { domain, proof }),
+    );
+    apply(
+        &mut local,
+        21,
+        Command::Domain(DomainCommand::Activate { domain, name: None }),
+    );
     let mut agenda = agenda();
     let turn = begin(&mut agenda, Topic::Domains, &local, 0).unwrap();
     assert_eq!(turn.detail, Detail::Nodes);

@@ -1,7 +1,8 @@
 //! Two data nodes and a witness.
 
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, RequestId,
+    Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level,
+    NodeCommand, NodeEntry, RequestId,
 };
 use isthmus_control::{Process, Report};
 use isthmus_engine::{DomainId, Incarnation, NodeId};
@@ -63,30 +64,30 @@ pub fn formed() -> Catalog {
         (DomainId(id), record)
     });
     let nodes = NODES.map(|(id, name, _)| {
-        let record = NodeRecord {
+        let record = NodeEntry {
             name: name.to_owned(),
             domain: DomainId(id),
             peer_address: format!("127.0.0.1:{}", 9539 + id),
             api_address: format!("127.0.0.1:{}", 9439 + id),
             nbd_address: (id != 3).then(|| format!("127.0.0.1:{}", 10808 + id)),
-            incarnation: None,
-            starts: 0,
         };
         (NodeId(id), record)
     });
-    let form = Command::Form {
+    let form = Command::Cluster(ClusterCommand::Form {
         cluster_name: "test".to_owned(),
         cluster_id: 7,
         domains: domains.to_vec(),
         nodes: nodes.to_vec(),
-    };
+        level: Level::FIRST,
+    });
     assert_eq!(apply(&mut catalog, 1, form), Answer::Done);
     for (id, ..) in NODES {
-        let started = Command::NodeStarted {
+        let started = Command::Node(NodeCommand::Started {
             node: NodeId(id),
             incarnation: Incarnation(u64::from(id)),
             starts: 1,
-        };
+            boot: None,
+        });
         assert!(!matches!(
             apply(&mut catalog, 1 + u64::from(id), started),
             Answer::Refused(_)

@@ -1,6 +1,7 @@
 use crate::cluster::{apply, formed, report};
 use isthmus_catalog::{
-    Answer, Catalog, Command, DomainUpdate, NodeRecord, UpdateEnd, VolumePolicy,
+    Answer, Catalog, Command, DomainCommand, DomainUpdate, NodeCommand, NodeEntry, ReplicaCommand,
+    UpdateEnd, VolumeCommand, VolumePolicy,
 };
 use isthmus_control::domains::step::{Step, UPDATE_TIME_MAX, Update};
 use isthmus_control::{Process, ReplicaReport, Reports, View};
@@ -15,12 +16,13 @@ const START: Time = Time(1_000_000_000_000);
 pub fn deactivating() -> (Catalog, DomainUpdate) {
     let mut catalog = formed();
     let policy = VolumePolicy::default();
-    let create = Command::CreateVolume {
+    let create = Command::Volume(VolumeCommand::Create {
         name: "demo".to_owned(),
         bytes: 1 << 30,
         block_bytes: 4096,
         policy,
-    };
+        replicas_per_domain: 1,
+    });
     let Answer::Volume(volume) = apply(&mut catalog, 10, create) else {
         panic!("no volume")
     };
@@ -32,28 +34,29 @@ pub fn deactivating() -> (Catalog, DomainUpdate) {
     apply(
         &mut catalog,
         11,
-        Command::Promote {
+        Command::Replica(ReplicaCommand::Promote {
             volume,
             expected,
             candidate: a1,
-        },
+        }),
     );
     let epoch = catalog.volumes[&volume].epoch;
     apply(
         &mut catalog,
         12,
-        Command::Opened {
+        Command::Replica(ReplicaCommand::Opened {
             volume,
             epoch,
             primary: a1,
-        },
+        }),
     );
     let answering = [NodeId(2), NodeId(3)].into();
-    let deactivate = Command::Deactivate {
+    let deactivate = Command::Domain(DomainCommand::Deactivate {
         domain: DomainId(1),
         answering,
-        accept_data_loss: false,
-    };
+        accepted_loss: None,
+        name: None,
+    });
     assert!(matches!(
         apply(&mut catalog, 13, deactivate),
         Answer::Update(_)
@@ -63,11 +66,11 @@ pub fn deactivating() -> (Catalog, DomainUpdate) {
 }
 
 /// A node that site-a gets besides.
-fn one_more(catalog: &Catalog, name: &str) -> (NodeId, Box<NodeRecord>) {
-    let record = NodeRecord {
+fn one_more(catalog: &Catalog, name: &str) -> (NodeId, Box<NodeEntry>) {
+    let record = NodeEntry {
         name: name.to_owned(),
         domain: DomainId(1),
-        ..catalog.nodes[&NodeId(2)].clone()
+        ..catalog.nodes[&NodeId(2)].clone().into()
     };
     (NodeId(4), Box::new(record))
 }
@@ -207,10 +210,11 @@ fn only_the_word_of_who_kvdb_knows_proves_anything() {
 fn time_proves_nothing_of_a_node_that_never_registered() {
     let (mut catalog, record) = deactivating();
     let (node, record_of) = one_more(&catalog, "a2");
-    let add = Command::AddNode {
+    let add = Command::Node(NodeCommand::Add {
         node,
         record: record_of,
-    };
+        is_diskless: false,
+    });
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
     let seen = reports(&[1, 2, 3]);
     let look = |catalog: &Catalog| {
@@ -219,7 +223,7 @@ fn time_proves_nothing_of_a_node_that_never_registered() {
         step(&mut update, catalog, &record, &seen, &[2], LEASE * 2)
     };
     waits(&look(&catalog), "a2 has never registered with this cluster");
-    let fence = Command::FenceNode { node };
+    let fence = Command::Node(NodeCommand::Fence { node });
     assert_eq!(apply(&mut catalog, 21, fence), Answer::Done);
     assert!(proof(look(&catalog)).contains("a2 is off, as an operator said"));
 }
@@ -228,20 +232,21 @@ fn time_proves_nothing_of_a_node_that_never_registered() {
 fn a_silent_primary_elsewhere_may_still_take_what_the_domains_nodes_forward() {
     let (mut catalog, record) = deactivating();
     let (node, record_of) = one_more(&catalog, "worker-1");
-    let add = Command::AddDiskless {
+    let add = Command::Node(NodeCommand::Add {
         node,
         record: record_of,
-    };
+        is_diskless: true,
+    });
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
     let b1 = ReplicaId {
         node: NodeId(2),
         incarnation: Incarnation(2),
     };
-    let promote = Command::Promote {
+    let promote = Command::Replica(ReplicaCommand::Promote {
         volume: VolumeId(1),
         expected: catalog.volumes[&VolumeId(1)].epoch,
         candidate: b1,
-    };
+    });
     assert!(!matches!(
         apply(&mut catalog, 21, promote),
         Answer::Refused(_)
@@ -258,7 +263,7 @@ fn a_silent_primary_elsewhere_may_still_take_what_the_domains_nodes_forward() {
 #[test]
 fn a_site_whose_node_was_declared_off_needs_no_wait() {
     let (mut catalog, record) = deactivating();
-    let fence = Command::FenceNode { node: NodeId(1) };
+    let fence = Command::Node(NodeCommand::Fence { node: NodeId(1) });
     assert_eq!(apply(&mut catalog, 20, fence), Answer::Done);
     let mut update = Update::new(&catalog, START, LEASE);
     let seen = reports(&[2, 3]);
@@ -305,10 +310,11 @@ fn a_site_that_says_that_it_serves_nothing_needs_no_wait() {
 fn a_diskless_node_holds_no_fence_up_once_those_who_could_serve_it_have_heard() {
     let (mut catalog, record) = deactivating();
     let (node, record_of) = one_more(&catalog, "worker-1");
-    let add = Command::AddDiskless {
+    let add = Command::Node(NodeCommand::Add {
         node,
         record: record_of,
-    };
+        is_diskless: true,
+    });
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
     let heard_of_it = |seen: &mut Reports, node: u32, revision| {
         let report = seen.get_mut(&NodeId(node)).unwrap();
@@ -336,16 +342,18 @@ fn a_diskless_node_holds_no_fence_up_once_those_who_could_serve_it_have_heard() 
 fn a_node_with_a_store_holds_a_fence_up_while_what_it_forwards_may_be_served() {
     let (mut catalog, record) = deactivating();
     let (node, record_of) = one_more(&catalog, "a2");
-    let add = Command::AddNode {
+    let add = Command::Node(NodeCommand::Add {
         node,
         record: record_of,
-    };
+        is_diskless: false,
+    });
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
-    let started = Command::NodeStarted {
+    let started = Command::Node(NodeCommand::Started {
         node,
         incarnation: Incarnation(4),
         starts: 1,
-    };
+        boot: None,
+    });
     assert_eq!(apply(&mut catalog, 21, started), Answer::Done);
     let mut seen = reports(&[1, 2, 3]);
     seen.insert(NodeId(4), report(4));
@@ -367,10 +375,11 @@ fn a_node_with_a_store_holds_a_fence_up_while_what_it_forwards_may_be_served() {
 fn who_can_serve_nothing_holds_no_update_up() {
     let (mut catalog, record) = deactivating();
     let (node, record_of) = one_more(&catalog, "worker-1");
-    let add = Command::AddDiskless {
+    let add = Command::Node(NodeCommand::Add {
         node,
         record: record_of,
-    };
+        is_diskless: true,
+    });
     assert_eq!(apply(&mut catalog, 20, add), Answer::Done);
     let look = |catalog: &Catalog, record: &DomainUpdate, change: fn(&mut Reports)| {
         let mut update = Update::new(catalog, START, LEASE);
@@ -440,17 +449,18 @@ fn an_activation_waits_for_a_node_that_has_caught_up_and_for_the_votes() {
     apply(
         &mut catalog,
         20,
-        Command::Deactivated {
+        Command::Domain(DomainCommand::Deactivated {
             domain: DomainId(1),
             proof: "test".to_owned(),
-        },
+        }),
     );
     apply(
         &mut catalog,
         21,
-        Command::Activate {
+        Command::Domain(DomainCommand::Activate {
             domain: DomainId(1),
-        },
+            name: None,
+        }),
     );
     let record = catalog.updates.back().unwrap().clone();
     let mut update = Update::new(&catalog, START, LEASE);
@@ -493,8 +503,16 @@ fn an_activation_does_not_wait_for_the_votes_of_nodes_that_do_not_answer() {
     let (mut catalog, _) = deactivating();
     let domain = DomainId(1);
     let proof = String::new();
-    apply(&mut catalog, 14, Command::Deactivated { domain, proof });
-    apply(&mut catalog, 15, Command::Activate { domain });
+    apply(
+        &mut catalog,
+        14,
+        Command::Domain(DomainCommand::Deactivated { domain, proof }),
+    );
+    apply(
+        &mut catalog,
+        15,
+        Command::Domain(DomainCommand::Activate { domain, name: None }),
+    );
     let record = catalog.updates.back().unwrap().clone();
     let mut update = Update::new(&catalog, START, LEASE);
     let seen = reports(&[1, 3]);

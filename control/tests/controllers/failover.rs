@@ -1,5 +1,8 @@
 use crate::cluster::{NODES, apply, formed, report};
-use isthmus_catalog::{Answer, Catalog, Command, NodeRecord, VolumePolicy};
+use isthmus_catalog::{
+    Answer, Catalog, Command, DomainCommand, NodeCommand, NodeEntry, ReplicaCommand, VolumeCommand,
+    VolumePolicy,
+};
 use isthmus_control::moves::{GOAL_SILENCE_MAX, Moves, RELOCATION_TIME_MAX};
 use isthmus_control::policy::Sites;
 use isthmus_control::positions::Positions;
@@ -49,24 +52,25 @@ impl World {
             requests: 100,
         };
         world.answer(&[1, 2, 3]);
-        world.done(Command::CreateVolume {
+        world.done(Command::Volume(VolumeCommand::Create {
             name: "demo".to_owned(),
             bytes: 1 << 30,
             block_bytes: 4096,
             policy: VolumePolicy::default(),
-        });
+            replicas_per_domain: 1,
+        }));
         let expected = world.epoch();
-        world.done(Command::Promote {
+        world.done(Command::Replica(ReplicaCommand::Promote {
             volume: VolumeId(1),
             expected,
             candidate: a1(),
-        });
+        }));
         let epoch = world.epoch();
-        world.done(Command::Opened {
+        world.done(Command::Replica(ReplicaCommand::Opened {
             volume: VolumeId(1),
             epoch,
             primary: a1(),
-        });
+        }));
         world
     }
 
@@ -129,7 +133,7 @@ impl World {
 }
 
 fn fails_over(findings: &Findings) -> bool {
-    matches!(&findings.commands[..], [(Command::FailOver { domain, .. }, _)] if *domain == SITE_A)
+    matches!(&findings.commands[..], [(Command::Domain(DomainCommand::FailOver { domain, .. }), _)] if *domain == SITE_A)
 }
 
 #[test]
@@ -173,15 +177,16 @@ fn a_site_that_the_witness_hears_is_left_alone() {
 #[test]
 fn a_site_of_which_only_a_diskless_node_is_left_is_lost_unless_that_one_hears_the_others() {
     let mut world = World::new();
-    let worker = NodeRecord {
+    let worker = NodeEntry {
         name: "worker-1".to_owned(),
         domain: SITE_A,
-        ..world.catalog.nodes[&NodeId(2)].clone()
+        ..world.catalog.nodes[&NodeId(2)].clone().into()
     };
-    world.done(Command::AddDiskless {
+    world.done(Command::Node(NodeCommand::Add {
         node: NodeId(4),
         record: Box::new(worker),
-    });
+        is_diskless: true,
+    }));
     world.answer(&[2, 3]);
     let mut worker = report(4);
     worker.sessions = Some([1, 2, 3].map(NodeId).into());
@@ -225,12 +230,13 @@ fn a_site_that_alone_has_the_writes_is_left_alone_and_that_is_said_once() {
         node: NodeId(2),
         incarnation: Incarnation(2),
     };
-    world.done(Command::Shrink {
+    world.done(Command::Replica(ReplicaCommand::Shrink {
         volume: VolumeId(1),
         epoch,
         primary: a1(),
         leaving: [b1].into(),
-    });
+        committed: None,
+    }));
     world.answer(&[2, 3]);
     assert!(world.is_idle(Duration::ZERO));
     let findings = world.look(AFTER, AUTOMATIC);
@@ -256,32 +262,33 @@ fn a_site_that_came_back_is_activated_only_if_the_policy_had_deactivated_it() {
         let mut world = World::new();
         let answering: BTreeSet<NodeId> = [NodeId(2), NodeId(3)].into();
         world.done(match automatic {
-            true => Command::FailOver {
+            true => Command::Domain(DomainCommand::FailOver {
                 domain: SITE_A,
                 answering,
-            },
-            false => Command::Deactivate {
+            }),
+            false => Command::Domain(DomainCommand::Deactivate {
                 domain: SITE_A,
                 answering,
-                accept_data_loss: false,
-            },
+                accepted_loss: None,
+                name: None,
+            }),
         });
-        world.done(Command::Deactivated {
+        world.done(Command::Domain(DomainCommand::Deactivated {
             domain: SITE_A,
             proof: String::new(),
-        });
+        }));
         // Its report is complete.
         let name = world.catalog.failovers.back().unwrap().name.clone();
-        world.done(Command::NoteFailover {
+        world.done(Command::Domain(DomainCommand::NoteFailover {
             name,
             positions: vec![(VolumeId(1), 1)],
-        });
+        }));
         world.answer(&[1, 2, 3]);
         assert!(world.is_idle(Duration::ZERO));
         let findings = world.look(AFTER, AUTOMATIC);
         let activates = matches!(
             &findings.commands[..],
-            [(Command::Activate { domain }, _)] if *domain == SITE_A
+            [(Command::Domain(DomainCommand::Activate { domain, name: None }), _)] if *domain == SITE_A
         );
         assert_eq!(activates, automatic, "{findings:?}");
     }
@@ -290,27 +297,28 @@ fn a_site_that_came_back_is_activated_only_if_the_policy_had_deactivated_it() {
 #[test]
 fn a_site_comes_back_with_the_nodes_that_can_hold_its_volumes() {
     let mut world = World::new();
-    let second = NodeRecord {
+    let second = NodeEntry {
         name: "a2".to_owned(),
-        ..world.catalog.nodes[&NodeId(1)].clone()
+        ..world.catalog.nodes[&NodeId(1)].clone().into()
     };
-    world.done(Command::AddNode {
+    world.done(Command::Node(NodeCommand::Add {
         node: NodeId(4),
         record: Box::new(second),
-    });
-    world.done(Command::FailOver {
+        is_diskless: false,
+    }));
+    world.done(Command::Domain(DomainCommand::FailOver {
         domain: SITE_A,
         answering: [NodeId(2), NodeId(3)].into(),
-    });
-    world.done(Command::Deactivated {
+    }));
+    world.done(Command::Domain(DomainCommand::Deactivated {
         domain: SITE_A,
         proof: String::new(),
-    });
+    }));
     let name = world.catalog.failovers.back().unwrap().name.clone();
-    world.done(Command::NoteFailover {
+    world.done(Command::Domain(DomainCommand::NoteFailover {
         name,
         positions: vec![(VolumeId(1), 1)],
-    });
+    }));
     // a2 holds nothing of demo: with it alone the site would lack a replica.
     world.answer(&[2, 3]);
     world.seen.insert(NodeId(4), report(4));
@@ -321,7 +329,10 @@ fn a_site_comes_back_with_the_nodes_that_can_hold_its_volumes() {
     assert!(world.is_idle(AFTER * 3));
     let findings = world.look(AFTER * 4, AUTOMATIC);
     assert!(
-        matches!(&findings.commands[..], [(Command::Activate { .. }, _)]),
+        matches!(
+            &findings.commands[..],
+            [(Command::Domain(DomainCommand::Activate { .. }), _)]
+        ),
         "{findings:?}"
     );
 }
@@ -330,14 +341,16 @@ fn a_site_comes_back_with_the_nodes_that_can_hold_its_volumes() {
 fn a_failovers_report_gets_the_positions_of_the_survivors() {
     let mut world = World::new();
     world.answer(&[2, 3]);
-    world.done(Command::FailOver {
+    world.done(Command::Domain(DomainCommand::FailOver {
         domain: SITE_A,
         answering: [NodeId(2), NodeId(3)].into(),
-    });
+    }));
     assert!(world.look(Duration::ZERO, MANUAL).commands.is_empty());
     world.volume(2, |volume| volume.committed.0 = 7);
     let findings = world.look(Duration::ZERO, MANUAL);
-    let [(command @ Command::NoteFailover { positions, .. }, _)] = &findings.commands[..] else {
+    let [(command @ Command::Domain(DomainCommand::NoteFailover { positions, .. }), _)] =
+        &findings.commands[..]
+    else {
         panic!("{findings:?}")
     };
     assert_eq!(*positions, vec![(VolumeId(1), 7)]);
@@ -347,15 +360,15 @@ fn a_failovers_report_gets_the_positions_of_the_survivors() {
 
 fn moving() -> World {
     let mut world = World::new();
-    world.done(Command::Relocate {
+    world.done(Command::Volume(VolumeCommand::Relocate {
         volume: VolumeId(1),
         to: NodeId(2),
-    });
+    }));
     world
 }
 
 fn ends_move(findings: &Findings, why: &str) -> bool {
-    matches!(&findings.commands[..], [(Command::EndRelocation { .. }, text)] if text.contains(why))
+    matches!(&findings.commands[..], [(Command::Volume(VolumeCommand::EndRelocation { .. }), text)] if text.contains(why))
 }
 
 #[test]

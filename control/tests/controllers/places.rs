@@ -1,6 +1,6 @@
 use crate::cluster::formed;
 use crate::domains::reports;
-use isthmus_catalog::Command;
+use isthmus_catalog::{Command, ReplicaCommand};
 use isthmus_control::ReplicaReport;
 use isthmus_control::places::removal;
 use isthmus_engine::{NodeId, VolumeId};
@@ -23,11 +23,11 @@ fn a_removal_counts_only_on_whole_replicas_on_sound_disks() {
         let answering = counted.into_iter().collect();
         assert_eq!(
             removal(&formed(), &reports, volume, node),
-            Command::RemoveReplica {
+            Command::Replica(ReplicaCommand::Remove {
                 volume,
                 node,
                 answering
-            }
+            })
         );
     }
 }

@@ -190,7 +190,7 @@ impl<D: Disk, R> Host<D, R> {
     /// The volume's size, if the catalog as it is now lets an empty replica be made here.
     fn bytes_to_make(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) -> Option<u64> {
         let record = self.catalog.volumes.get(&volume)?;
-        if !record.replicas.contains(&self.me.node) || self.catalog.unproven.contains(&volume) {
+        if !record.replicas.contains(&self.me.node) || self.catalog.is_set_void(volume) {
             return None;
         }
         if record.served && record.in_sync.contains(&self.me) {

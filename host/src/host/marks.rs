@@ -3,7 +3,7 @@
 use super::Host;
 use crate::proposal::command_of;
 use crate::replica::Replica;
-use isthmus_catalog::{Catalog, Command, Holding, Level, Sighting, VolumeRecord};
+use isthmus_catalog::{Catalog, Command, Holding, Level, ReplicaCommand, Sighting, VolumeRecord};
 use isthmus_engine::{Position, Proposal, Time, VolumeId};
 use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
@@ -37,7 +37,7 @@ impl<D: Disk, R> Host<D, R> {
         }
         let mut marks = volumes
             .iter()
-            .filter_map(|id| catalog.evidence.marks.get_key_value(id));
+            .filter_map(|id| Some((id, catalog.mark(*id)?)));
         let behind = marks.find(|(volume, mark)| {
             let record = catalog.volumes.get(*volume);
             let Some(record) = record.filter(|record| record.opened_set.contains(&self.me)) else {
@@ -64,37 +64,24 @@ impl<D: Disk, R> Host<D, R> {
     /// The command for what a replica here proposes: with a mark, where the cluster's level allows it.
     #[must_use]
     pub fn command_for(&self, volume: VolumeId, proposal: &Proposal) -> Command {
-        let plain = command_of(volume, self.me, proposal);
+        let mut command = command_of(volume, self.me, proposal);
         let replica = self.replicas.get(&volume);
         let replica =
             replica.filter(|it| self.catalog.level > Level::FIRST && it.knows_what_it_holds());
-        let Some(replica) = replica else { return plain };
-        let (engine, committed) = (replica.engine(), replica.committed());
-        match plain {
-            Command::Shrink {
-                volume,
-                epoch,
-                primary,
-                leaving,
-            } if engine.is_serving() => Command::ShrinkAt {
-                volume,
-                epoch,
-                primary,
-                leaving,
-                committed,
-            },
-            Command::Release {
-                volume,
-                epoch,
-                primary,
-            } if engine.log().end() == committed.last.seq => Command::ReleaseAt {
-                volume,
-                epoch,
-                primary,
-                committed,
-            },
-            plain => plain,
+        let Some(replica) = replica else {
+            return command;
+        };
+        let (engine, mark) = (replica.engine(), replica.committed());
+        match &mut command {
+            Command::Replica(ReplicaCommand::Shrink { committed, .. }) => {
+                *committed = engine.is_serving().then_some(mark);
+            }
+            Command::Replica(ReplicaCommand::Release { committed, .. }) => {
+                *committed = (engine.log().end() == mark.last.seq).then_some(mark);
+            }
+            _ => {}
         }
+        command
     }
 
     /// What to tell kvdb now, if anything. Call it at least once a second. The command needs no answer: what has not arrived is said again.
@@ -118,17 +105,17 @@ impl<D: Disk, R> Host<D, R> {
             first: sightings.last()?.0.0 + 1,
             due: now + MARK_PERIOD,
         };
-        Some(Command::NoteMarks {
+        Some(Command::Replica(ReplicaCommand::NoteMarks {
             replica: self.me,
             sightings,
-        })
+        }))
     }
 
     /// What kvdb does not know yet of the replica here.
     fn sighting(&self, id: VolumeId, record: &VolumeRecord) -> Option<Sighting> {
         let replica = self.replicas.get(&id);
         let replica = replica.filter(|it| it.knows_what_it_holds() && it.engine().is_whole());
-        if let Some(said) = self.catalog.evidence.stranded.get(&id) {
+        if let Some(said) = &record.stranded {
             let holding = replica.map_or(Holding::Nothing, |replica| self.holding(replica));
             let is_news = said.get(&self.me) != Some(&holding);
             return (is_news && self.catalog.in_active_domain(self.me.node))
@@ -148,7 +135,7 @@ impl<D: Disk, R> Host<D, R> {
             epoch: replica.engine().end_epoch(),
             seq: replica.engine().log().end(),
         };
-        match self.catalog.evidence.marks.get(&replica.volume()) {
+        match self.catalog.mark(replica.volume()) {
             Some(mark) if replica.holds(mark.committed) => Holding::Marked(last),
             Some(_) | None => Holding::Older(last),
         }

@@ -67,7 +67,7 @@ impl<D: Disk, R> Host<D, R> {
             self.remove_damaged(volume, outputs);
         }
         // While no set counts, it is not known what was here.
-        let counts = !catalog.unproven.contains(&volume);
+        let counts = !catalog.is_set_void(volume);
         if counts && !self.replicas.contains_key(&volume) && !self.closed.contains_key(&volume) {
             self.make_folder(now, volume, outputs);
         }
@@ -79,7 +79,7 @@ impl<D: Disk, R> Host<D, R> {
             }
             replica.on_course(context!(self, now, outputs), course);
         }
-        let view = view(catalog, volume, record);
+        let view = view(catalog, record);
         if let Some(replica) = self.replicas.get_mut(&volume)
             && replica.engine().view().is_none_or(|old| *old != view)
             && replica
@@ -89,7 +89,7 @@ impl<D: Disk, R> Host<D, R> {
         {
             self.schedule.wake(volume);
             // Where no set counts, nothing is known of what was served.
-            let never_served = !record.served && !catalog.unproven.contains(&volume);
+            let never_served = !record.served && !catalog.is_set_void(volume);
             replica.on_view(context!(self, now, outputs), view, never_served);
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 /// Where the volume's primary is being moved, as `me` sees it.
 pub(super) fn course(catalog: &Catalog, volume: VolumeId, me: ReplicaId) -> Course {
-    match catalog.relocations.get(&volume) {
+    match catalog.relocation(volume) {
         None => Course::Stays,
         Some(relocation) if relocation.to == me.node => Course::Comes,
         Some(relocation) => Course::Leaves(relocation.to),
@@ -15,7 +15,7 @@ pub(super) fn course(catalog: &Catalog, volume: VolumeId, me: ReplicaId) -> Cour
 }
 
 /// A volume's record as the protocol sees it.
-pub(super) fn view(catalog: &Catalog, volume: VolumeId, record: &VolumeRecord) -> View {
+pub(super) fn view(catalog: &Catalog, record: &VolumeRecord) -> View {
     let registered = record.replicas.iter().filter_map(|node| {
         let known = catalog.nodes.get(node)?;
         let active = catalog.domains.get(&known.domain)?.state == DomainState::Active;
@@ -35,7 +35,7 @@ pub(super) fn view(catalog: &Catalog, volume: VolumeId, record: &VolumeRecord) -
         },
         released: record.handover == Handover::Released,
         granted_set: record.granted_set.clone(),
-        eligible: match catalog.unproven.contains(&volume) {
+        eligible: match record.is_set_void {
             false => registered.collect(),
             true => BTreeSet::new(),
         },
@@ -47,9 +47,9 @@ pub(super) fn view(catalog: &Catalog, volume: VolumeId, record: &VolumeRecord) -
             .collect(),
         may_degrade: record.policy.on_peer_loss == OnPeerLoss::Degrade,
         answers_held: record.policy.durability == Durability::Flush,
-        rebooted: catalog.rebooted.get(&volume).cloned().unwrap_or_default(),
+        rebooted: record.rebooted.clone(),
         preferred_domain: record.policy.preferred_domain,
         lease_max: catalog.lease_max(),
-        unbroken_since: (catalog.evidence.marks.get(&volume)).map(|mark| mark.unbroken_since),
+        unbroken_since: record.mark.map(|mark| mark.unbroken_since),
     }
 }

@@ -5,8 +5,8 @@ mod operator;
 
 use bytes::{Bytes, BytesMut};
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Level,
-    NodeRecord, Request, RequestId, VolumeRecord,
+    Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState,
+    Level, NodeCommand, NodeEntry, Request, RequestId, VolumeRecord,
 };
 use isthmus_engine::{
     BLOCK_BYTES, DomainId, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId,
@@ -217,19 +217,19 @@ impl World {
         // The one before ended by a loss of power.
         let boot = BootId(starts.into());
         self.apply(match self.catalog.level {
-            Level::FIRST => Command::NodeStartedIn {
+            Level::FIRST => Command::Node(NodeCommand::Started {
                 node,
                 incarnation,
                 starts,
-                boot,
-            },
-            _ => Command::NodeStartedWith {
+                boot: Some(boot),
+            }),
+            _ => Command::Node(NodeCommand::StartedWith {
                 node,
                 incarnation,
                 starts,
                 boot,
                 terms: self.terms(index),
-            },
+            }),
         });
         self.tell_catalog(index);
         if self.nodes[1 - index].host.is_some() {
@@ -610,18 +610,16 @@ fn form() -> Command {
         (DomainId(id), record)
     };
     let node = |id: u32| {
-        let record = NodeRecord {
+        let record = NodeEntry {
             name: format!("node-{id}"),
             domain: DomainId(id),
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
-            incarnation: None,
-            starts: 0,
         };
         (NodeId(id), record)
     };
-    Command::Form {
+    Command::Cluster(ClusterCommand::Form {
         cluster_name: "disks".to_owned(),
         cluster_id: 7,
         domains: vec![
@@ -630,5 +628,6 @@ fn form() -> Command {
             domain(3, "witness", DomainRole::Witness),
         ],
         nodes: vec![node(1), node(2), node(3)],
-    }
+        level: Level::FIRST,
+    })
 }

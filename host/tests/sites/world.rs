@@ -10,8 +10,9 @@ mod nodes;
 use crate::register::{Register, Value};
 use bytes::{Bytes, BytesMut};
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Level,
-    NodeRecord, NodeTerms, Request, RequestId, VolumePolicy,
+    Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainCommand, DomainRecord,
+    DomainRole, DomainState, Level, NodeCommand, NodeEntry, NodeTerms, Request, RequestId,
+    VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::{
     BLOCK_BYTES, DomainId, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId,
@@ -232,22 +233,22 @@ impl World {
             log: VecDeque::new(),
         };
         world.commit(form());
-        world.commit(Command::RaiseLevel {
+        world.commit(Command::Cluster(ClusterCommand::RaiseLevel {
             to: Level::NEWEST,
             reports: BTreeMap::new(),
-        });
+        }));
         for index in 0..NODES {
             world.commit(started(index, 1));
             world.nodes[index].starts = 1;
         }
         let policy = VolumePolicy::default();
-        world.commit(Command::CreateVolumeWith {
+        world.commit(Command::Volume(VolumeCommand::Create {
             name: "v1".into(),
             bytes: BLOCKS * BLOCK_BYTES,
             block_bytes: 4096,
             policy,
             replicas_per_domain: 2,
-        });
+        }));
         for index in 0..NODES {
             world.start(index);
         }
@@ -480,23 +481,26 @@ impl World {
                 self.send_versions(node);
             }
             Event::Activate(domain) => {
-                self.commit(Command::UpdateFailed {
+                self.commit(Command::Domain(DomainCommand::UpdateFailed {
                     domain,
                     reason: "not waited for".into(),
-                });
-                if self.commit(Command::Activate { domain }) {
+                }));
+                if self.commit(Command::Domain(DomainCommand::Activate {
+                    domain,
+                    name: None,
+                })) {
                     self.later(200 * MS, Event::Activated(domain));
                 }
             }
             Event::Activated(domain) => {
-                self.commit(Command::Activated { domain });
+                self.commit(Command::Domain(DomainCommand::Activated { domain }));
             }
         }
     }
 }
 
 fn started(index: usize, starts: u64) -> Command {
-    Command::NodeStartedWith {
+    Command::Node(NodeCommand::StartedWith {
         boot: BootId(starts.into()),
         terms: NodeTerms {
             newest: Level::NEWEST,
@@ -505,7 +509,7 @@ fn started(index: usize, starts: u64) -> Command {
         node: me(index).node,
         incarnation: me(index).incarnation,
         starts,
-    }
+    })
 }
 
 fn form() -> Command {
@@ -520,18 +524,16 @@ fn form() -> Command {
         (DomainId(id), record)
     };
     let node = |id: u32, domain| {
-        let record = NodeRecord {
+        let record = NodeEntry {
             name: format!("node-{id}"),
             domain,
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
-            incarnation: None,
-            starts: 0,
         };
         (NodeId(id), record)
     };
-    Command::Form {
+    Command::Cluster(ClusterCommand::Form {
         cluster_name: "sites".to_owned(),
         cluster_id: 7,
         domains: vec![
@@ -546,5 +548,6 @@ fn form() -> Command {
             node(4, DomainId(2)),
             node(9, DomainId(3)),
         ],
-    }
+        level: Level::FIRST,
+    })
 }

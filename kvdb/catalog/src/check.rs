@@ -1,7 +1,5 @@
 //! What holds of every catalog that came about by [`Catalog::apply`]: for tests and for the simulator's checkers.
 
-use crate::evidence::Evidence;
-use crate::level::Level;
 use crate::record::{Catalog, Durability, VolumeRecord};
 use isthmus_engine::VolumeId;
 
@@ -13,7 +11,7 @@ impl Catalog {
             self.check_volume_rules(*id, volume, &mut broken);
         }
         if !self.volumes.is_indexed() {
-            broken.push("the volumes' names or counts differ from their records".to_owned());
+            broken.push("the volumes' indexes differ from their records".to_owned());
         }
         let bounds = [
             ("volumes", self.volumes.len(), Catalog::VOLUMES_MAX),
@@ -27,63 +25,14 @@ impl Catalog {
                 broken.push(format!("{count} {what}, at most {max}"));
             }
         }
-        if self.audit_digests.len() != self.audit.len() {
-            broken.push("not every audit record has its digest".to_owned());
-        }
         if let Some(record) = self.audit_gap() {
             broken.push(format!("the audit trail breaks at {record:?}"));
-        }
-        for (id, relocation) in &self.relocations {
-            let goal = self.volumes.get(id).is_some_and(|volume| {
-                let mut members = volume.in_sync.iter();
-                members.any(|replica| replica.node == relocation.to)
-            });
-            if !goal {
-                broken.push(format!("{id} is moved to a replica that is not in sync"));
-            }
         }
         if self.generation != self.lineage.number() {
             broken.push("the generation is not the last one of the lineage".to_owned());
         }
-        for id in &self.unproven {
-            let held = self
-                .volumes
-                .get(id)
-                .is_some_and(|volume| volume.primary.is_none());
-            if !held {
-                broken.push(format!(
-                    "{id} is unproven, and has a primary or does not exist"
-                ));
-            }
-        }
-        if self.level == Level::FIRST && !self.leases.is_empty() {
-            broken.push("leases are known, and the level does not know of them".to_owned());
-        }
-        if self.level == Level::FIRST && self.evidence != Evidence::default() {
-            broken.push("evidence is kept, and the level does not know of it".to_owned());
-        }
-        for id in self.evidence.stranded.keys() {
-            if !self.unproven.contains(id) {
-                broken.push(format!("{id} is stranded, and its set counts"));
-            }
-        }
-        for node in self.leases.keys() {
-            if !self.nodes.contains_key(node) {
-                broken.push(format!("{node} has a lease, and is no member"));
-            }
-        }
-        for node in &self.diskless {
-            let mut volumes = self.volumes.values();
-            if volumes.any(|volume| volume.replicas.contains(node)) {
-                broken.push(format!("{node} is diskless, and holds a replica"));
-            }
-            if !self.nodes.contains_key(node) {
-                broken.push(format!("{node} is diskless, and no member"));
-            }
-        }
-        let placed = self.published.keys().chain(self.relocations.keys());
-        for id in placed.filter(|id| !self.volumes.contains_key(*id)) {
-            broken.push(format!("{id} is placed, and does not exist"));
+        if !self.fits_its_level() {
+            broken.push("it holds what its level does not know".to_owned());
         }
         broken
     }
@@ -123,7 +72,7 @@ impl Catalog {
             "the next primary sees out the grants that this one needs",
         );
         rule(
-            (self.evidence.marks.get(&id)).is_none_or(|mark| mark.epoch <= volume.epoch),
+            volume.mark.is_none_or(|mark| mark.epoch <= volume.epoch),
             "a mark is of an epoch that there was",
         );
         rule(id.0 < self.next_volume, "volume ids are never used again");
@@ -131,9 +80,28 @@ impl Catalog {
             volume.served || !volume.opened || volume.primary.is_none(),
             "a primary that opened it has served the volume",
         );
-        if let Some(rebooted) = self.rebooted.get(&id) {
+        rule(
+            volume
+                .relocation
+                .is_none_or(|goal| volume.in_sync.iter().any(|it| it.node == goal.to)),
+            "a move goes to a replica that is in sync",
+        );
+        rule(
+            !volume.is_set_void || volume.primary.is_none(),
+            "a void set has no primary",
+        );
+        rule(
+            volume.is_set_void || volume.stranded.is_none(),
+            "the set of a stranded volume is void",
+        );
+        rule(
+            !volume.replicas.iter().any(|node| self.is_diskless(*node)),
+            "a diskless node holds no replica",
+        );
+        let rebooted = &volume.rebooted;
+        if !rebooted.is_empty() {
             rule(
-                !rebooted.is_empty() && rebooted.is_subset(&volume.opened_set),
+                rebooted.is_subset(&volume.opened_set),
                 "only members are rebooted",
             );
             rule(

@@ -6,12 +6,19 @@
 //!
 //! All integers are little-endian. Decoders are total: any bytes give a value or an error, in time and memory bounded by the
 //! input's length. bincode is unmaintained, and used nowhere else: replacing it changes this file only.
+//!
+//! Records and commands have stored forms of their own: `released` and its `additions` for the catalog, `earlier` schemas, `commands`.
 
+mod additions;
+mod commands;
 mod earlier;
-pub(crate) mod shared;
+mod released;
 
-use crate::command::{Answer, Request};
+use crate::answer::Answer;
+use crate::command::Request;
 use crate::record::Catalog;
+use additions::Additions;
+use released::Released;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::borrow::Cow;
@@ -203,7 +210,8 @@ impl Catalog {
     pub fn encode(&self) -> Result<Vec<u8>, CodecError> {
         let schema = earlier::schema_for(self);
         let left_out = earlier::missing(schema).unwrap_or_default();
-        seal_without(left_out, schema, Kind::CATALOG, self)
+        let stored = (Released::of(self), Additions::of(self));
+        seal_without(left_out, schema, Kind::CATALOG, &stored)
     }
 
     /// The catalog of these bytes.
@@ -211,8 +219,13 @@ impl Catalog {
     /// # Errors
     /// Any [`CodecError`].
     pub fn decode(bytes: &[u8]) -> Result<Catalog, CodecError> {
-        let mut catalog: Catalog = unseal(Kind::CATALOG, bytes)?;
-        catalog.complete_digests();
+        let (released, additions): (Released, Additions) = unseal(Kind::CATALOG, bytes)?;
+        let mut catalog = released.catalog();
+        additions.add_to(&mut catalog);
+        if !catalog.fits_its_level() {
+            let why = "it holds what its level does not know";
+            return Err(CodecError::Payload(why.to_owned()));
+        }
         Ok(catalog)
     }
 }

@@ -1,8 +1,7 @@
 //! Which volumes two catalogs say different things about.
 
-use crate::evidence::Evidence;
 use crate::record::Catalog;
-use imbl::{OrdMap, ordmap, ordset};
+use imbl::{OrdMap, ordmap};
 use isthmus_engine::VolumeId;
 use std::collections::BTreeSet;
 
@@ -25,65 +24,29 @@ impl Catalog {
             generation,
             domains,
             nodes,
-            boots,
             lineage,
             unheard,
-            diskless,
-            declared_off,
             level,
-            leases,
             volumes,
-            rebooted,
-            published,
-            relocations,
-            unproven,
-            rulings,
-            evidence,
             cluster_name: _,
             revision: _,
             next_volume: _,
             updates: _,
             audit: _,
-            audit_digests: _,
             answers: _,
             failovers: _,
         } = self;
-        let Evidence {
-            marks,
-            promotions,
-            stranded,
-            locks: _,
-            rollbacks: _,
-            unconfirmed: _,
-            doubted_failovers: _,
-        } = evidence;
         let is_same_cluster = *cluster_id == other.cluster_id
             && *generation == other.generation
             && *domains == other.domains
             && *nodes == other.nodes
-            && *boots == other.boots
             && *lineage == other.lineage
             && *unheard == other.unheard
-            && *diskless == other.diskless
-            && *declared_off == other.declared_off
-            && *level == other.level
-            && *leases == other.leases;
+            && *level == other.level;
         if !is_same_cluster {
             return Concerned::All;
         }
-        let mut ids = BTreeSet::new();
-        ids.extend(differing(volumes, &other.volumes));
-        ids.extend(differing(rebooted, &other.rebooted));
-        ids.extend(differing(published, &other.published));
-        ids.extend(differing(relocations, &other.relocations));
-        ids.extend(differing(rulings, &other.rulings));
-        ids.extend(differing(marks, &other.evidence.marks));
-        ids.extend(differing(promotions, &other.evidence.promotions));
-        ids.extend(differing(stranded, &other.evidence.stranded));
-        ids.extend(unproven.diff(&other.unproven).map(|item| match item {
-            ordset::DiffItem::Add(id) | ordset::DiffItem::Remove(id) => *id,
-        }));
-        Concerned::Volumes(ids)
+        Concerned::Volumes(differing(volumes, &other.volumes).collect())
     }
 }
 

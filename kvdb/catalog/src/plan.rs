@@ -1,6 +1,6 @@
 //! What a deactivation would do, before it is done: for `--dry-run`, and for the refusal of one that would lose data.
 
-use crate::command::Refusal;
+use crate::answer::Refusal;
 use crate::record::{Catalog, DomainRecord, DomainRole, DomainState, VolumeRecord};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, Seq, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,7 +98,7 @@ impl Catalog {
                 plan.moved.push(*id);
             }
             // Where no set counts, none can be lost: an operator names a replica.
-            let counts = !self.unproven.contains(id);
+            let counts = !self.is_set_void(*id);
             let mut kept = self.kept_replicas(*id, volume, domain, answering);
             if counts && !kept.any(|node| can_serve(node, *id)) {
                 plan.lost.push(*id);

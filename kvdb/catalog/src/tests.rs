@@ -16,8 +16,9 @@ mod replicas;
 mod voters;
 
 use crate::{
-    Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, Refusal,
-    Request, RequestId, VolumePolicy, VolumeRecord,
+    Answer, Catalog, Cause, ClusterCommand, Command, DomainCommand, DomainRecord, DomainRole,
+    DomainState, Level, Newest, NodeCommand, NodeEntry, Refusal, ReplicaCommand, Request,
+    RequestId, VolumeCommand, VolumePolicy, VolumeRecord,
 };
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
@@ -39,18 +40,16 @@ fn form() -> Command {
         (DomainId(id), record)
     };
     let node = |id: u32, domain| {
-        let record = NodeRecord {
+        let record = NodeEntry {
             name: format!("node-{id}"),
             domain,
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
-            incarnation: None,
-            starts: 0,
         };
         (NodeId(id), record)
     };
-    Command::Form {
+    Command::Cluster(ClusterCommand::Form {
         cluster_name: "demo".to_owned(),
         cluster_id: 7,
         domains: vec![
@@ -65,24 +64,27 @@ fn form() -> Command {
             node(4, A),
             node(5, B),
         ],
-    }
+        level: Level::FIRST,
+    })
 }
 
 fn started(node: u32, incarnation: u64, starts: u64) -> Command {
-    Command::NodeStarted {
+    Command::Node(NodeCommand::Started {
         node: NodeId(node),
         incarnation: Incarnation(incarnation),
         starts,
-    }
+        boot: None,
+    })
 }
 
 fn create(name: &str) -> Command {
-    Command::CreateVolume {
+    Command::Volume(VolumeCommand::Create {
         name: name.to_owned(),
         bytes: 1 << 20,
         block_bytes: 4096,
         policy: VolumePolicy::default(),
-    }
+        replicas_per_domain: 1,
+    })
 }
 
 fn nodes(ids: &[u32]) -> BTreeSet<NodeId> {
@@ -175,53 +177,56 @@ impl Cluster {
     }
 
     fn promote(&self, node: u32) -> Command {
-        Command::Promote {
+        Command::Replica(ReplicaCommand::Promote {
             volume: DEMO,
             expected: self.epoch(),
             candidate: replica(node),
-        }
+        })
     }
 
     fn open(&self, node: u32) -> Command {
-        Command::Opened {
+        Command::Replica(ReplicaCommand::Opened {
             volume: DEMO,
             epoch: self.epoch(),
             primary: replica(node),
-        }
+        })
     }
 
     fn shrink(&self, node: u32, leaving: &[u32]) -> Command {
-        Command::Shrink {
+        Command::Replica(ReplicaCommand::Shrink {
             volume: DEMO,
             epoch: self.epoch(),
             primary: replica(node),
             leaving: replicas(leaving),
-        }
+            committed: None,
+        })
     }
 
     fn grow(&self, node: u32, joining: ReplicaId) -> Command {
-        Command::Grow {
+        Command::Replica(ReplicaCommand::Grow {
             volume: DEMO,
             epoch: self.epoch(),
             primary: replica(node),
             joining,
-        }
+        })
     }
 
     fn release(&self, node: u32) -> Command {
-        Command::Release {
+        Command::Replica(ReplicaCommand::Release {
             volume: DEMO,
             epoch: self.epoch(),
             primary: replica(node),
-        }
+            committed: None,
+        })
     }
 
     fn deactivate(domain: DomainId, answering: &[u32]) -> Command {
-        Command::Deactivate {
+        Command::Domain(DomainCommand::Deactivate {
             domain,
             answering: nodes(answering),
-            accept_data_loss: false,
-        }
+            accepted_loss: None,
+            name: None,
+        })
     }
 
     fn serve(&mut self, node: u32) {

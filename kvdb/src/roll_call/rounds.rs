@@ -1,7 +1,7 @@
 //! Calling the roll, answering it, and telling the catalog who stayed silent.
 
 use futures_util::future::join_all;
-use isthmus_catalog::{Cause, Command, Request};
+use isthmus_catalog::{Cause, Command, NodeCommand, Request};
 use isthmus_engine::NodeId;
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
@@ -136,12 +136,12 @@ impl<R: Runtime> Rounds<R> {
     /// Says without whom this member went on; or that it agrees, where others went on without it.
     async fn tell_catalog(kvdb: &Kvdb<R>) {
         let (node, catalog) = (kvdb.member().node, kvdb.catalog());
-        let mut unconfirmed = catalog.evidence.unconfirmed.values();
+        let mut unconfirmed = catalog.nodes.values().map(|it| &it.went_on_without);
         let silent = kvdb.shared.gate.lock().unheard.clone();
         let command = if !silent.is_empty() {
-            Command::WentOnWithout { node, silent }
+            Command::Node(NodeCommand::WentOnWithout { node, silent })
         } else if unconfirmed.any(|silent| silent.contains(&node)) {
-            Command::Agrees { node }
+            Command::Node(NodeCommand::Agrees { node })
         } else {
             return;
         };
@@ -169,7 +169,7 @@ impl<R: Runtime> Shared<R> {
         let catalog = self.catalog();
         (voters.union(&learners).map(|member| member.node))
             .filter(|node| *node != self.config.node)
-            .filter(|node| !catalog.diskless.contains(node) && !catalog.declared_off.contains(node))
+            .filter(|node| !catalog.is_diskless(*node) && !catalog.is_declared_off(*node))
             .collect()
     }
 
@@ -185,7 +185,7 @@ impl<R: Runtime> Shared<R> {
         let mut called: BTreeSet<NodeId> = self.others().into_iter().collect();
         called.extend(&self.gate.lock().knocked);
         let catalog = self.catalog();
-        called.retain(|node| *node != me && !catalog.diskless.contains(node));
+        called.retain(|node| *node != me && !catalog.is_diskless(*node));
         let within = self.config.election_timeout;
         let calls: Vec<_> = (called.iter())
             .map(|node| self.peers.call(*node, request.clone(), within))

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Lineage, NodeRecord,
-    Request, RequestId,
+    Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState,
+    Lineage, NodeCommand, NodeEntry, Request, RequestId,
 };
 use isthmus_control::{BareAgenda, members};
 use isthmus_engine::{DomainId, Incarnation, NodeId, Time};
@@ -138,14 +138,12 @@ impl Cluster {
             (DomainId(id), record)
         };
         let node = |id: u32| {
-            let record = NodeRecord {
+            let record = NodeEntry {
                 name: format!("node-{id}"),
                 domain: DomainId(id),
                 peer_address: String::new(),
                 api_address: String::new(),
                 nbd_address: None,
-                incarnation: None,
-                starts: 0,
             };
             (NodeId(id), record)
         };
@@ -201,11 +199,12 @@ impl Cluster {
     /// Tells the cluster that the node has started.
     pub(super) async fn register(&self, node: NodeId) {
         let incarnation = Incarnation(self.incarnations[&node]);
-        let command = Command::NodeStarted {
+        let command = Command::Node(NodeCommand::Started {
             node,
             incarnation,
             starts: self.starts[&node],
-        };
+            boot: None,
+        });
         assert_eq!(
             self.kvdb(node).propose(command, cause()).await.unwrap(),
             Answer::Done
@@ -227,7 +226,7 @@ impl Cluster {
                 number: 0,
             },
             cause: cause(),
-            command: Command::ForceGeneration { id },
+            command: Command::Cluster(ClusterCommand::ForceGeneration { id }),
         };
         let change = |mut catalog: Catalog| {
             assert_eq!(catalog.apply(&request), Answer::Done);

@@ -1,7 +1,7 @@
 //! A survivor that goes on without the others, and these as they come back.
 
 use super::cluster::{Cluster, cause};
-use isthmus_catalog::{Answer, Command, VolumePolicy};
+use isthmus_catalog::{Answer, Command, VolumeCommand, VolumePolicy};
 use isthmus_engine::NodeId;
 
 const A: NodeId = NodeId(1);
@@ -9,12 +9,13 @@ const SURVIVOR: NodeId = NodeId(2);
 const WITNESS: NodeId = NodeId(3);
 
 fn create(name: &str) -> Command {
-    Command::CreateVolume {
+    Command::Volume(VolumeCommand::Create {
         name: name.to_owned(),
         bytes: 1 << 20,
         block_bytes: 4096,
         policy: VolumePolicy::default(),
-    }
+        replicas_per_domain: 1,
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,26 +2,28 @@
 
 use super::cluster::{A, Cluster, NODES, WITHIN, cause, nodes};
 use bytes::Bytes;
-use isthmus_catalog::{Answer, Command, Request, VolumePolicy};
+use isthmus_catalog::{Answer, Command, DomainCommand, Request, VolumeCommand, VolumePolicy};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_kvdb::KvdbError;
 use std::time::Duration;
 
 fn create(name: &str) -> Command {
-    Command::CreateVolume {
+    Command::Volume(VolumeCommand::Create {
         name: name.to_owned(),
         bytes: 1 << 20,
         block_bytes: 4096,
         policy: VolumePolicy::default(),
-    }
+        replicas_per_domain: 1,
+    })
 }
 
 fn deactivate_a() -> Command {
-    Command::Deactivate {
+    Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[2, 3]),
-        accept_data_loss: false,
-    }
+        accepted_loss: None,
+        name: None,
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -235,17 +237,23 @@ async fn votes_follow_the_domains_and_come_back() {
     cluster
         .kvdb(NodeId(2))
         .propose(
-            Command::Deactivated {
+            Command::Domain(DomainCommand::Deactivated {
                 domain: A,
                 proof: String::new(),
-            },
+            }),
             cause(),
         )
         .await
         .unwrap();
     cluster
         .kvdb(NodeId(2))
-        .propose(Command::Activate { domain: A }, cause())
+        .propose(
+            Command::Domain(DomainCommand::Activate {
+                domain: A,
+                name: None,
+            }),
+            cause(),
+        )
         .await
         .unwrap();
     cluster.start(NodeId(3)).await;
@@ -253,7 +261,10 @@ async fn votes_follow_the_domains_and_come_back() {
     cluster.until_voters(&[1, 2, 3]).await;
     cluster
         .kvdb(NodeId(1))
-        .propose(Command::Activated { domain: A }, cause())
+        .propose(
+            Command::Domain(DomainCommand::Activated { domain: A }),
+            cause(),
+        )
         .await
         .unwrap();
     cluster.kill(NodeId(2)).await;
@@ -284,10 +295,10 @@ async fn a_living_leader_in_the_deactivated_domain_hands_over_and_learns_of_it()
     cluster
         .kvdb(NodeId(2))
         .propose(
-            Command::Deactivated {
+            Command::Domain(DomainCommand::Deactivated {
                 domain: A,
                 proof: "told".to_owned(),
-            },
+            }),
             cause(),
         )
         .await

@@ -19,8 +19,8 @@ use isthmus_api::{
     VolumeDeleted, VolumeRole,
 };
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DeactivationPlan, DomainRole, DomainState, Durability,
-    OnPeerLoss, RequestId, VolumePolicy,
+    Answer, Catalog, Cause, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState,
+    Durability, OnPeerLoss, RequestId, VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, Seq, VolumeId};
 use std::collections::BTreeMap;
@@ -95,10 +95,10 @@ pub async fn activate<A: ClusterAccess>(
     {
         return Ok((StatusCode::OK, Json(answer)));
     }
-    let command = match change.name {
-        None => Command::Activate { domain },
-        Some(name) => Command::ActivateAs { name, domain },
-    };
+    let command = Command::Domain(DomainCommand::Activate {
+        domain,
+        name: change.name,
+    });
     let answer = propose(&api, id, cause, command).await?;
     Ok((StatusCode::ACCEPTED, Json(changed(name, answer, plan))))
 }
@@ -169,26 +169,12 @@ pub async fn deactivate<A: ClusterAccess>(
     let plan = planned
         .map(|plan| steps(&facts, &name, &plan))
         .unwrap_or_default();
-    let accept_data_loss = change.accept_data_loss;
-    let command = match change.name {
-        name if accept_data_loss && !newest.is_empty() => Command::DeactivateKeeping {
-            name,
-            domain,
-            answering,
-            newest,
-        },
-        None => Command::Deactivate {
-            domain,
-            answering,
-            accept_data_loss,
-        },
-        Some(name) => Command::DeactivateAs {
-            name,
-            domain,
-            answering,
-            accept_data_loss,
-        },
-    };
+    let command = Command::Domain(DomainCommand::Deactivate {
+        domain,
+        answering,
+        accepted_loss: change.accept_data_loss.then_some(newest),
+        name: change.name,
+    });
     let answer = propose(&api, id, cause, command).await?;
     Ok((StatusCode::ACCEPTED, Json(changed(name, answer, plan))))
 }
@@ -367,22 +353,13 @@ pub async fn create_volume<A: ClusterAccess>(
     };
     check_links(&api, id, &wanted).await?;
     let answering = room::for_volume(api.cluster.as_ref(), id, &wanted).await?;
-    let (name, bytes, block_bytes) = (wanted.name.clone(), wanted.bytes, wanted.block_bytes);
-    let command = match wanted.replicas_per_domain {
-        1 => Command::CreateVolume {
-            name,
-            bytes,
-            block_bytes,
-            policy,
-        },
-        replicas_per_domain => Command::CreateVolumeWith {
-            name,
-            bytes,
-            block_bytes,
-            policy,
-            replicas_per_domain,
-        },
-    };
+    let command = Command::Volume(VolumeCommand::Create {
+        name: wanted.name.clone(),
+        bytes: wanted.bytes,
+        block_bytes: wanted.block_bytes,
+        policy,
+        replicas_per_domain: wanted.replicas_per_domain,
+    });
     let Answer::Volume(volume) = propose(&api, id, cause, command).await? else {
         let error = isthmus_api::ApiError::new(format!(
             "the request id of volume {} was used for something else",
@@ -495,10 +472,8 @@ pub async fn delete_volume<A: ClusterAccess>(
         };
     };
     let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
-    let command = match idle_epoch(&facts, volume) {
-        Some(epoch) => Command::DeleteIdleVolume { volume, epoch },
-        None => Command::DeleteVolume { volume },
-    };
+    let idle = idle_epoch(&facts, volume);
+    let command = Command::Volume(VolumeCommand::Delete { volume, idle });
     propose(&api, id, cause, command).await?;
     Ok(Json(VolumeDeleted { name }))
 }

@@ -14,7 +14,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use isthmus_api::{Comparison, MendVolume, Remedy, size};
-use isthmus_catalog::{Command, VolumeRecord};
+use isthmus_catalog::{Command, VolumeCommand, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::sync::Arc;
 
@@ -26,10 +26,10 @@ pub async fn mend<A: ClusterAccess>(
     bytes: Bytes,
 ) -> Result<Json<ObservedVolume>, HttpError> {
     let asked: Asked<MendVolume> = asked(&api, &name, &headers, &bytes).await?;
-    let command = Command::MendVolume {
+    let command = Command::Volume(VolumeCommand::Mend {
         volume: asked.volume,
         from: node_named(&asked.catalog, &asked.wanted.from)?,
-    };
+    });
     let cause = operator(&headers, input::reason(&asked.wanted.reason)?);
     propose(&api, asked.id, cause, command).await?;
     shown(&api, &name).await

@@ -87,7 +87,7 @@ fn when_silent(facts: &Facts, id: DomainId, record: &DomainRecord) -> String {
     if let Some(cure) = causes::cure(facts, facts.nodes_of(id).map(|(node, _)| node)) {
         return cure;
     }
-    let serves = |(node, _)| !facts.answers(node) && !facts.catalog.diskless.contains(&node);
+    let serves = |(node, _)| !facts.answers(node) && !facts.catalog.is_diskless(node);
     let is_lost = facts.nodes_of(id).any(serves);
     match record.role {
         // Without a majority nothing can be deactivated: kvdb's own line says what to do.

@@ -23,7 +23,7 @@ fn one(facts: &Facts, report: &isthmus_catalog::FailoverReport) -> FailoverRepor
         .iter()
         .find(|update| update.name == report.name);
     let proof = update.filter(|update| update.status == UpdateStatus::Successful);
-    let doubted = facts.catalog.evidence.doubted_failovers.get(&report.name);
+    let doubted = report.doubted.as_ref();
     let is_doubted = doubted.is_some_and(|disks| !disks.is_empty());
     FailoverReport {
         name: report.name.clone(),

@@ -92,8 +92,7 @@ fn pairs(facts: &Facts) -> Vec<(NodeId, NodeId)> {
         domain.is_some_and(|domain| domain.role == DomainRole::Data)
     };
     let nodes: Vec<NodeId> = facts.catalog.nodes.keys().copied().collect();
-    let holds_replicas =
-        |node: &NodeId| in_data_domain(node) && !facts.catalog.diskless.contains(node);
+    let holds_replicas = |node: &NodeId| in_data_domain(node) && !facts.catalog.is_diskless(*node);
     let nodes: Vec<NodeId> = nodes.into_iter().filter(holds_replicas).collect();
     let mut pairs = Vec::new();
     for (index, one) in nodes.iter().enumerate() {

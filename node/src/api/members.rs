@@ -17,7 +17,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use isthmus_api::{AddReplica, ApiError, FenceNode, LinkAction, NodeFenced, NodeRemoved};
-use isthmus_catalog::{Answer, Command};
+use isthmus_catalog::{Answer, Command, NodeCommand, ReplicaCommand};
 use isthmus_control::places::removal;
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ pub async fn add_replica<A: ClusterAccess>(
     if earlier(&catalog, id).is_none() {
         room::for_replica(api.cluster.as_ref(), &name, node).await?;
     }
-    let command = Command::AddReplica { volume, node };
+    let command = Command::Replica(ReplicaCommand::Add { volume, node });
     propose(&api, id, cause, command).await?;
     shown(&api, &name).await
 }
@@ -94,7 +94,7 @@ pub async fn remove_node<A: ClusterAccess>(
             error: error.next("stop it, and ask another node"),
         });
     }
-    propose(&api, id, cause, Command::RemoveNode { node }).await?;
+    propose(&api, id, cause, Command::Node(NodeCommand::Remove { node })).await?;
     Ok(Json(NodeRemoved { name }))
 }
 
@@ -127,7 +127,7 @@ pub async fn fence_node<A: ClusterAccess>(
             "cut its power, or its network and its clients' way to it; then say so with --i-know-it-is-off",
         )));
     }
-    propose(&api, id, cause, Command::FenceNode { node }).await?;
+    propose(&api, id, cause, Command::Node(NodeCommand::Fence { node })).await?;
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     let unproven = catalog.volumes.iter().filter_map(|(id, volume)| {
         let was_in_sync = volume.in_sync.iter().any(|replica| replica.node == node);

@@ -12,7 +12,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use isthmus_api::{ChangePolicy, ExpandVolume};
-use isthmus_catalog::{Catalog, Command, Durability, OnPeerLoss, RequestId};
+use isthmus_catalog::{Catalog, Command, Durability, OnPeerLoss, RequestId, VolumeCommand};
 use isthmus_engine::VolumeId;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ pub async fn expand<A: ClusterAccess>(
     bytes: Bytes,
 ) -> Result<Json<ObservedVolume>, HttpError> {
     let asked: Asked<ExpandVolume> = asked(&api, &name, &headers, &bytes).await?;
-    let command = Command::ExpandVolume {
+    let command = Command::Volume(VolumeCommand::Expand {
         volume: asked.volume,
         bytes: asked.wanted.bytes,
-    };
+    });
     let cause = operator(&headers, input::reason(&asked.wanted.reason)?);
     propose(&api, asked.id, cause, command).await?;
     shown(&api, &name).await
@@ -52,7 +52,7 @@ pub async fn policy<A: ClusterAccess>(
         Some(None) => Some(None),
         Some(Some(domain)) => Some(Some(find(&catalog, &domain)?)),
     };
-    let command = Command::ChangePolicy {
+    let command = Command::Volume(VolumeCommand::ChangePolicy {
         volume,
         on_peer_loss: wanted.on_peer_loss.map(|wanted| match wanted {
             isthmus_api::OnPeerLoss::Degrade => OnPeerLoss::Degrade,
@@ -63,7 +63,7 @@ pub async fn policy<A: ClusterAccess>(
             isthmus_api::Durability::Flush => Durability::Flush,
         }),
         preferred_domain,
-    };
+    });
     let cause = operator(&headers, input::reason(&wanted.reason)?);
     propose(&api, id, cause, command).await?;
     shown(&api, &name).await

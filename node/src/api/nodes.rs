@@ -32,7 +32,7 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
             "it has never been started".to_owned(),
             format!("start it: isthmusd run --config {}.toml", record.name),
         )
-    } else if answers && facts.catalog.declared_off.contains(&id) {
+    } else if answers && facts.catalog.is_declared_off(id) {
         (
             "an operator has declared it off: it takes part in nothing before it was started anew"
                 .to_owned(),
@@ -57,7 +57,7 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
         id: id.0,
         domain: facts.domain_name(record.domain),
         role: match domain.map(|domain| domain.role) {
-            _ if facts.catalog.diskless.contains(&id) => NodeRole::Diskless,
+            _ if facts.catalog.is_diskless(id) => NodeRole::Diskless,
             Some(DomainRole::Witness) => NodeRole::Witness,
             Some(DomainRole::Data) | None => NodeRole::Data,
         },

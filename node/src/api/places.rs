@@ -17,7 +17,9 @@ use axum::http::{HeaderMap, StatusCode};
 use isthmus_api::{
     ApiError, DomainRelocate, DomainRelocated, PublishVolume, Relocate, UnpublishVolume,
 };
-use isthmus_catalog::{Catalog, Cause, Command, DomainState, Refusal, RequestId, VolumeRecord};
+use isthmus_catalog::{
+    Catalog, Cause, Command, DomainState, Refusal, RequestId, VolumeCommand, VolumeRecord,
+};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,12 +42,12 @@ pub async fn publish<A: ClusterAccess>(
         volume,
     } = asked::<A, PublishVolume>(&api, &name, &headers, &bytes).await?;
     let node = node_named(&catalog, &wanted.node)?;
-    let command = Command::Publish {
+    let command = Command::Volume(VolumeCommand::Publish {
         volume,
         node,
         read_only: wanted.read_only,
-    };
-    let now = catalog.published.get(&volume).map(|now| now.node);
+    });
+    let now = catalog.published(volume).map(|now| now.node);
     let cause = operator(&headers, String::new());
     place(&api, (id, cause), command, &catalog, volume, now).await?;
     shown(&api, &name).await
@@ -73,7 +75,7 @@ pub async fn unpublish<A: ClusterAccess>(
     let idle = facts
         .runtime(served_by, volume)
         .is_some_and(|runtime| runtime.clients == 0);
-    let command = Command::Unpublish { volume, node, idle };
+    let command = Command::Volume(VolumeCommand::Unpublish { volume, node, idle });
     let cause = operator(&headers, String::new());
     let held_by = Some(node);
     place(&api, (id, cause), command, &facts.catalog, volume, held_by).await?;
@@ -197,7 +199,13 @@ pub async fn relocate_volume<A: ClusterAccess>(
         )
     })?;
     let cause = operator(&headers, input::reason(&wanted.reason)?);
-    propose(&api, id, cause, Command::Relocate { volume, to }).await?;
+    propose(
+        &api,
+        id,
+        cause,
+        Command::Volume(VolumeCommand::Relocate { volume, to }),
+    )
+    .await?;
     Ok((StatusCode::ACCEPTED, shown(&api, &name).await?))
 }
 
@@ -230,9 +238,14 @@ pub async fn relocate_domain<A: ClusterAccess>(
         let id = api.request_id(&HeaderMap::new())?;
         let moved = match goal(&facts, (volume, record), &to) {
             Err(reason) => Err(reason),
-            Ok(to) => propose(&api, id, cause.clone(), Command::Relocate { volume, to })
-                .await
-                .map_err(|error| error.error.to_string()),
+            Ok(to) => propose(
+                &api,
+                id,
+                cause.clone(),
+                Command::Volume(VolumeCommand::Relocate { volume, to }),
+            )
+            .await
+            .map_err(|error| error.error.to_string()),
         };
         match moved {
             Ok(_) => answer.moving.push(record.name.clone()),

@@ -155,17 +155,16 @@ pub async fn events<A: ClusterAccess>(
     let dropped = audit.len() >= Catalog::AUDIT_MAX;
     let oldest = audit.front().filter(|_| dropped);
     Ok(Json(EventList {
-        items: facts
-            .catalog
-            .audit_trail()
-            .filter(|(record, _)| record.revision > wanted.after)
-            .map(|(record, digest)| Event {
+        items: audit
+            .iter()
+            .filter(|record| record.revision > wanted.after)
+            .map(|record| Event {
                 revision: record.revision,
                 at_ms: record.at_ms,
                 who: record.who.clone(),
                 why: record.why.clone(),
                 what: record.what.clone(),
-                digest: Some(hex(&digest.0)),
+                digest: Some(hex(&record.digest.0)),
             })
             .collect(),
         links: links::events(&facts),

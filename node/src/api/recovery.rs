@@ -19,7 +19,9 @@ use isthmus_api::{
     ApiError, KvdbSnapshot, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence, VolumeRecovery,
     VolumeRole, VolumeRuntime,
 };
-use isthmus_catalog::{Catalog, Command, DomainRole, Lineage, Refusal, VolumeRecord};
+use isthmus_catalog::{
+    Catalog, Command, DomainRole, Lineage, Refusal, ReplicaCommand, VolumeRecord,
+};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use std::sync::Arc;
 
@@ -194,7 +196,7 @@ pub async fn recover_volume<A: ClusterAccess>(
     let mut better: Vec<String> = others
         .filter_map(|(other, shown)| holds_more(said(*node)?, &chosen.node, said(*other), shown))
         .collect();
-    if facts.catalog.evidence.stranded.contains_key(&volume) {
+    if facts.catalog.stranded(volume).is_some() {
         better.push("the disks of all in-sync replicas went back in time".to_owned());
     } else if !chosen.was_in_sync {
         better.push(format!(
@@ -221,7 +223,13 @@ pub async fn recover_volume<A: ClusterAccess>(
         node: *node,
         incarnation,
     };
-    propose(&api, id, cause, Command::NameReplica { volume, replica }).await?;
+    propose(
+        &api,
+        id,
+        cause,
+        Command::Replica(ReplicaCommand::Name { volume, replica }),
+    )
+    .await?;
     answer.unproven = false;
     answer.named = Some(from);
     Ok(Json(answer))
@@ -314,8 +322,7 @@ fn survivor(facts: &Facts, begins_with: &Catalog) -> Result<(String, String), Ht
     let domain = node.and_then(|node| begins_with.domains.get(&node.domain));
     match (node, domain) {
         (Some(node), Some(domain))
-            if domain.role == DomainRole::Data
-                && !begins_with.diskless.contains(&facts.this_node) =>
+            if domain.role == DomainRole::Data && !begins_with.is_diskless(facts.this_node) =>
         {
             Ok((node.name.clone(), domain.name.clone()))
         }

@@ -25,8 +25,8 @@ pub fn lines(facts: &Facts, nodes: impl Iterator<Item = NodeId>) -> impl Iterato
 /// Why it is not known whether the others hold all that this domain does, if it is not.
 pub fn may_know_more(facts: &Facts, domain: DomainId) -> Option<String> {
     let is_inside = |node: &NodeId| facts.catalog.domain_of(*node) == Some(domain);
-    let mut unconfirmed = facts.catalog.evidence.unconfirmed.iter();
-    let (node, _) = unconfirmed.find(|(_, silent)| silent.iter().any(is_inside))?;
+    let mut nodes = facts.catalog.nodes.iter();
+    let (node, _) = nodes.find(|(_, it)| it.went_on_without.iter().any(is_inside))?;
     Some(format!(
         "not proven: it rests on the disk of {}",
         facts.node_name(*node)
@@ -66,7 +66,8 @@ fn of_node(facts: &Facts, node: NodeId) -> Vec<DiskNotice> {
             ..notice(DiskNoticeKind::WentBack, text)
         });
     }
-    if let Some(silent) = facts.catalog.evidence.unconfirmed.get(&node) {
+    let silent = facts.catalog.nodes.get(&node).map(|it| &it.went_on_without);
+    if let Some(silent) = silent.filter(|it| !it.is_empty()) {
         let text = format!(
             "kvdb rests on the disk of {name}: it voted again without having heard {0}. If that disk was restored, decisions may be missing; start {0} to settle it",
             names(facts, silent)
@@ -90,7 +91,7 @@ fn of_node(facts: &Facts, node: NodeId) -> Vec<DiskNotice> {
 
 fn matters(facts: &Facts, node: NodeId, rollback: &Rollback) -> bool {
     let catalog = &facts.catalog;
-    let mut stranded = (catalog.evidence.stranded.keys()).filter_map(|id| catalog.volumes.get(id));
+    let mut stranded = catalog.volumes.values().filter(|it| it.stranded.is_some());
     facts.now_ms.saturating_sub(rollback.at_ms) < SHOWN_MS
         || stranded.any(|volume| volume.replicas.contains(&node))
 }

@@ -22,7 +22,7 @@ pub async fn for_volume(
     let catalog = cluster.local();
     let stores = catalog.nodes.iter().filter(|(node, record)| {
         let domain = catalog.domains.get(&record.domain);
-        !catalog.diskless.contains(node)
+        !catalog.is_diskless(**node)
             && domain
                 .is_some_and(|it| it.role == DomainRole::Data && it.state == DomainState::Active)
     });

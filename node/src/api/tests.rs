@@ -19,8 +19,8 @@ use isthmus_api::{
     ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
 };
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Lineage, NodeRecord,
-    RequestId,
+    Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level,
+    Lineage, NodeCommand, NodeEntry, ReplicaCommand, RequestId,
 };
 use isthmus_engine::{DomainId, Incarnation, NodeId, ReplicaId, VolumeId};
 use parking_lot::Mutex;
@@ -110,30 +110,30 @@ pub fn formed() -> Catalog {
         (DomainId(id), record)
     });
     let nodes = NODES.map(|(id, name, _)| {
-        let record = NodeRecord {
+        let record = NodeEntry {
             name: name.to_owned(),
             domain: DomainId(id),
             peer_address: format!("127.0.0.1:{}", 9539 + id),
             api_address: format!("127.0.0.1:{}", 9439 + id),
             nbd_address: (id != 3).then(|| format!("127.0.0.1:{}", 10808 + id)),
-            incarnation: None,
-            starts: 0,
         };
         (NodeId(id), record)
     });
-    let form = Command::Form {
+    let form = Command::Cluster(ClusterCommand::Form {
         cluster_name: "test".to_owned(),
         cluster_id: 7,
         domains: domains.to_vec(),
         nodes: nodes.to_vec(),
-    };
+        level: Level::FIRST,
+    });
     assert_eq!(apply(&mut catalog, 1, form), Answer::Done);
     for (id, ..) in NODES {
-        let started = Command::NodeStarted {
+        let started = Command::Node(NodeCommand::Started {
             node: NodeId(id),
             incarnation: Incarnation(u64::from(id)),
             starts: 1,
-        };
+            boot: None,
+        });
         assert!(!matches!(
             apply(&mut catalog, 1 + u64::from(id), started),
             Answer::Refused(_)
@@ -621,31 +621,32 @@ pub fn lose_b1(catalog: &mut Catalog, volume: VolumeId, a1: ReplicaId, b1: Repli
     apply(
         catalog,
         100,
-        Command::Promote {
+        Command::Replica(ReplicaCommand::Promote {
             volume,
             expected,
             candidate: a1,
-        },
+        }),
     );
     let epoch = catalog.volumes[&volume].epoch;
     apply(
         catalog,
         101,
-        Command::Opened {
+        Command::Replica(ReplicaCommand::Opened {
             volume,
             epoch,
             primary: a1,
-        },
+        }),
     );
     let answer = apply(
         catalog,
         102,
-        Command::Shrink {
+        Command::Replica(ReplicaCommand::Shrink {
             volume,
             epoch,
             primary: a1,
             leaving: [b1].into(),
-        },
+            committed: None,
+        }),
     );
     assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
 }

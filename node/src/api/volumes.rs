@@ -72,8 +72,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
         unprotected_since_ms: record.unprotected_since_ms,
         published: facts
             .catalog
-            .published
-            .get(&id)
+            .published(id)
             .map(|published| Published {
                 node: facts.node_name(published.node),
                 since_ms: published.since_ms,
@@ -81,14 +80,10 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             })
             .into_iter()
             .collect(),
-        relocating: facts
-            .catalog
-            .relocations
-            .get(&id)
-            .map(|relocation| Relocating {
-                to: facts.node_name(relocation.to),
-                since_ms: relocation.since_ms,
-            }),
+        relocating: facts.catalog.relocation(id).map(|relocation| Relocating {
+            to: facts.node_name(relocation.to),
+            since_ms: relocation.since_ms,
+        }),
         nbd: places(facts, id, record)
             .into_iter()
             .map(|(_, address)| address)
@@ -109,7 +104,8 @@ fn joined(first: String, second: String) -> String {
 
 /// Which members lost power, and may lack what another one has kept.
 fn catching_up(facts: &Facts, id: VolumeId) -> String {
-    let Some(rebooted) = facts.catalog.rebooted.get(&id) else {
+    let rebooted = facts.catalog.volumes.get(&id).map(|it| &it.rebooted);
+    let Some(rebooted) = rebooted.filter(|it| !it.is_empty()) else {
         return String::new();
     };
     let names: Vec<String> = rebooted
@@ -124,7 +120,7 @@ fn catching_up(facts: &Facts, id: VolumeId) -> String {
 
 /// Why the in-sync set of a volume counts no more.
 fn why_unproven(facts: &Facts, id: VolumeId) -> String {
-    if facts.catalog.evidence.stranded.contains_key(&id) {
+    if facts.catalog.stranded(id).is_some() {
         return "the disks of all in-sync replicas went back in time, and acknowledged writes may be missing".to_owned();
     }
     match facts.catalog.lineage.0.is_empty() {
@@ -304,7 +300,7 @@ pub fn places(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<(NodeId
     if facts.catalog.is_unproven(id) {
         return Vec::new();
     }
-    let published = facts.catalog.published.get(&id);
+    let published = facts.catalog.published(id);
     let forwards = |node: &NodeId| facts.catalog.forwards(record, *node);
     let forwarder = published.map(|published| published.node).filter(forwards);
     let kept = record
@@ -313,7 +309,7 @@ pub fn places(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<(NodeId
         .filter(|replica| !facts.catalog.is_rebooted(id, **replica));
     let nodes = kept.map(|replica| replica.node);
     let nodes = nodes.filter(|_| forwarder.is_none());
-    let goal = facts.catalog.relocations.get(&id);
+    let goal = facts.catalog.relocation(id);
     let open = nodes.filter(|node| match (goal, record.primary) {
         (Some(goal), _) => goal.to == *node,
         (None, Some(primary)) => primary.node == *node,

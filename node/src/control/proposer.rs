@@ -2,7 +2,7 @@
 
 use crate::api::access::{ClusterAccess, Unavailable};
 use crate::clock::now_ms;
-use isthmus_catalog::{Answer, Catalog, Cause, Command, RequestId};
+use isthmus_catalog::{Answer, Catalog, Cause, ClusterCommand, Command, DomainCommand, RequestId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -43,12 +43,12 @@ impl<A: ClusterAccess> Proposer<A> {
 fn log(command: &Command, why: &str, answer: Result<Answer, Unavailable>) {
     use tracing::{info, warn};
     match command {
-        Command::EndUpdate { update, end } => match answer {
+        Command::Domain(DomainCommand::EndUpdate { update, end }) => match answer {
             Ok(Answer::Refused(refusal)) => warn!(update, %refusal, "domain update's step refused"),
             Ok(_) => info!(update, ?end, "domain update ends"),
             Err(unavailable) => info!(update, %unavailable, "domain update's step is tried again"),
         },
-        Command::RaiseLevel { .. } => match answer {
+        Command::Cluster(ClusterCommand::RaiseLevel { .. }) => match answer {
             Ok(Answer::Refused(refusal)) => warn!(%refusal, "the cluster's level stays"),
             Ok(_) => info!("the cluster's level has risen: {why}"),
             Err(unavailable) => info!(%unavailable, "the cluster's level is looked at again"),

@@ -194,7 +194,7 @@ fn find<'a>(catalog: &'a Catalog, me: NodeId, name: &str) -> Result<Found<'a>, R
     };
     let found = export_name::find(catalog, name)?;
     check_gate(catalog, me).map_err(policy)?;
-    let published = catalog.published.get(&found.volume);
+    let published = catalog.published(found.volume);
     if let Some(published) = published.filter(|now| now.node != me) {
         let (name, node) = (&found.record.name, catalog.node_name(published.node));
         return Err(policy(format!(

@@ -21,7 +21,7 @@ pub fn places(catalog: &Catalog, volume: VolumeId, me: NodeId) -> Places {
             others: Vec::new(),
         };
     };
-    let goal = catalog.relocations.get(&volume).map(|move_| move_.to);
+    let goal = catalog.relocation(volume).map(|move_| move_.to);
     let first = goal.or_else(|| record.primary.map(|primary| primary.node));
     // Before `opened` kvdb may go back to the set of the last opened epoch (I3).
     let members: &BTreeSet<ReplicaId> = if record.opened {
@@ -48,8 +48,9 @@ pub fn places(catalog: &Catalog, volume: VolumeId, me: NodeId) -> Places {
 mod tests {
     use super::*;
     use isthmus_catalog::{
-        Answer, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, Request,
-        RequestId, VolumePolicy,
+        Answer, Cause, ClusterCommand, Command, DomainCommand, DomainRecord, DomainRole,
+        DomainState, Level, NodeCommand, NodeEntry, ReplicaCommand, Request, RequestId,
+        VolumeCommand, VolumePolicy,
     };
     use isthmus_engine::{DomainId, Incarnation};
 
@@ -73,24 +74,23 @@ mod tests {
         assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
     }
 
-    fn node(id: u32) -> NodeRecord {
-        NodeRecord {
+    fn node(id: u32) -> NodeEntry {
+        NodeEntry {
             name: format!("node-{id}"),
             domain: DomainId(if id == 4 { 2 } else { id }),
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
-            incarnation: None,
-            starts: 0,
         }
     }
 
     fn started(id: u32) -> Command {
-        Command::NodeStarted {
+        Command::Node(NodeCommand::Started {
             node: NodeId(id),
             incarnation: Incarnation(id.into()),
             starts: 1,
-        }
+            boot: None,
+        })
     }
 
     fn replica(id: u32) -> ReplicaId {
@@ -110,22 +110,25 @@ mod tests {
             since_ms: 0,
             created_ms: 0,
         };
-        let form = Command::Form {
+        let form = Command::Cluster(ClusterCommand::Form {
             cluster_name: "test".to_owned(),
             cluster_id: 1,
             domains: [1, 2].map(|id| (DomainId(id), domain(id))).into(),
             nodes: [1, 2].map(|id| (NodeId(id), node(id))).into(),
-        };
-        let add = Command::AddDiskless {
+            level: Level::FIRST,
+        });
+        let add = Command::Node(NodeCommand::Add {
             node: DISKLESS,
             record: Box::new(node(4)),
-        };
-        let create = Command::CreateVolume {
+            is_diskless: true,
+        });
+        let create = Command::Volume(VolumeCommand::Create {
             name: "demo".to_owned(),
             bytes: 1 << 20,
             block_bytes: 4096,
             policy: VolumePolicy::default(),
-        };
+            replicas_per_domain: 1,
+        });
         for command in [form, started(1), started(2), add, started(4), create] {
             apply(&mut catalog, command);
         }
@@ -144,11 +147,12 @@ mod tests {
         assert_eq!(at(&catalog), (None, vec![2, 1]));
         apply(
             &mut catalog,
-            Command::Deactivate {
+            Command::Domain(DomainCommand::Deactivate {
                 domain: DomainId(2),
                 answering: [NodeId(1)].into(),
-                accept_data_loss: false,
-            },
+                accepted_loss: None,
+                name: None,
+            }),
         );
         assert_eq!(at(&catalog), (None, vec![1]));
         assert_eq!(
@@ -166,28 +170,28 @@ mod tests {
         let expected = catalog.volumes[&DEMO].epoch;
         apply(
             &mut catalog,
-            Command::Promote {
+            Command::Replica(ReplicaCommand::Promote {
                 volume: DEMO,
                 expected,
                 candidate: replica(1),
-            },
+            }),
         );
         assert_eq!(at(&catalog), (Some(1), vec![2]));
         let epoch = catalog.volumes[&DEMO].epoch;
         apply(
             &mut catalog,
-            Command::Opened {
+            Command::Replica(ReplicaCommand::Opened {
                 volume: DEMO,
                 epoch,
                 primary: replica(1),
-            },
+            }),
         );
         apply(
             &mut catalog,
-            Command::Relocate {
+            Command::Volume(VolumeCommand::Relocate {
                 volume: DEMO,
                 to: NodeId(2),
-            },
+            }),
         );
         assert_eq!(at(&catalog), (Some(2), vec![1]));
     }

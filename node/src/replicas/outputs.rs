@@ -114,7 +114,7 @@ impl HostLoop {
     /// sent away by the host where it steps down; here they are where a node that forwards has the volume.
     fn is_welcome(&self, volume: VolumeId, came_to: NodeId) -> bool {
         let me = self.host.me().node;
-        let published = self.catalog.published.get(&volume);
+        let published = self.catalog.published(volume);
         let is_forwarded = published
             .zip(self.catalog.volumes.get(&volume))
             .is_some_and(|(published, record)| self.catalog.forwards(record, published.node));

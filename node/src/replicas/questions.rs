@@ -5,7 +5,7 @@ use super::inputs::Input;
 use crate::clock;
 use crate::clock::now_ms;
 use crate::counters;
-use isthmus_catalog::{Answer, Cause, Command};
+use isthmus_catalog::{Answer, Cause, Command, ReplicaCommand};
 use isthmus_engine::VolumeId;
 use isthmus_host::Overwritten;
 use std::time::{Duration, Instant};
@@ -65,13 +65,13 @@ impl HostLoop {
     /// Has it kept in the audit trail. What the replica says of it is gone with the process.
     pub(super) fn note_overwritten(&self, volume: VolumeId, overwritten: &Overwritten) {
         let node = self.host.me().node;
-        let command = Command::NoteOverwritten {
+        let command = Command::Replica(ReplicaCommand::NoteOverwritten {
             volume,
             node,
             writes: overwritten.writes(),
             acknowledged_writes: overwritten.acknowledged,
             bytes: overwritten.bytes,
-        };
+        });
         let cause = Cause {
             who: self.catalog.node_name(node),
             why: "the in-sync side counts".to_owned(),

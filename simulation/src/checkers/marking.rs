@@ -2,7 +2,7 @@
 //!
 //! Why it must hold: each command is a round of consensus and a sync at every node. An idle cluster must write nothing (decision 34).
 
-use isthmus_catalog::{Catalog, Command, Sighting};
+use isthmus_catalog::{Catalog, Command, ReplicaCommand, Sighting};
 use isthmus_engine::Time;
 use std::time::Duration;
 
@@ -21,13 +21,10 @@ pub fn sends(
     if last.is_some_and(|last| now < last + PERIOD_MIN) {
         return Err(format!("marks at {now:?}, and had at {last:?}"));
     }
-    let Command::NoteMarks { sightings, .. } = command else {
+    let Command::Replica(ReplicaCommand::NoteMarks { sightings, .. }) = command else {
         return Err(format!("sends {command:?} for marks"));
     };
-    let is_idle = |(volume, _, sighting): &(_, _, Sighting)| match (
-        sighting,
-        known.evidence.marks.get(volume),
-    ) {
+    let is_idle = |(volume, _, sighting): &(_, _, Sighting)| match (sighting, known.mark(*volume)) {
         (Sighting::Committed(said), Some(mark)) => said.last.seq <= mark.committed.last.seq,
         _ => false,
     };

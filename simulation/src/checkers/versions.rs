@@ -5,7 +5,7 @@
 //! majority, without an operator having done anything wrong (decision 33). Whoever goes back after the rise was proposed is warned: its start is refused, or it
 //! hears nothing until it runs the newer version.
 
-use isthmus_catalog::{Catalog, Command, NodeReport, starts_counted};
+use isthmus_catalog::{Catalog, ClusterCommand, Command, NodeReport, starts_counted};
 use isthmus_engine::{Incarnation, NodeId};
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ impl Versions {
 
     /// Somebody proposes this, while the newest catalog is this one.
     pub fn proposes(&mut self, command: &Command, newest: &Catalog) {
-        if let Command::RaiseLevel { reports, .. } = command {
+        if let Command::Cluster(ClusterCommand::RaiseLevel { reports, .. }) = command {
             let nodes = newest.nodes.keys();
             let starts = nodes.filter_map(|node| Some((*node, counted(newest, *node)?)));
             self.proposed.push((reports.clone(), starts.collect()));
@@ -53,7 +53,7 @@ impl Versions {
     /// When a node with the released version is counted on.
     pub fn rises(&self, catalog: &Catalog) -> Result<(), String> {
         let is_counted = |(node, start): &(&NodeId, &Start)| {
-            counted(catalog, **node) == Some(**start) && !catalog.declared_off.contains(*node)
+            counted(catalog, **node) == Some(**start) && !catalog.is_declared_off(**node)
         };
         match self.released.iter().find(is_counted) {
             None => Ok(()),
@@ -78,7 +78,7 @@ impl Versions {
             return Ok(());
         };
         let was_counted = |command: &Command| match command {
-            Command::RaiseLevel { reports, .. } => {
+            Command::Cluster(ClusterCommand::RaiseLevel { reports, .. }) => {
                 let mut proposed = self.proposed.iter().rev();
                 let rise = proposed.find(|(of, _)| of == reports);
                 rise.is_some_and(|(_, starts)| starts.get(&node) == Some(start))
@@ -108,14 +108,17 @@ mod tests {
     const NODE: NodeId = NodeId(1);
 
     fn catalog(starts: u64) -> Catalog {
-        let record = NodeRecord {
+        let entry = isthmus_catalog::NodeEntry {
             name: "a1".to_owned(),
             domain: DomainId(1),
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
+        };
+        let record = NodeRecord {
             incarnation: Some(Incarnation(7)),
             starts,
+            ..entry.into()
         };
         Catalog {
             nodes: [(NODE, record)].into(),
@@ -130,7 +133,7 @@ mod tests {
         checker.rises(&catalog(1)).unwrap();
         assert!(checker.rises(&catalog(2)).is_err());
         let mut off = catalog(2);
-        off.declared_off.insert(NODE);
+        off.nodes.get_mut(&NODE).unwrap().is_declared_off = true;
         checker.rises(&off).unwrap();
         checker.starts(NODE, (Incarnation(7), 3), false);
         checker.rises(&catalog(3)).unwrap();
@@ -138,10 +141,10 @@ mod tests {
 
     #[test]
     fn only_who_went_back_after_the_proposal_may_be_sent_what_it_cannot_read() {
-        let rise = Command::RaiseLevel {
+        let rise = Command::Cluster(ClusterCommand::RaiseLevel {
             to: Level::NEWEST,
             reports: BTreeMap::new(),
-        };
+        });
         let mut checker = Versions::default();
         checker.starts(NODE, (Incarnation(7), 2), true);
         checker.proposes(&rise, &catalog(1));

@@ -3,7 +3,7 @@
 use super::kvdb::Leader;
 use super::{Event, Simulation};
 use crate::schedule::MILLISECOND;
-use isthmus_catalog::{Catalog, Command};
+use isthmus_catalog::{Catalog, Command, DomainCommand};
 use isthmus_control::{Agenda, Findings, Policy, Settings, Topic, Turn, View};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -124,7 +124,7 @@ impl Simulation {
         self.checkers.failing_over.looks(view.now, heard);
         let after = self.policy().after;
         for (command, _) in &findings.commands {
-            if let Command::FailOver { domain, .. } = command
+            if let Command::Domain(DomainCommand::FailOver { domain, .. }) = command
                 && let Err(what) = self
                     .checkers
                     .failing_over

@@ -317,7 +317,12 @@ impl Simulation {
 
     /// Whether this node runs, and kvdb knows that it lacks nothing that it held.
     fn has_kept_memory(&self, id: NodeId) -> bool {
-        let rebooted = self.kvdb.catalog().rebooted.values().flatten();
+        let rebooted = self
+            .kvdb
+            .catalog()
+            .volumes
+            .values()
+            .flat_map(|it| &it.rebooted);
         let node = self.nodes.by_id(id);
         node.is_some_and(|node| node.host.is_some() && node.registered)
             && rebooted.into_iter().all(|replica| replica.node != id)

@@ -16,7 +16,7 @@ use super::{Event, Simulation};
 use crate::checkers::Loss;
 use crate::scenario::{Micros, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
-use isthmus_catalog::{Catalog, Command, Durability, VolumeRecord};
+use isthmus_catalog::{Catalog, Command, Durability, ReplicaCommand, VolumeCommand, VolumeRecord};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, Seq, Standing, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +67,7 @@ impl Simulation {
         let now = self.schedule.now();
         self.generations.patience_ends = now + self.random.below(PATIENCE);
         for (volume, record) in &before.volumes {
-            if before.unproven.contains(volume) {
+            if before.is_set_void(*volume) {
                 continue;
             }
             let complete = record.in_sync.intersection(&record.opened_set);
@@ -116,10 +116,7 @@ impl Simulation {
     pub(super) fn name_replicas(&mut self, catalog: &Catalog) {
         let now = self.schedule.now();
         let accepts_loss = now >= self.generations.patience_ends;
-        for volume in &catalog.unproven {
-            let Some(record) = catalog.volumes.get(volume) else {
-                continue;
-            };
+        for (volume, record) in catalog.volumes.iter().filter(|(_, it)| it.is_set_void) {
             if may_settle_by_itself(catalog, *volume, record) {
                 continue;
             }
@@ -129,7 +126,10 @@ impl Simulation {
             let best = said.iter().max_by_key(|said| (said.last, said.node));
             let Some(best) = best else {
                 if accepts_loss && self.nobody_has_it(*volume, record) {
-                    self.ask_kvdb(Command::DeleteVolume { volume: *volume });
+                    self.ask_kvdb(Command::Volume(VolumeCommand::Delete {
+                        volume: *volume,
+                        idle: None,
+                    }));
                 }
                 continue;
             };
@@ -174,10 +174,10 @@ impl Simulation {
             if let Some(loss) = loss {
                 self.checkers.goes_on_without(*volume, loss);
             }
-            self.ask_kvdb(Command::NameReplica {
+            self.ask_kvdb(Command::Replica(ReplicaCommand::Name {
                 volume: *volume,
                 replica,
-            });
+            }));
         }
     }
 

@@ -255,8 +255,8 @@ fn has_lost_all_kernels(before: &Catalog, after: &Catalog, volume: VolumeId) -> 
         return false;
     };
     record.policy.durability == Durability::Flush
-        && after.boots.iter().any(|(node, boot)| {
-            let known = before.boots.get(node);
+        && after.nodes.iter().any(|(node, now)| {
+            let boots = before.nodes.get(node).and_then(|it| it.boot).zip(now.boot);
             let replica = |catalog: &Catalog| {
                 let incarnation = catalog.nodes.get(node)?.incarnation?;
                 Some(ReplicaId {
@@ -264,7 +264,7 @@ fn has_lost_all_kernels(before: &Catalog, after: &Catalog, volume: VolumeId) -> 
                     incarnation,
                 })
             };
-            known.is_some_and(|known| known != boot)
+            boots.is_some_and(|(known, boot)| known != boot)
                 && replica(before) == replica(after)
                 && replica(after).is_some_and(|replica| {
                     old.opened_set.contains(&replica) && !after.is_rebooted(volume, replica)

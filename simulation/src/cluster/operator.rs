@@ -5,7 +5,9 @@ use super::node::id_of;
 use super::{Event, Simulation};
 use crate::scenario::{WITNESS, Wish};
 use crate::schedule::{MICROSECOND, SECOND};
-use isthmus_catalog::{Catalog, Command, DomainState, VolumePolicy};
+use isthmus_catalog::{
+    Catalog, Command, DomainCommand, DomainState, ReplicaCommand, VolumeCommand, VolumePolicy,
+};
 use isthmus_control::Detail;
 use isthmus_control::places::removal;
 use isthmus_engine::{BLOCK_BYTES, DomainId, Epoch, NodeId, Seq, Standing, VolumeId};
@@ -38,30 +40,34 @@ impl Simulation {
         match wish {
             Wish::Deactivate { domain } => self.deactivate(DomainId(domain), false),
             Wish::DeactivateAcceptingLoss { domain } => self.deactivate(DomainId(domain), true),
-            Wish::Activate { domain } => self.ask_kvdb(Command::Activate {
+            Wish::Activate { domain } => self.ask_kvdb(Command::Domain(DomainCommand::Activate {
                 domain: DomainId(domain),
-            }),
+                name: None,
+            })),
             Wish::DeleteVolume { volume } => {
                 if let Some(volume) = self.volume_numbered(volume) {
-                    self.ask_kvdb(Command::DeleteVolume { volume });
+                    self.ask_kvdb(Command::Volume(VolumeCommand::Delete {
+                        volume,
+                        idle: None,
+                    }));
                 }
             }
             Wish::ExpandVolume { volume, blocks } => {
                 if let Some(volume) = self.volume_numbered(volume) {
                     let bytes = blocks * BLOCK_BYTES;
-                    self.ask_kvdb(Command::ExpandVolume { volume, bytes });
+                    self.ask_kvdb(Command::Volume(VolumeCommand::Expand { volume, bytes }));
                 }
             }
             Wish::RelocateVolume { volume, node } => {
                 let to = self.nodes.get(node).map(|node| node.id);
                 if let Some((volume, to)) = self.volume_numbered(volume).zip(to) {
-                    self.ask_kvdb(Command::Relocate { volume, to });
+                    self.ask_kvdb(Command::Volume(VolumeCommand::Relocate { volume, to }));
                 }
             }
             Wish::AddReplica { volume, node } => {
                 if let Some(volume) = self.volume_numbered(volume) {
                     let node = id_of(node);
-                    self.ask_kvdb(Command::AddReplica { volume, node });
+                    self.ask_kvdb(Command::Replica(ReplicaCommand::Add { volume, node }));
                 }
             }
             Wish::RemoveReplica { volume, node } => {
@@ -75,12 +81,15 @@ impl Simulation {
             Wish::ForceGeneration { node, off_for_us } => self.force_generation(node, off_for_us),
             // One that was made on a disk which is gone already can't be served by anybody.
             Wish::CreateVolume { .. } if !self.all_disks_are_known() => {}
-            Wish::CreateVolume { blocks } => self.ask_kvdb(Command::CreateVolume {
-                name: format!("w{index}"),
-                bytes: blocks * BLOCK_BYTES,
-                block_bytes: 512,
-                policy: VolumePolicy::default(),
-            }),
+            Wish::CreateVolume { blocks } => {
+                self.ask_kvdb(Command::Volume(VolumeCommand::Create {
+                    name: format!("w{index}"),
+                    bytes: blocks * BLOCK_BYTES,
+                    block_bytes: 512,
+                    policy: VolumePolicy::default(),
+                    replicas_per_domain: 1,
+                }))
+            }
         }
     }
 
@@ -98,19 +107,12 @@ impl Simulation {
         let catalog = self.kvdb.catalog();
         let plan = catalog.plan_deactivation(domain, &answering, |_, _| true);
         let newest = plan.map(|plan| plan.newest(|node, volume| self.last_record(node, volume)));
-        self.ask_kvdb(match newest {
-            Ok(newest) if accept_data_loss && !newest.is_empty() => Command::DeactivateKeeping {
-                name: None,
-                domain,
-                answering,
-                newest,
-            },
-            _ => Command::Deactivate {
-                domain,
-                answering,
-                accept_data_loss,
-            },
-        });
+        self.ask_kvdb(Command::Domain(DomainCommand::Deactivate {
+            domain,
+            answering,
+            accepted_loss: accept_data_loss.then(|| newest.unwrap_or_default()),
+            name: None,
+        }));
     }
 
     /// The last record that a node's replica holds, if that one is whole and able to serve.
@@ -156,7 +158,10 @@ impl Simulation {
             .collect();
         for domain in pending {
             if self.random.below(SECOND) < LOOK {
-                self.ask_kvdb(Command::Activate { domain });
+                self.ask_kvdb(Command::Domain(DomainCommand::Activate {
+                    domain,
+                    name: None,
+                }));
             }
         }
     }

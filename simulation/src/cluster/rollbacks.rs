@@ -195,10 +195,7 @@ impl Simulation {
         let node = &self.nodes[index];
         let Some(host) = &node.host else { return };
         let behind = host.replicas().iter().find_map(|(volume, replica)| {
-            let (record, mark) = (
-                node.known.volumes.get(volume)?,
-                node.known.evidence.marks.get(volume)?,
-            );
+            let (record, mark) = (node.known.volumes.get(volume)?, node.known.mark(*volume)?);
             let (epoch, end) = (
                 replica.engine().configuration().epoch,
                 replica.engine().log().end(),
@@ -233,9 +230,15 @@ impl Simulation {
                 continue;
             };
             // The last member that kvdb took to have kept its memory was restored: so all have lost power.
-            if before.evidence.rollbacks != after.evidence.rollbacks
-                && before.rebooted.contains_key(volume)
-                && !after.rebooted.contains_key(volume)
+            let rollbacks = |it: &Catalog| -> Vec<_> {
+                it.nodes
+                    .values()
+                    .filter_map(|it| it.rollback.clone())
+                    .collect()
+            };
+            if rollbacks(before) != rollbacks(after)
+                && !old.rebooted.is_empty()
+                && record.rebooted.is_empty()
             {
                 self.checkers.all_kernels_lost(*volume);
             }
@@ -282,7 +285,7 @@ pub(super) fn may_settle_by_itself(
     volume: VolumeId,
     record: &VolumeRecord,
 ) -> bool {
-    (catalog.evidence.stranded.get(&volume)).is_some_and(|said| {
+    (catalog.stranded(volume)).is_some_and(|said| {
         (record.replicas.iter()).any(|node| said.keys().all(|replica| replica.node != *node))
     })
 }

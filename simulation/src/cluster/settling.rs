@@ -358,7 +358,7 @@ impl Simulation {
         for (domain, record) in &self.kvdb.catalog().domains {
             text.push_str(&format!("\n  kvdb {domain}: {record:?}"));
         }
-        text.push_str(&format!("\n  kvdb: {:?}", self.kvdb.catalog().evidence));
+        text.push_str(&format!("\n  kvdb: {:?}", self.kvdb.catalog().nodes));
         text.push_str(&self.kvdb.describe_members());
         self.fail("liveness", text);
     }

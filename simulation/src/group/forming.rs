@@ -3,8 +3,8 @@
 use super::{Formation, Group, MEMBERS_MAX, Output};
 use crate::schedule::{MILLISECOND, SECOND};
 use isthmus_catalog::{
-    Answer, Command, DomainRecord, DomainRole, DomainState, Level, NodeRecord, NodeReport,
-    starts_counted,
+    Answer, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level, NodeEntry,
+    NodeRecord, NodeReport, starts_counted,
 };
 use isthmus_engine::{DomainId, Incarnation, NodeId};
 use std::time::Duration;
@@ -37,14 +37,12 @@ pub fn formation(members: usize) -> Formation {
         (DomainId(number), record)
     };
     let node = |index: usize| {
-        let record = NodeRecord {
+        let record = NodeEntry {
             name: NAMES[index].to_owned(),
             domain: domain_of(index),
             peer_address: String::new(),
             api_address: String::new(),
             nbd_address: None,
-            incarnation: None,
-            starts: 0,
         };
         (NodeId(index as u32 + 1), record)
     };
@@ -94,10 +92,10 @@ impl Group {
             };
             (*node, report)
         };
-        let command = Command::RaiseLevel {
+        let command = Command::Cluster(ClusterCommand::RaiseLevel {
             to: Level::NEWEST,
             reports: catalog.nodes.iter().map(report).collect(),
-        };
+        });
         match self.propose_now(&command)? {
             Answer::Refused(refusal) => Err(refusal.to_string()),
             _ => Ok(()),

@@ -3,7 +3,7 @@
 //! between two generations.
 
 use super::{Group, History};
-use isthmus_catalog::{Answer, Catalog, Command, Lineage, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, ClusterCommand, Command, Lineage, Request, RequestId};
 use isthmus_engine::Incarnation;
 use isthmus_kvdb::KvdbError;
 use parking_lot::Mutex;
@@ -66,7 +66,7 @@ impl Group {
                 number: 0,
             },
             cause: super::process::cause(),
-            command: Command::ForceGeneration { id: lineage.id() },
+            command: Command::Cluster(ClusterCommand::ForceGeneration { id: lineage.id() }),
         };
         let mut begins_with = None;
         let change = |mut held: Catalog| match held.apply(&request) {

@@ -5,7 +5,7 @@ use super::wires::MEMBERS_MAX;
 use super::{Store, Version};
 use bytes::Bytes;
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, DomainRecord, Finding, Level, NodeRecord, Refusal,
+    Answer, BootId, Catalog, Cause, Command, DomainRecord, Finding, Level, NodeEntry, Refusal,
     Request, RequestId,
 };
 use isthmus_control::{BareAgenda, members};
@@ -94,7 +94,7 @@ pub struct Formation {
     /// The domains.
     pub domains: BTreeMap<DomainId, DomainRecord>,
     /// The nodes.
-    pub nodes: BTreeMap<NodeId, NodeRecord>,
+    pub nodes: BTreeMap<NodeId, NodeEntry>,
 }
 
 /// Why, in simulations.

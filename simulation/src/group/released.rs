@@ -203,19 +203,20 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use isthmus_catalog::Cause;
+    use isthmus_catalog::{Cause, ClusterCommand, VolumeCommand};
     use isthmus_kvdb::decoders::Form;
     use std::collections::BTreeMap;
 
     #[test]
     fn every_message_is_read_and_what_is_of_a_later_level_is_found() {
-        let rise = Command::RaiseLevel {
+        let rise = Command::Cluster(ClusterCommand::RaiseLevel {
             to: Level::NEWEST,
             reports: BTreeMap::new(),
-        };
-        let earlier = Command::DeleteVolume {
+        });
+        let earlier = Command::Volume(VolumeCommand::Delete {
             volume: isthmus_engine::VolumeId(1),
-        };
+            idle: None,
+        });
         let newest = Catalog {
             level: Level::NEWEST,
             ..Catalog::default()

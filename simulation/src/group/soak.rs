@@ -5,7 +5,9 @@
 use super::{Group, GroupPlan, MEMBERS, MEMBERS_MAX, Output, WiresPlan};
 use crate::clock::DRIFT_MILLIONTHS_MAX;
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
-use isthmus_catalog::{Command, Level, UpdateAction, UpdateStatus, VolumePolicy};
+use isthmus_catalog::{
+    Command, DomainCommand, Level, Newest, UpdateAction, UpdateStatus, VolumeCommand, VolumePolicy,
+};
 use isthmus_engine::{DomainId, Incarnation, NodeId};
 use isthmus_journal::Shape;
 use isthmus_simulated_disk::Random;
@@ -228,32 +230,35 @@ impl Soak {
         });
         match (self.random.below(8), under_way) {
             (0, Some(update)) => match update.action {
-                UpdateAction::Activate => Command::Activated {
+                UpdateAction::Activate => Command::Domain(DomainCommand::Activated {
                     domain: update.domain,
-                },
-                UpdateAction::Deactivate => Command::Deactivated {
+                }),
+                UpdateAction::Deactivate => Command::Domain(DomainCommand::Deactivated {
                     domain: update.domain,
                     proof: String::new(),
-                },
+                }),
             },
-            (0, None) => Command::Deactivate {
+            (0, None) => Command::Domain(DomainCommand::Deactivate {
                 domain: DomainId(1 + self.random.below(2) as u32),
                 answering: [1, 2, 3].map(NodeId).into(),
-                accept_data_loss: true,
-            },
-            (1, _) => Command::Activate {
+                accepted_loss: Some(Newest::new()),
+                name: None,
+            }),
+            (1, _) => Command::Domain(DomainCommand::Activate {
                 domain: DomainId(1 + self.random.below(2) as u32),
-            },
+                name: None,
+            }),
             _ => {
                 self.volumes += 1;
                 // Few names, so that many wishes are refused.
                 let name = format!("v{}", self.random.below(self.volumes));
-                Command::CreateVolume {
+                Command::Volume(VolumeCommand::Create {
                     name,
                     bytes: 1 << 20,
                     block_bytes: 4096,
                     policy: VolumePolicy::default(),
-                }
+                    replicas_per_domain: 1,
+                })
             }
         }
     }
@@ -284,8 +289,11 @@ impl Soak {
             self.group.resume(member);
             self.start(member);
         }
-        let activate = |domain| Command::Activate {
-            domain: DomainId(domain),
+        let activate = |domain| {
+            Command::Domain(DomainCommand::Activate {
+                domain: DomainId(domain),
+                name: None,
+            })
         };
         for domain in [1, 2] {
             // Refused where the domain was never to go.

@@ -2,7 +2,7 @@
 
 use super::Version;
 use isthmus_catalog::{
-    BootId, Catalog, Command, Finding, Level, LockId, Renewal, Start, starts_counted,
+    BootId, Catalog, Command, Finding, Level, LockId, NodeCommand, Renewal, Start, starts_counted,
 };
 use isthmus_engine::{Incarnation, NodeId, ReplicaId};
 
@@ -82,14 +82,14 @@ impl Store {
     ) -> Command {
         let (incarnation, starts) = (self.incarnation, self.starts);
         if version.is_released() || level == Level::FIRST {
-            return Command::NodeStartedIn {
+            return Command::Node(NodeCommand::Started {
                 node,
                 incarnation,
                 starts,
-                boot,
-            };
+                boot: Some(boot),
+            });
         }
-        Command::Start(Box::new(Start {
+        Command::Node(NodeCommand::Start(Box::new(Start {
             replica: ReplicaId { node, incarnation },
             starts,
             earlier: self.earlier.clone(),
@@ -97,6 +97,6 @@ impl Store {
             lock: LockId(self.branch.into()),
             terms: version.terms(),
             renewal: self.renewal,
-        }))
+        })))
     }
 }

@@ -11,7 +11,7 @@
 use crate::random::Random;
 use crate::target::{Expect, Verdict};
 use crate::targets::{self, catalog};
-use isthmus_catalog::{Answer, Catalog, Request};
+use isthmus_catalog::{Answer, Catalog, Level, Request};
 use std::collections::BTreeMap;
 
 /// Inputs of each decoder.
@@ -89,6 +89,11 @@ pub fn check(mut bytes: &[u8]) -> Result<(usize, usize), String> {
                 .map_err(|error| format!("log {log}, request {number}: {error}"))?;
             let theirs = Answer::decode(answer)
                 .map_err(|error| format!("log {log}, answer {number}: {error}"))?;
+            if request.command.level() > Level::FIRST {
+                return Err(format!(
+                    "log {log}, request {number}: {request:?} is written in a form of a later level"
+                ));
+            }
             let ours = state.apply(&request);
             if ours != theirs {
                 return Err(format!(

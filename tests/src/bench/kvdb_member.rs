@@ -9,7 +9,8 @@ use crate::patience;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use isthmus_catalog::{
-    Answer, Cause, Command, DomainRecord, DomainRole, DomainState, NodeRecord, VolumePolicy,
+    Answer, Cause, Command, DomainRecord, DomainRole, DomainState, NodeCommand, NodeEntry,
+    VolumeCommand, VolumePolicy,
 };
 use isthmus_control::{BareAgenda, members};
 use isthmus_disk::FileDisk;
@@ -190,11 +191,12 @@ fn join(runtime: &Runtime, kvdb: &Kvdb, role: Role<'_>) -> anyhow::Result<()> {
         let nodes = (1..=MEMBERS).map(node).collect();
         runtime.block_on(kvdb.form("bench".to_owned(), CLUSTER, domains, nodes, cause()))?;
     }
-    let command = Command::NodeStarted {
+    let command = Command::Node(NodeCommand::Started {
         node: NodeId(role.number),
         incarnation: Incarnation(u64::from(role.number)),
         starts: 1,
-    };
+        boot: None,
+    });
     let registered = patience::within(FORMED_WITHIN, || {
         let answer = runtime
             .block_on(kvdb.propose(command.clone(), cause()))
@@ -218,15 +220,13 @@ fn domain(number: u32) -> (DomainId, DomainRecord) {
     (DomainId(number), record)
 }
 
-fn node(number: u32) -> (NodeId, NodeRecord) {
-    let record = NodeRecord {
+fn node(number: u32) -> (NodeId, NodeEntry) {
+    let record = NodeEntry {
         name: format!("m{number}"),
         domain: DomainId(number),
         peer_address: format!("127.0.0.1:{number}"),
         api_address: format!("127.0.0.1:{}", 100 + number),
         nbd_address: None,
-        incarnation: None,
-        starts: 0,
     };
     (NodeId(number), record)
 }
@@ -253,13 +253,16 @@ async fn puts(
                 let (mut times, mut volume) = (Vec::new(), None);
                 while Instant::now() < end || volume.is_some() {
                     let command = match volume.take() {
-                        Some(volume) => Command::DeleteVolume { volume },
-                        None => Command::CreateVolume {
+                        Some(volume) => {
+                            Command::Volume(VolumeCommand::Delete { volume, idle: None })
+                        }
+                        None => Command::Volume(VolumeCommand::Create {
                             name: format!("m{member}-{number}"),
                             bytes: 1 << 30,
                             block_bytes: 4096,
                             policy: VolumePolicy::default(),
-                        },
+                            replicas_per_domain: 1,
+                        }),
                     };
                     let start = Instant::now();
                     let answer = kvdb.propose(command, cause()).await?;

@@ -5,9 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// Crates that are not held to it.
-const EXCEPTIONS: [&str; 1] = ["kvdb/catalog"];
-
 /// Each module with the names that it takes from the crate's root.
 type Imports = BTreeMap<String, BTreeSet<String>>;
 
@@ -77,9 +74,6 @@ fn in_circles(mut left: Imports) -> Imports {
 fn modules_import_only_downwards() {
     let mut circles = BTreeMap::new();
     for folder in members() {
-        if EXCEPTIONS.iter().any(|it| folder.ends_with(it)) {
-            continue;
-        }
         let mut modules = Imports::new();
         for entry in fs::read_dir(folder.join("src")).unwrap() {
             let path = entry.unwrap().path();

@@ -304,7 +304,7 @@ impl<R> Replica<R> {
                 node(to)
             ));
         }
-        if let Some(published) = catalog.published.get(&self.volume)
+        if let Some(published) = catalog.published(self.volume)
             && published.node != came_to
         {
             return Some(format!(

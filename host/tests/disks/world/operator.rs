@@ -2,7 +2,8 @@
 
 use super::{MIB, SILENT, World, me};
 use isthmus_catalog::{
-    Answer, Command, Durability, Level, NodeRecord, NodeReport, NodeTerms, OnPeerLoss, VolumePolicy,
+    Answer, ClusterCommand, Command, DomainCommand, Durability, Level, Newest, NodeCommand,
+    NodeRecord, NodeReport, NodeTerms, OnPeerLoss, ReplicaCommand, VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Incarnation, NodeId, Time, VolumeId};
 use isthmus_host::Outputs;
@@ -11,12 +12,13 @@ use std::collections::BTreeSet;
 impl World {
     /// Makes the volume that has the next number.
     pub fn create(&mut self, number: u64, mib: u64) {
-        let answer = self.apply(Command::CreateVolume {
+        let answer = self.apply(Command::Volume(VolumeCommand::Create {
             name: format!("v{number}"),
             bytes: mib * MIB,
             block_bytes: 512,
             policy: VolumePolicy::default(),
-        });
+            replicas_per_domain: 1,
+        }));
         assert_eq!(answer, Answer::Volume(VolumeId(number)));
     }
 
@@ -27,19 +29,21 @@ impl World {
             ..self.catalog.nodes[&me(1).node].clone()
         };
         for command in [
-            Command::AddNode {
+            Command::Node(NodeCommand::Add {
                 node: SILENT,
-                record: Box::new(record),
-            },
-            Command::NodeStarted {
+                record: Box::new(record.into()),
+                is_diskless: false,
+            }),
+            Command::Node(NodeCommand::Started {
                 node: SILENT,
                 incarnation: Incarnation(14),
                 starts: 1,
-            },
-            Command::AddReplica {
+                boot: None,
+            }),
+            Command::Replica(ReplicaCommand::Add {
                 volume: VolumeId(volume),
                 node: SILENT,
-            },
+            }),
         ] {
             assert_eq!(self.apply(command), Answer::Done);
         }
@@ -55,12 +59,12 @@ impl World {
         let (volume, node) = (VolumeId(volume), me(node).node);
         let answering = BTreeSet::from([me(0).node, me(1).node, SILENT]);
         for command in [
-            Command::RemoveReplica {
+            Command::Replica(ReplicaCommand::Remove {
                 volume,
                 node,
                 answering,
-            },
-            Command::AddReplica { volume, node },
+            }),
+            Command::Replica(ReplicaCommand::Add { volume, node }),
         ] {
             let answer = self.apply(command);
             assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
@@ -72,7 +76,10 @@ impl World {
         self.end_site(node, true);
         let domain = DomainId(node as u32 + 1);
         let proof = "it is off".to_owned();
-        self.apply(Command::Deactivated { domain, proof });
+        self.apply(Command::Domain(DomainCommand::Deactivated {
+            domain,
+            proof,
+        }));
     }
 
     /// The operator gives a node's site up; nothing may be lost with it.
@@ -81,18 +88,22 @@ impl World {
     }
 
     fn end_site(&mut self, node: usize, accept_data_loss: bool) {
-        let answer = self.apply(Command::Deactivate {
+        let answer = self.apply(Command::Domain(DomainCommand::Deactivate {
             domain: DomainId(node as u32 + 1),
             answering: BTreeSet::from([me(1 - node).node, NodeId(3)]),
-            accept_data_loss,
-        });
+            accepted_loss: accept_data_loss.then(Newest::new),
+            name: None,
+        }));
         assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
     }
 
     /// And takes it back.
     pub fn take_back(&mut self, node: usize) {
         let domain = DomainId(node as u32 + 1);
-        for command in [Command::Activate { domain }, Command::Activated { domain }] {
+        for command in [
+            Command::Domain(DomainCommand::Activate { domain, name: None }),
+            Command::Domain(DomainCommand::Activated { domain }),
+        ] {
             let answer = self.apply(command);
             assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
         }
@@ -119,12 +130,12 @@ impl World {
         on_peer_loss: Option<OnPeerLoss>,
         durability: Option<Durability>,
     ) {
-        let answer = self.apply(Command::ChangePolicy {
+        let answer = self.apply(Command::Volume(VolumeCommand::ChangePolicy {
             volume: VolumeId(volume),
             on_peer_loss,
             durability,
             preferred_domain: None,
-        });
+        }));
         assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
     }
 
@@ -143,7 +154,7 @@ impl World {
         };
         let (to, reports) = (Level::NEWEST, (0..2).map(report).collect());
         assert_eq!(
-            self.apply(Command::RaiseLevel { to, reports }),
+            self.apply(Command::Cluster(ClusterCommand::RaiseLevel { to, reports })),
             Answer::Done
         );
     }
@@ -151,14 +162,14 @@ impl World {
     /// The operator says whose replica is right. Returns whether kvdb takes that.
     pub fn mend(&mut self, volume: u64, node: usize) -> bool {
         let (volume, from) = (VolumeId(volume), me(node).node);
-        self.apply(Command::MendVolume { volume, from }) == Answer::Done
+        self.apply(Command::Volume(VolumeCommand::Mend { volume, from })) == Answer::Done
     }
 
     pub fn expand(&mut self, volume: u64, mib: u64) {
-        let answer = self.apply(Command::ExpandVolume {
+        let answer = self.apply(Command::Volume(VolumeCommand::Expand {
             volume: VolumeId(volume),
             bytes: mib * MIB,
-        });
+        }));
         assert_eq!(answer, Answer::Done);
     }
 }

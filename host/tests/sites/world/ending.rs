@@ -1,6 +1,7 @@
 //! The end: each replica serves once, and all hold the same.
 
 use super::*;
+use isthmus_catalog::VolumeCommand;
 
 impl World {
     /// Each replica serves once, and all give the same.
@@ -21,10 +22,10 @@ impl World {
         }
         let mut first: Option<Vec<Value>> = None;
         for node in 0..NODES {
-            let moved = Command::Relocate {
+            let moved = Command::Volume(VolumeCommand::Relocate {
                 volume: VOLUME,
                 to: node_id(node),
-            };
+            });
             self.commit(moved);
             let values = self.read_all(node);
             let same = first.as_ref().is_none_or(|first| *first == values);
@@ -34,10 +35,10 @@ impl World {
                 format!("n{} holds something else: {other:?}", node + 1)
             });
             first.get_or_insert(values);
-            self.commit(Command::EndRelocation {
+            self.commit(Command::Volume(VolumeCommand::EndRelocation {
                 volume: VOLUME,
                 to: node_id(node),
-            });
+            }));
         }
     }
 

@@ -1,6 +1,7 @@
 //! What goes wrong, what the operator does, and how all comes back.
 
 use super::*;
+use isthmus_catalog::{DomainCommand, ReplicaCommand};
 
 impl World {
     pub(super) fn trouble(&mut self) {
@@ -36,11 +37,11 @@ impl World {
                     self.nodes[*node].host.is_some() && self.nodes[*node].registered
                 });
                 let answering = answering.map(node_id).collect();
-                if self.commit(Command::RemoveReplica {
+                if self.commit(Command::Replica(ReplicaCommand::Remove {
                     volume: VOLUME,
                     node: node_id(node),
                     answering,
-                }) {
+                })) {
                     self.counts.removed += 1;
                 }
             }
@@ -51,11 +52,12 @@ impl World {
                     self.nodes[*node].host.is_some() && self.nodes[*node].reaches_kvdb
                 });
                 let answering = answering.map(node_id).collect();
-                if self.commit(Command::Deactivate {
+                if self.commit(Command::Domain(DomainCommand::Deactivate {
                     domain,
                     answering,
-                    accept_data_loss: false,
-                }) {
+                    accepted_loss: None,
+                    name: None,
+                })) {
                     self.counts.deactivated += 1;
                     let delay = self.below(6000);
                     self.later(delay, Event::Activate(domain));
@@ -68,10 +70,10 @@ impl World {
         let holds = self.catalog().volumes[&VOLUME]
             .replicas
             .contains(&node_id(node));
-        let command = Command::AddReplica {
+        let command = Command::Replica(ReplicaCommand::Add {
             volume: VOLUME,
             node: node_id(node),
-        };
+        });
         if !holds && self.commit(command) {
             self.counts.added += 1;
         }

@@ -1,7 +1,8 @@
 //! The audit trail: who did what, when and why, each record chained to all before it by a digest, so that a gap or a change shows.
 
 use super::{Outcome, cut};
-use crate::command::{Answer, Cause, Refusal};
+use crate::answer::{Answer, Refusal};
+use crate::command::Cause;
 use crate::record::{AuditDigest, AuditRecord, Catalog};
 use isthmus_engine::{NodeId, VolumeId};
 
@@ -31,50 +32,31 @@ impl Catalog {
     }
 
     pub(super) fn record_audit(&mut self, cause: &Cause, what: &str) {
-        let record = AuditRecord {
+        let mut record = AuditRecord {
             revision: self.revision,
             at_ms: cause.at_ms,
             who: cut(&cause.who),
             why: cut(&cause.why),
             what: cut(what),
+            digest: AuditDigest::default(),
         };
-        let before = self.audit_digests.back().copied().unwrap_or_default();
-        self.audit_digests.push_back(record.digest_after(before));
+        let before = self.audit.back().map(|last| last.digest);
+        record.digest = record.digest_after(before.unwrap_or_default());
         self.audit.push_back(record);
         while self.audit.len() > Catalog::AUDIT_MAX {
             self.audit.pop_front();
         }
-        while self.audit_digests.len() > self.audit.len() {
-            self.audit_digests.pop_front();
-        }
-    }
-
-    /// Gives digests to a trail of before there were any, the same on every node.
-    pub(crate) fn complete_digests(&mut self) {
-        if !self.audit_digests.is_empty() {
-            return;
-        }
-        let mut before = AuditDigest::default();
-        for record in &self.audit {
-            before = record.digest_after(before);
-            self.audit_digests.push_back(before);
-        }
-    }
-
-    /// The audit trail with the digest of each record.
-    pub fn audit_trail(&self) -> impl Iterator<Item = (&AuditRecord, AuditDigest)> {
-        self.audit.iter().zip(self.audit_digests.iter().copied())
     }
 
     /// The first record that is not what its digest says, or that does not follow the one before it; none where the trail is whole.
     #[must_use]
     pub fn audit_gap(&self) -> Option<&AuditRecord> {
         let mut before: Option<AuditDigest> = None;
-        for (record, digest) in self.audit_trail() {
-            if before.is_some_and(|before| record.digest_after(before) != digest) {
+        for record in &self.audit {
+            if before.is_some_and(|before| record.digest_after(before) != record.digest) {
                 return Some(record);
             }
-            before = Some(digest);
+            before = Some(record.digest);
         }
         None
     }

@@ -1,9 +1,9 @@
 //! Forming the cluster: its name, id, domains and nodes; and the nodes that come to it later, or leave it.
 
 use super::{Outcome, check_name};
-use crate::command::{Answer, Refusal};
-use crate::record::{Catalog, DomainRecord, DomainRole, DomainState, NodeRecord};
-use isthmus_engine::{DomainId, NodeId, VolumeId};
+use crate::answer::{Answer, Refusal};
+use crate::record::{Catalog, DomainRecord, DomainRole, DomainState, NodeEntry, NodeRecord};
+use isthmus_engine::{DomainId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Catalog {
@@ -12,7 +12,7 @@ impl Catalog {
         cluster_name: &str,
         cluster_id: u64,
         domains: &[(DomainId, DomainRecord)],
-        nodes: &[(NodeId, NodeRecord)],
+        nodes: &[(NodeId, NodeEntry)],
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         if self.cluster_id != 0 {
@@ -45,7 +45,7 @@ impl Catalog {
     pub(super) fn add_node(
         &mut self,
         id: NodeId,
-        record: &NodeRecord,
+        record: &NodeEntry,
         is_diskless: bool,
     ) -> Result<Outcome, Refusal> {
         check_name("node", &record.name)?;
@@ -65,16 +65,14 @@ impl Catalog {
             )));
         }
         let domain_name = domain.name.clone();
-        let (mut incarnation, mut starts) = (None, 0);
         if let Some(known) = self.nodes.get(&id) {
             let is_same = known.name == record.name && known.domain == record.domain;
-            if !is_same || self.diskless.contains(&id) != is_diskless {
+            if !is_same || known.is_diskless != is_diskless {
                 return Err(Refusal::Invalid(format!(
                     "node id {id} is that of node {}: give {} another one",
                     known.name, record.name
                 )));
             }
-            (incarnation, starts) = (known.incarnation, known.starts);
         } else if self.is_remembered(id) {
             return Err(Refusal::Invalid(format!(
                 "node id {id} is that of a node that was removed: give {} another one",
@@ -86,10 +84,13 @@ impl Catalog {
                 Catalog::NODES_MAX
             )));
         }
+        let known = self.nodes.get(&id).cloned();
         let record = NodeRecord {
-            incarnation,
-            starts,
-            ..record.clone()
+            peer_address: record.peer_address.clone(),
+            api_address: record.api_address.clone(),
+            nbd_address: record.nbd_address.clone(),
+            is_diskless,
+            ..known.unwrap_or_else(|| record.clone().into())
         };
         if self.nodes.get(&id) == Some(&record) {
             return Ok(Outcome::Unchanged(Answer::Done));
@@ -108,9 +109,6 @@ impl Catalog {
             ),
         };
         self.nodes.insert(id, record);
-        if is_diskless {
-            self.diskless.insert(id);
-        }
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -126,14 +124,10 @@ impl Catalog {
     /// A node is no member any more: it holds no replica, and nothing is in use there.
     pub(super) fn remove_node(&mut self, id: NodeId) -> Result<Outcome, Refusal> {
         let record = self.nodes.get(&id).ok_or(Refusal::UnknownNode(id))?;
-        let is_used = |volume: &VolumeId| {
-            let published = self.published.get(volume);
-            published.is_some_and(|published| published.node == id)
-        };
-        let mut volumes = self.volumes.iter();
-        if let Some((_, volume)) =
-            volumes.find(|(volume, record)| record.replicas.contains(&id) || is_used(volume))
-        {
+        let needs_it = self.volumes.values().find(|volume| {
+            volume.replicas.contains(&id) || volume.published.is_some_and(|it| it.node == id)
+        });
+        if let Some(volume) = needs_it {
             return Err(Refusal::Invalid(format!(
                 "node {0} is still needed by volume {1}: domain-ctl remove replica volume {1} --node {0}, or unpublish it there",
                 record.name, volume.name
@@ -142,7 +136,7 @@ impl Catalog {
         let domain = record.domain;
         let stays =
             |(other, node): (NodeId, &NodeRecord)| other != id && node.incarnation.is_some();
-        if !self.diskless.contains(&id) && !self.nodes_with_store(domain).any(stays) {
+        if !record.is_diskless && !self.nodes_with_store(domain).any(stays) {
             return Err(Refusal::Invalid(format!(
                 "node {} is the last one with a store that has registered in its domain: start the one that replaces it first",
                 record.name
@@ -150,13 +144,6 @@ impl Catalog {
         }
         let what = format!("node {} is no member any more", record.name);
         self.nodes.remove(&id);
-        self.diskless.remove(&id);
-        self.declared_off.remove(&id);
-        self.boots.remove(&id);
-        self.leases.remove(&id);
-        self.evidence.locks.remove(&id);
-        self.evidence.rollbacks.remove(&id);
-        self.evidence.unconfirmed.remove(&id);
         self.agrees(id);
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -207,7 +194,7 @@ fn checked_domains(
 
 /// The nodes, none of them registered yet, or why they can't be so.
 fn checked_nodes(
-    nodes: &[(NodeId, NodeRecord)],
+    nodes: &[(NodeId, NodeEntry)],
     domains: &BTreeMap<DomainId, DomainRecord>,
 ) -> Result<BTreeMap<NodeId, NodeRecord>, Refusal> {
     if nodes.is_empty() || nodes.len() > Catalog::NODES_MAX {
@@ -230,24 +217,14 @@ fn checked_nodes(
             return Err(Refusal::UnknownDomain(node.domain));
         }
         check_addresses(node)?;
-        if checked
-            .insert(
-                *id,
-                NodeRecord {
-                    incarnation: None,
-                    starts: 0,
-                    ..node.clone()
-                },
-            )
-            .is_some()
-        {
+        if checked.insert(*id, node.clone().into()).is_some() {
             return Err(Refusal::Invalid(format!("node id {id} is used twice")));
         }
     }
     Ok(checked)
 }
 
-fn check_addresses(node: &NodeRecord) -> Result<(), Refusal> {
+fn check_addresses(node: &NodeEntry) -> Result<(), Refusal> {
     let addresses = [
         Some(&node.peer_address),
         Some(&node.api_address),

@@ -1,7 +1,8 @@
 //! Who is primary of a volume, and which replicas are in its set (I2, I3, I6): every change compares and sets on the epoch.
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Catalog, Handover, VolumeRecord};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
@@ -36,6 +37,7 @@ impl Catalog {
             return Err(Refusal::Rebooted(candidate));
         }
         let epoch = self.epoch_after(volume.epoch)?;
+        let keeps_marks = self.level > Level::FIRST;
         let volume = self.volume_mut(id)?;
         volume.epoch = epoch;
         if other.is_some() {
@@ -44,7 +46,8 @@ impl Catalog {
         volume.primary = Some(candidate);
         volume.opened = false;
         volume.in_sync = in_sync;
-        self.mark_promotion(id, epoch);
+        // Whoever is a member when it opens has taken this epoch.
+        volume.promotion = keeps_marks.then_some(epoch);
         self.note_protection(id, at_ms);
         Ok(Outcome::Changed(Answer::Epoch(epoch)))
     }
@@ -135,8 +138,8 @@ impl Catalog {
         volume.handover = Handover::Taken;
         volume.follow_set();
         // All members are level with a primary that kept what it held.
-        self.rebooted.remove(&id);
-        self.mark_opening(id);
+        volume.rebooted.clear();
+        volume.mark_opening();
         Ok(Outcome::Changed(Answer::Epoch(epoch)))
     }
 
@@ -237,9 +240,7 @@ impl Catalog {
                 "members have caught up only with a primary that has opened the volume".to_owned(),
             ));
         }
-        let Some(rebooted) = self.rebooted.get_mut(&id) else {
-            return Ok(Outcome::Unchanged(Answer::Epoch(epoch)));
-        };
+        let rebooted = &mut self.volume_mut(id)?.rebooted;
         let before = rebooted.len();
         rebooted.retain(|replica| !replicas.contains(replica));
         let is_same = rebooted.len() == before;
@@ -285,9 +286,8 @@ impl Catalog {
             let Some(node) = self.nodes.get(id) else {
                 continue;
             };
-            let may_serve = node.domain != except
-                && self.in_active_domain(*id)
-                && !self.declared_off.contains(id);
+            let may_serve =
+                node.domain != except && self.in_active_domain(*id) && !node.is_declared_off;
             if let Some(incarnation) = node.incarnation.filter(|_| may_serve) {
                 replicas.insert(ReplicaId {
                     node: *id,

@@ -11,7 +11,8 @@
 
 use super::failovers::Before;
 use super::{Outcome, check_name, cut};
-use crate::command::{Answer, Refusal, UpdateEnd};
+use crate::answer::{Answer, Refusal};
+use crate::command::{Newest, UpdateEnd};
 use crate::plan::DeactivationPlan;
 use crate::record::{
     Catalog, DomainRecord, DomainRole, DomainState, DomainUpdate, UpdateAction, UpdateStatus,
@@ -39,11 +40,8 @@ impl DomainRecord {
     }
 }
 
-/// The node whose replica holds the most, by volume, where that is known.
-pub(super) type Newest = BTreeMap<VolumeId, NodeId>;
-
 /// Nothing is known of any volume.
-pub(super) static NONE_KNOWN: Newest = Newest::new();
+static NONE_KNOWN: Newest = Newest::new();
 
 /// Who deactivates a domain.
 #[derive(Clone, Copy)]
@@ -184,12 +182,7 @@ impl Catalog {
                 volume.end_taken();
             }
             volume.remove(leaves);
-            let stay = volume.opened_set.clone();
             self.follow_rebooted(volume_id);
-            if loss.is_some() && self.rebooted.get(&volume_id) == Some(&stay) {
-                // Whoever kept more is given up, by the operator's word.
-                self.rebooted.remove(&volume_id);
-            }
         } else {
             // By the operator's word: these replicas count from now on, whatever the old set held beyond them. Its primary has to be fenced
             // before one of these serves.
@@ -197,8 +190,8 @@ impl Catalog {
             volume.in_sync = survivors.clone();
             volume.opened_set = survivors;
             volume.opened = true;
-            self.drop_mark(volume_id);
-            self.rebooted.remove(&volume_id);
+            volume.drop_mark();
+            volume.rebooted.clear();
         }
         self.note_protection(volume_id, at_ms);
     }

@@ -1,7 +1,7 @@
 //! Reports of failovers: what a deactivation of a data domain meant for each volume, kept with the decision itself.
 
 use super::Outcome;
-use crate::command::Refusal;
+use crate::answer::Refusal;
 use crate::level::Level;
 use crate::record::{
     Catalog, DomainState, FailoverReport, FailoverVolume, UpdateStatus, VolumeRecord,
@@ -98,6 +98,7 @@ impl Catalog {
             at_ms,
             others: u32::try_from(others).unwrap_or(u32::MAX),
             volumes,
+            doubted: None,
         });
         while self.failovers.len() > Catalog::FAILOVERS_MAX {
             self.failovers.pop_front();
@@ -107,15 +108,16 @@ impl Catalog {
 
     /// Notes on whose disks the failover rests without proof: voters that went on by what they hold, and members that went back.
     fn note_doubt(&mut self, name: &str) {
-        let evidence = &mut self.evidence;
-        let stranded = evidence.stranded.keys();
-        let stranded = stranded.filter_map(|id| self.volumes.get(id));
+        if self.level == Level::FIRST {
+            return;
+        }
+        let stranded = self.volumes.values().filter(|it| it.stranded.is_some());
         let mut disks: BTreeSet<NodeId> = stranded.flat_map(|it| nodes(&it.opened_set)).collect();
-        disks.extend(evidence.unconfirmed.keys());
-        let is_kept = |name: &str| self.failovers.iter().any(|report| report.name == name);
-        (evidence.doubted_failovers).retain(|doubted, _| doubted != name && is_kept(doubted));
-        if self.level > Level::FIRST {
-            evidence.doubted_failovers.insert(name.to_owned(), disks);
+        let unconfirmed = (self.nodes.iter()).filter(|(_, it)| !it.went_on_without.is_empty());
+        disks.extend(unconfirmed.map(|(id, _)| *id));
+        // It is stored by the name, which an old report may share.
+        for report in self.failovers.iter_mut().filter(|it| it.name == name) {
+            report.doubted = Some(disks.clone());
         }
     }
 

@@ -7,7 +7,7 @@
 //! the node itself: that it gives no more grants, and that nobody has to ask it whose grants are out.
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
 use crate::record::{Catalog, DomainState, VolumeRecord};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 impl Catalog {
     pub(super) fn fence_node(&mut self, node: NodeId, at_ms: u64) -> Result<Outcome, Refusal> {
         let record = self.nodes.get(&node).ok_or(Refusal::UnknownNode(node))?;
-        if self.declared_off.contains(&node) {
+        if record.is_declared_off {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
         let what = format!(
@@ -32,7 +32,7 @@ impl Catalog {
             .map(|(id, volume)| Ok((*id, self.epoch_after(volume.epoch)?)))
             .collect();
         let epochs = epochs?;
-        self.declared_off.insert(node);
+        self.node_mut(node)?.is_declared_off = true;
         for (id, epoch) in epochs {
             self.fence_in_volume(id, epoch, node, at_ms);
         }
@@ -48,11 +48,8 @@ impl Catalog {
             volume.end_taken();
         }
         // Where nobody else is left that has kept everything, the set stays as it is: it counts again once this node was started anew.
-        let rebooted = self.rebooted.get(&id);
-        let has_kept =
-            |replica: &ReplicaId| !rebooted.is_some_and(|rebooted| rebooted.contains(replica));
         let mut others = volume.opened_set.iter().filter(|it| it.node != node);
-        if others.any(has_kept) {
+        if others.any(|replica| !volume.rebooted.contains(replica)) {
             volume.remove(|replica| replica.node == node);
         }
         self.note_protection(id, at_ms);
@@ -65,9 +62,9 @@ impl Catalog {
     pub fn is_unproven(&self, id: VolumeId) -> bool {
         let is_off = |volume: &VolumeRecord| {
             let mut members = volume.in_sync.iter();
-            members.all(|replica| self.declared_off.contains(&replica.node))
+            members.all(|replica| self.is_declared_off(replica.node))
         };
-        self.unproven.contains(&id) || self.volumes.get(&id).is_some_and(is_off)
+        self.is_set_void(id) || self.volumes.get(&id).is_some_and(is_off)
     }
 
     /// Refuses a replica that is named where all members of the set were declared off, while another one may still serve: one that the last
@@ -77,14 +74,14 @@ impl Catalog {
         volume: &VolumeRecord,
         named: ReplicaId,
     ) -> Result<(), Refusal> {
-        let is_declared_off = |replica: &ReplicaId| self.declared_off.contains(&replica.node);
+        let is_declared_off = |replica: &ReplicaId| self.is_declared_off(replica.node);
         if !volume.in_sync.iter().all(is_declared_off) {
             return Ok(());
         }
         let is_off = |node: NodeId| {
             let record = self.nodes.get(&node);
             let domain = record.and_then(|record| self.domains.get(&record.domain));
-            self.declared_off.contains(&node)
+            self.is_declared_off(node)
                 || domain.is_none_or(|domain| domain.state == DomainState::Inactive)
         };
         let mut others = volume.granted_set.iter().map(|replica| replica.node);

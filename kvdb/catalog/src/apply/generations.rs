@@ -1,7 +1,7 @@
 //! Going on without quorum: a generation that is forced from what one survivor holds, and the replicas that are named in it.
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
 use crate::record::{Catalog, Handover, Lineage};
 use isthmus_engine::{Epoch, ReplicaId, VolumeId};
 use std::collections::BTreeMap;
@@ -36,20 +36,22 @@ impl Catalog {
             if let Some(volume) = self.volumes.get_mut(&id) {
                 volume.epoch = epoch;
                 volume.end_taken();
+                volume.drop_mark();
+                volume.is_set_void = true;
+                volume.ruling = None;
             }
-            self.drop_mark(id);
+            self.volumes.set_relocation(id, None);
         }
         self.lineage = self.lineage.forced(id);
-        self.unproven = self.volumes.keys().copied().collect();
         self.unheard.push((unheard, next_volume));
         self.next_volume = next_volume;
-        self.relocations.clear();
-        self.rulings.clear();
-        self.evidence.unconfirmed.clear();
+        for node in self.nodes.values_mut() {
+            node.went_on_without.clear();
+        }
         let what = format!(
             "forced generation {}: the in-sync sets of {} volumes count no more until a replica is named for each",
             self.lineage,
-            self.unproven.len()
+            self.volumes.len()
         );
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -83,10 +85,10 @@ impl Catalog {
         // Nobody is known to whose grants could be waited for: whoever is promoted waits for a whole lease.
         volume.handover = Handover::Taken;
         volume.granted_set.clear();
+        volume.rebooted.clear();
+        volume.is_set_void = false;
+        volume.drop_mark();
         self.note_protection(id, at_ms);
-        self.rebooted.remove(&id);
-        self.unproven.remove(&id);
-        self.drop_mark(id);
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))
     }
 
@@ -119,7 +121,6 @@ impl Catalog {
         if held.revision > self.revision {
             // What was done since is undone, not unsaid.
             self.audit = held.audit.clone();
-            self.audit_digests = held.audit_digests.clone();
             self.revision = held.revision;
         }
         Ok(self)

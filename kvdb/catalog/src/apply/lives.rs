@@ -1,9 +1,9 @@
 //! A start shows its store's lives; a store that went back returns as a new replica (I13).
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
-use crate::evidence::{Renewal, Rollback, Start};
-use crate::record::{Catalog, starts_counted};
+use crate::answer::{Answer, Refusal};
+use crate::command::Start;
+use crate::record::{Catalog, Renewal, Rollback, starts_counted};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
@@ -22,7 +22,7 @@ impl Catalog {
             return Ok(outcome);
         }
         self.note_terms(node, start.terms);
-        self.evidence.locks.insert(node, start.lock);
+        self.node_mut(node)?.lock = Some(start.lock);
         for (id, mut givers) in may_still_serve {
             if let Some(volume) = self.volumes.get_mut(&id) {
                 volume.end_taken();
@@ -52,7 +52,7 @@ impl Catalog {
             let mut earlier = start.earlier.iter();
             earlier.any(|life| starts_counted(*life) == ours && *life != record.starts)
         } else {
-            let rollback = self.evidence.rollbacks.get(&node);
+            let rollback = record.rollback.as_ref();
             rollback.is_some_and(|rollback| rollback.retired.contains(&incarnation))
         };
         match is_other_past && !Mutation::IgnoreLives.is_on() {
@@ -63,9 +63,9 @@ impl Catalog {
 
     /// The volumes that the process before may still serve, beside its clone; each with the replicas that promised to it.
     fn may_still_serve(&self, start: &Start) -> Vec<(VolumeId, BTreeSet<ReplicaId>)> {
-        let node = start.replica.node;
-        let is_gone = self.boots.get(&node) == Some(&start.boot)
-            && self.evidence.locks.get(&node) == Some(&start.lock)
+        let node = self.nodes.get(&start.replica.node);
+        let is_gone = node
+            .is_some_and(|it| it.boot == Some(start.boot) && it.lock == Some(start.lock))
             || Mutation::ForgetOriginal.is_on();
         (self.volumes.iter())
             .filter(|(_, volume)| !is_gone && volume.opened)
@@ -90,7 +90,10 @@ impl Catalog {
         renewal: Renewal,
         at_ms: u64,
     ) {
-        let before = self.evidence.rollbacks.remove(&replica.node);
+        let Some(node) = self.nodes.get_mut(&replica.node) else {
+            return;
+        };
+        let before = node.rollback.take();
         let mut retired = before.map(|before| before.retired).unwrap_or_default();
         retired.extend(known.filter(|known| *known != renewal.former));
         retired.push(renewal.former);
@@ -101,7 +104,7 @@ impl Catalog {
             at_ms,
             retired,
         };
-        self.evidence.rollbacks.insert(replica.node, rollback);
+        node.rollback = Some(rollback);
     }
 
     /// The store's old replica has left the sets, unless it was their last one.
@@ -119,7 +122,7 @@ impl Catalog {
         (volume.complete).retain(|old| old.node != replica.node || members.contains(old));
         // It holds the volume as it once was: an operator may still choose that.
         volume.complete.insert(replica);
-        if let Some(mark) = self.evidence.marks.get_mut(&id) {
+        if let Some(mark) = &mut volume.mark {
             mark.unbroken_since = volume.epoch;
             mark.restored_with_all = match left_with_all {
                 true => mark.restored_with_all.saturating_add(1),
@@ -127,9 +130,10 @@ impl Catalog {
                 false => mark.restored_with_all,
             };
         }
-        if was_last && volume.served && self.unproven.insert(id).is_none() {
-            self.evidence.stranded.entry(id).or_default();
-            self.relocations.remove(&id);
+        if was_last && volume.served && !volume.is_set_void {
+            volume.is_set_void = true;
+            volume.stranded.get_or_insert_default();
+            self.volumes.set_relocation(id, None);
         }
     }
 
@@ -139,22 +143,20 @@ impl Catalog {
         node: NodeId,
         silent: &BTreeSet<NodeId>,
     ) -> Result<Outcome, Refusal> {
-        self.nodes.get(&node).ok_or(Refusal::UnknownNode(node))?;
-        let mut is_new = false;
-        for other in silent.iter().filter(|other| self.nodes.contains_key(other)) {
-            let unheard = self.evidence.unconfirmed.entry(node).or_default();
-            is_new |= unheard.insert(*other);
-        }
+        let mut silent = silent.clone();
+        silent.retain(|other| self.nodes.contains_key(other));
+        let unheard = &mut self.node_mut(node)?.went_on_without;
+        let is_new = !silent.is_subset(unheard);
+        unheard.extend(silent);
         Ok(Outcome::done(is_new))
     }
 
     /// The node knows nothing that the catalog lacks, or is gone for good.
     pub(super) fn agrees(&mut self, node: NodeId) -> Outcome {
         let mut is_new = false;
-        self.evidence.unconfirmed.retain(|_, silent| {
-            is_new |= silent.remove(&node);
-            !silent.is_empty()
-        });
+        for other in self.nodes.values_mut() {
+            is_new |= other.went_on_without.remove(&node);
+        }
         Outcome::done(is_new)
     }
 }

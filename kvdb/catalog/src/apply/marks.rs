@@ -1,36 +1,35 @@
 //! Marks follow what is committed of each volume; a stranded volume goes to a replica that is proven good enough (I13).
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
-use crate::evidence::{Committed, Holding, Mark, Sighting};
-use crate::level::Level;
-use crate::record::Catalog;
+use crate::answer::{Answer, Refusal};
+use crate::command::Sighting;
+use crate::record::{Catalog, Committed, Holding, Mark, VolumeRecord};
 use isthmus_engine::{Epoch, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
 
-impl Catalog {
-    /// A promotion begins: whoever is a member when it opens has taken this epoch.
-    pub(super) fn mark_promotion(&mut self, id: VolumeId, epoch: Epoch) {
-        if self.level > Level::FIRST {
-            self.evidence.promotions.insert(id, epoch);
-        }
-    }
-
+impl VolumeRecord {
     /// The volume may be written from now on.
-    pub(super) fn mark_opening(&mut self, id: VolumeId) {
-        if let Some(epoch) = self.evidence.promotions.remove(&id) {
-            let mark = self.mark_mut(id);
+    pub(super) fn mark_opening(&mut self) {
+        if let Some(epoch) = self.promotion.take() {
+            let mark = self.mark_mut();
             (mark.epoch, mark.is_final, mark.restored_with_all) = (epoch, false, 0);
         }
     }
 
     /// What the volume held before counts no more.
-    pub(super) fn drop_mark(&mut self, id: VolumeId) {
-        self.evidence.marks.remove(&id);
-        self.evidence.promotions.remove(&id);
-        self.evidence.stranded.remove(&id);
+    pub(super) fn drop_mark(&mut self) {
+        (self.mark, self.promotion, self.stranded) = (None, None, None);
     }
 
+    fn mark_mut(&mut self) -> &mut Mark {
+        self.mark.get_or_insert(Mark {
+            unbroken_since: self.epoch,
+            ..Mark::default()
+        })
+    }
+}
+
+impl Catalog {
     /// Whether a replica's word of what is committed would move the volume's mark. Only a serving primary makes the first one: members that
     /// were never reconciled may differ.
     #[must_use]
@@ -38,19 +37,11 @@ impl Catalog {
         let Some(volume) = self.volumes.get(&id) else {
             return false;
         };
-        let counts = volume.in_sync.contains(&replica) && !self.unproven.contains(&id);
-        match self.evidence.marks.get(&id) {
+        let counts = volume.in_sync.contains(&replica) && !volume.is_set_void;
+        match volume.mark {
             Some(mark) => counts && committed.last.seq > mark.committed.last.seq,
             None => volume.opened && volume.primary == Some(replica),
         }
-    }
-
-    fn mark_mut(&mut self, id: VolumeId) -> &mut Mark {
-        let unbroken_since = self.volumes.get(&id).map_or(Epoch::ZERO, |it| it.epoch);
-        (self.evidence.marks.entry(id)).or_insert(Mark {
-            unbroken_since,
-            ..Mark::default()
-        })
     }
 
     /// Refuses a primary that went back: it would throw out those that hold what it lacks.
@@ -60,7 +51,7 @@ impl Catalog {
         primary: ReplicaId,
         committed: Committed,
     ) -> Result<(), Refusal> {
-        match self.evidence.marks.get(&id) {
+        match self.mark(id) {
             Some(mark) if committed.last.seq < mark.committed.last.seq => {
                 Err(Refusal::NotInSync(primary))
             }
@@ -70,8 +61,8 @@ impl Catalog {
 
     fn move_mark(&mut self, id: VolumeId, replica: ReplicaId, committed: Committed) -> bool {
         let moves = self.moves_mark(id, replica, committed);
-        if moves {
-            let mark = self.mark_mut(id);
+        if moves && let Some(volume) = self.volumes.get_mut(&id) {
+            let mark = volume.mark_mut();
             (mark.committed, mark.is_final) = (committed, false);
         }
         moves
@@ -98,7 +89,7 @@ impl Catalog {
         self.check_reaches_mark(id, primary, committed)?;
         if self.led_by(id, epoch, primary)?.opened {
             self.move_mark(id, primary, committed);
-            if let Some(mark) = self.evidence.marks.get_mut(&id) {
+            if let Some(mark) = &mut self.volume_mut(id)?.mark {
                 mark.is_final = mark.committed.last == committed.last;
             }
         }
@@ -121,7 +112,7 @@ impl Catalog {
             if !volume.is_some_and(|it| it.epoch == epoch && it.replicas.contains(&replica.node)) {
                 continue;
             }
-            match (sighting, self.evidence.stranded.get_mut(&id)) {
+            match (sighting, &mut self.volume_mut(id)?.stranded) {
                 (Sighting::Committed(committed), _) => {
                     is_new |= self.move_mark(id, replica, committed);
                 }
@@ -143,8 +134,8 @@ impl Catalog {
 
     /// Lets a stranded volume go on where no operator has to decide. Returns what happened, for the audit trail.
     fn settle(&mut self, id: VolumeId, at_ms: u64) -> Option<String> {
-        let (volume, mark) = (self.volumes.get(&id)?, self.evidence.marks.get(&id)?);
-        let holdings = self.evidence.stranded.get(&id)?;
+        let (volume, mark) = (self.volumes.get(&id)?, self.mark(id)?);
+        let holdings = self.stranded(id)?;
         let may_serve = |replica: &ReplicaId| self.check_may_serve(volume, *replica).is_ok();
         let said = holdings.iter().filter(|(replica, _)| may_serve(replica));
         let (&best, &holding) = said.max_by_key(|(_, holding)| **holding)?;

@@ -1,7 +1,7 @@
 //! A node's process has started on its store (I12).
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
 use crate::record::{BootId, Catalog, Durability, starts_counted};
 use isthmus_engine::{Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,15 +43,11 @@ impl Catalog {
                 at_ms,
             )?,
         }
-        if let Some(record) = self.nodes.get_mut(&node) {
-            record.incarnation = Some(incarnation);
-            record.starts = starts;
-        }
-        self.declared_off.remove(&node);
-        match boot {
-            Some(boot) => self.boots.insert(node, boot),
-            None => self.boots.remove(&node),
-        };
+        let record = self.node_mut(node)?;
+        record.incarnation = Some(incarnation);
+        record.starts = starts;
+        record.is_declared_off = false;
+        record.boot = boot;
         Ok(Outcome::Changed(Answer::Done))
     }
 
@@ -62,7 +58,7 @@ impl Catalog {
         node: NodeId,
         boot: Option<BootId>,
     ) -> Result<BTreeMap<VolumeId, Epoch>, Refusal> {
-        let known = self.boots.get(&node).copied();
+        let known = self.nodes.get(&node).and_then(|node| node.boot);
         if known.is_none() || known == boot {
             return Ok(BTreeMap::new());
         }
@@ -84,7 +80,7 @@ impl Catalog {
         if !volume.served || !volume.opened_set.contains(&replica) {
             return;
         }
-        self.rebooted.entry(id).or_default().insert(replica);
+        volume.rebooted.insert(replica);
         self.follow_rebooted(id);
         self.offer_those_who_kept_it(id, at_ms);
     }
@@ -95,8 +91,7 @@ impl Catalog {
         let Some(volume) = self.volumes.get(&id) else {
             return;
         };
-        let rebooted = self.rebooted.get(&id);
-        let none_may_lead = rebooted.is_some_and(|rebooted| volume.in_sync.is_subset(rebooted));
+        let none_may_lead = volume.in_sync.is_subset(&volume.rebooted);
         if volume.opened || volume.primary.is_some() || !none_may_lead {
             return;
         }

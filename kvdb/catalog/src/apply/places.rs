@@ -4,7 +4,7 @@
 //! These say where clients are let in, and that an orchestrator may use a volume elsewhere only when the rest is proven.
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
 use crate::record::{
     Catalog, DomainRole, DomainState, Handover, Publication, Relocation, VolumeRecord,
 };
@@ -25,7 +25,7 @@ impl Catalog {
         } else {
             self.check_holder(volume, node)?;
         }
-        match self.published.get(&id) {
+        match volume.published {
             Some(now) if now.node == node && now.read_only == read_only => {
                 return Ok(Outcome::Unchanged(Answer::Done));
             }
@@ -53,15 +53,14 @@ impl Catalog {
             read_only,
             since_ms: at_ms,
         };
-        self.published.insert(id, publication);
+        self.volume_mut(id)?.published = Some(publication);
         // Clients that are forwarded reach the primary wherever it is.
         if !forwards
             && self
-                .relocations
-                .get(&id)
+                .relocation(id)
                 .is_some_and(|relocation| relocation.to != node)
         {
-            self.relocations.remove(&id);
+            self.volumes.set_relocation(id, None);
         }
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -76,7 +75,7 @@ impl Catalog {
         if !self.nodes.contains_key(&node) {
             return Err(Refusal::UnknownNode(node));
         }
-        if self.published.get(&id).is_none_or(|now| now.node != node) {
+        if self.published(id).is_none_or(|now| now.node != node) {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
         if !idle && self.may_serve(volume, node) {
@@ -90,7 +89,7 @@ impl Catalog {
             volume.name,
             self.node_name(node)
         );
-        self.published.remove(&id);
+        self.volume_mut(id)?.published = None;
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -115,7 +114,7 @@ impl Catalog {
             return Err(Refusal::Rebooted(replica));
         }
         let elsewhere = |now: &&Publication| now.node != to && !self.forwards(volume, now.node);
-        if let Some(now) = self.published.get(&id).filter(elsewhere) {
+        if let Some(now) = self.published(id).filter(elsewhere) {
             return Err(Refusal::Published {
                 volume: volume.name.clone(),
                 node: self.node_name(now.node),
@@ -124,49 +123,44 @@ impl Catalog {
         let is_there = volume.primary.is_some_and(|primary| primary.node == to);
         let what = format!("moves volume {} to {}", volume.name, self.node_name(to));
         if is_there {
-            return Ok(match self.relocations.remove(&id) {
+            return Ok(match self.volumes.set_relocation(id, None) {
                 Some(_) => Outcome::Audited(Answer::Done, what),
                 None => Outcome::Unchanged(Answer::Done),
             });
         }
-        if self.relocations.get(&id).is_some_and(|now| now.to == to) {
+        if self.relocation(id).is_some_and(|now| now.to == to) {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
         let relocation = Relocation {
             to,
             since_ms: at_ms,
         };
-        self.relocations.insert(id, relocation);
+        self.volumes.set_relocation(id, Some(relocation));
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
     pub(super) fn end_relocation(&mut self, id: VolumeId, to: NodeId) -> Result<Outcome, Refusal> {
-        match self.relocations.get(&id) {
+        match self.relocation(id) {
             Some(relocation) if relocation.to == to => {
-                self.relocations.remove(&id);
+                self.volumes.set_relocation(id, None);
                 Ok(Outcome::Changed(Answer::Done))
             }
             Some(_) | None => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }
 
-    /// A move whose goal has left the set or lost power, or whose volume is gone, is off: the goal could not serve, and the other replicas
+    /// A move whose goal has left the set or lost power is off: the goal could not serve, and the other replicas
     /// would not.
     pub(super) fn end_moves_without_goal(&mut self) {
-        let (volumes, rebooted) = (&self.volumes, &self.rebooted);
-        let over = self.relocations.iter().filter(|&(id, relocation)| {
+        let over = self.volumes.relocations().filter(|(id, relocation)| {
             let is_goal = |replica: &ReplicaId| replica.node == relocation.to;
-            let lost_power = rebooted
-                .get(id)
-                .is_some_and(|replicas| replicas.iter().any(is_goal));
-            let is_member = volumes
-                .get(id)
-                .is_some_and(|volume| volume.in_sync.iter().any(is_goal));
-            !is_member || lost_power
+            self.volumes.get(id).is_some_and(|volume| {
+                !volume.in_sync.iter().any(is_goal) || volume.rebooted.iter().any(is_goal)
+            })
         });
-        let over: Vec<VolumeId> = over.map(|(id, _)| *id).collect();
+        let over: Vec<VolumeId> = over.map(|(id, _)| id).collect();
         for id in over {
-            self.relocations.remove(&id);
+            self.volumes.set_relocation(id, None);
         }
     }
 
@@ -218,7 +212,7 @@ impl Catalog {
     /// of a client that was forwarded holds no replica, and is in an active domain (I8).
     #[must_use]
     pub fn lets_in(&self, volume: VolumeId, primary: NodeId, node: NodeId) -> bool {
-        let published = self.published.get(&volume);
+        let published = self.published(volume);
         let record = self.volumes.get(&volume);
         let is_forwarded = record.is_some_and(|record| self.forwards(record, node));
         let comes_here = node == primary || (is_forwarded && self.in_active_domain(node));
@@ -237,7 +231,7 @@ impl Catalog {
         let is_replaced = !self.forwards(volume, node)
             && volume.opened
             && volume.primary.is_some_and(|primary| primary.node != node);
-        is_inactive || is_replaced || self.declared_off.contains(&node)
+        is_inactive || is_replaced || self.is_declared_off(node)
     }
 
     /// Whether the node may serve the volume now, or before its grants are over. One that forwards may as long as there is a primary to which it

@@ -4,7 +4,7 @@
 //! removed only where what it holds is held in its domain by another one, so that no site is left without a copy.
 
 use super::Outcome;
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
 use crate::record::{Catalog, DomainRole, VolumeRecord};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
@@ -21,18 +21,18 @@ impl Catalog {
         if volume.replicas.contains(&node) {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
-        if self.unproven.contains(&id) {
+        if self.is_set_void(id) {
             return Err(Refusal::Unproven(volume.name.clone()));
         }
         let domain = self.domain(record.domain)?;
-        if self.diskless.contains(&node) || domain.role != DomainRole::Data {
+        if self.is_diskless(node) || domain.role != DomainRole::Data {
             return Err(Refusal::Invalid(format!(
                 "node {} holds no replicas: choose a node with a store in a data domain",
                 record.name
             )));
         }
         // What proves that the node uses the volume no more is another thing for one that forwards its clients.
-        if self.published.get(&id).is_some_and(|now| now.node == node) {
+        if self.published(id).is_some_and(|now| now.node == node) {
             return Err(Refusal::Invalid(format!(
                 "volume {0} is in use on node {1}, which forwards its clients: choose another node, or end that first (domain-ctl unpublish volume {0} --node {1})",
                 volume.name, record.name
@@ -94,7 +94,7 @@ impl Catalog {
         answering: &BTreeSet<NodeId>,
     ) -> Result<(), Refusal> {
         self.check_holds(volume, node)?;
-        if self.unproven.contains(&id) {
+        if self.is_set_void(id) {
             return Err(Refusal::Unproven(volume.name.clone()));
         }
         let name = self.node_name(node);
@@ -104,7 +104,7 @@ impl Catalog {
                 volume.name
             )));
         }
-        if let Some(published) = self.published.get(&id).filter(|now| now.node == node) {
+        if let Some(published) = self.published(id).filter(|now| now.node == node) {
             return Err(Refusal::Published {
                 volume: volume.name.clone(),
                 node: self.node_name(published.node),
@@ -151,10 +151,7 @@ impl Catalog {
     /// was taken part in since has a newer epoch. Nor may a generation that was forced have heard of the last changes.
     #[must_use]
     pub fn is_removed_from(&self, id: VolumeId, node: NodeId, taken: Epoch) -> bool {
-        let volume = self
-            .volumes
-            .get(&id)
-            .filter(|_| !self.unproven.contains(&id));
+        let volume = self.volumes.get(&id).filter(|_| !self.is_set_void(id));
         let is_of_now = taken == Epoch::ZERO || taken.generation == self.generation;
         volume.is_some_and(|volume| {
             !volume.replicas.contains(&node) && taken <= volume.epoch && is_of_now

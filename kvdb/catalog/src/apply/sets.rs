@@ -8,20 +8,19 @@ impl Catalog {
     /// Who has left the last opened set is no rebooted member of it. Where all that are left were rebooted, none of them is: nobody has
     /// kept anything that another one lacks, as far as it can be known.
     pub(super) fn follow_rebooted(&mut self, id: VolumeId) {
-        let counts = self.volumes.get(&id).map(|volume| &volume.opened_set);
-        if let Some(rebooted) = self.rebooted.get_mut(&id) {
-            rebooted.retain(|replica| counts.is_some_and(|counts| counts.contains(replica)));
-            if counts.is_none_or(|counts| counts.is_subset(rebooted)) || rebooted.is_empty() {
-                self.rebooted.remove(&id);
-            }
+        let Some(volume) = self.volumes.get_mut(&id) else {
+            return;
+        };
+        volume.rebooted.retain(|it| volume.opened_set.contains(it));
+        if volume.rebooted == volume.opened_set {
+            volume.rebooted.clear();
         }
     }
 
     /// Whether the replica may lack acknowledged writes that another member of the set has.
     #[must_use]
     pub fn is_rebooted(&self, id: VolumeId, replica: ReplicaId) -> bool {
-        let rebooted = self.rebooted.get(&id);
-        rebooted.is_some_and(|rebooted| rebooted.contains(&replica))
+        (self.volumes.get(&id)).is_some_and(|volume| volume.rebooted.contains(&replica))
     }
 
     /// The domain of a node.

@@ -1,7 +1,7 @@
 //! Creating, expanding and deleting volumes, and changing what was chosen for them.
 
 use super::{Outcome, check_name};
-use crate::command::{Answer, Refusal};
+use crate::answer::{Answer, Refusal};
 use crate::record::{
     Catalog, DomainRole, DomainState, Durability, Handover, OnPeerLoss, VolumePolicy, VolumeRecord,
 };
@@ -61,7 +61,7 @@ impl Catalog {
             handover: Handover::Released,
             served: false,
             replicas,
-            unprotected_since_ms: None,
+            ..VolumeRecord::default()
         };
         self.volumes.insert(id, volume);
         self.note_protection(id, at_ms);
@@ -141,7 +141,7 @@ impl Catalog {
         let what = format!(
             "named the replica on {node} as right where the replicas of volume {name} differ"
         );
-        self.rulings.insert(id, (right, self.revision));
+        self.volume_mut(id)?.ruling = Some((right, self.revision));
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -237,7 +237,7 @@ impl Catalog {
         let rank = |id: NodeId| self.volumes.replicas_on(id);
         let mut ranked: Vec<_> = nodes
             .map(|(id, node)| {
-                let is_off = self.declared_off.contains(&id);
+                let is_off = node.is_declared_off;
                 (node.incarnation.is_none(), is_off, rank(id), id)
             })
             .collect();
@@ -256,7 +256,7 @@ impl Catalog {
         if volume.primary.is_some() && !is_idle {
             return Err(Refusal::InUse(volume.name.clone()));
         }
-        if let Some(published) = self.published.get(&id) {
+        if let Some(published) = self.published(id) {
             return Err(Refusal::Published {
                 volume: volume.name.clone(),
                 node: self.node_name(published.node),
@@ -264,11 +264,6 @@ impl Catalog {
         }
         let what = format!("deleted volume {} ({id})", volume.name);
         self.volumes.remove(&id);
-        self.rebooted.remove(&id);
-        self.unproven.remove(&id);
-        self.drop_mark(id);
-        self.relocations.remove(&id);
-        self.rulings.remove(&id);
         Ok(Outcome::Audited(Answer::Done, what))
     }
 }

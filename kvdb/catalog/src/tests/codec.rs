@@ -72,7 +72,10 @@ proptest! {
 
 /// The catalog as an earlier schema would have written it: without its last `added` bytes, each of which is an empty map or list.
 fn as_of(catalog: &Catalog, schema: u16, added: usize) -> Vec<u8> {
-    let bytes = catalog.encode().unwrap();
+    let mut bytes = catalog.encode().unwrap();
+    // Without the audit trail's digests, which five empty lists follow.
+    let end = bytes.len() - 5;
+    bytes.splice(end - 32 * catalog.audit.len() - 1..end, [0]);
     let payload = &bytes[codec::ENVELOPE_BYTES..bytes.len() - added];
     assert_eq!(
         bytes[bytes.len() - added..],
@@ -91,16 +94,52 @@ fn as_of(catalog: &Catalog, schema: u16, added: usize) -> Vec<u8> {
 
 #[test]
 fn catalogs_of_earlier_schemas_are_read() {
-    let whole = Cluster::with_volume().catalog;
-    let mut catalog = whole.clone();
-    catalog.audit_digests.clear();
+    let catalog = Cluster::with_volume().catalog;
     for (schema, added) in [(2, 11), (3, 9), (4, 5), (5, 1), (6, 0)] {
         let older = as_of(&catalog, schema, added);
-        assert_eq!(Catalog::decode(&older).unwrap(), whole, "schema {schema}");
+        assert_eq!(Catalog::decode(&older).unwrap(), catalog, "schema {schema}");
         assert!(Catalog::decode(&older[..older.len() - 1]).is_err());
     }
     assert!(matches!(
         Catalog::decode(&as_of(&catalog, 9, 0)),
         Err(CodecError::Schema { ours: 8, theirs: 9 })
     ));
+}
+
+#[test]
+fn a_command_is_written_in_the_oldest_form_that_holds_it() {
+    let deactivate = |name: Option<&str>, accepted_loss| {
+        Command::Domain(DomainCommand::Deactivate {
+            domain: A,
+            answering: BTreeSet::new(),
+            accepted_loss,
+            name: name.map(str::to_owned),
+        })
+    };
+    let release = |committed| {
+        Command::Replica(ReplicaCommand::Release {
+            volume: DEMO,
+            epoch: Epoch::ZERO,
+            primary: replica(1),
+            committed,
+        })
+    };
+    let newest = Newest::from([(DEMO, NodeId(2))]);
+    // The numbers up to 41 are those of the released version.
+    for (command, number, level) in [
+        (form(), 0, 1),
+        (release(None), 10, 1),
+        (deactivate(None, None), 11, 1),
+        (deactivate(None, Some(Newest::new())), 11, 1),
+        (Command::Nothing, 16, 1),
+        (deactivate(Some("named"), None), 37, 1),
+        (deactivate(Some("named"), Some(Newest::new())), 37, 1),
+        (deactivate(None, Some(newest)), 39, 1),
+        (release(Some(crate::Committed::default())), 47, 2),
+    ] {
+        let bytes = codec::seal(Kind::REQUEST, &command).unwrap();
+        assert_eq!(bytes[codec::ENVELOPE_BYTES], number, "{command:?}");
+        assert_eq!(command.level(), Level(level));
+        assert_eq!(codec::unseal(Kind::REQUEST, &bytes), Ok(command));
+    }
 }

@@ -66,12 +66,13 @@ fn volumes_out_of_bounds_are_refused() {
         );
     }
     for (bytes, block_bytes) in [(0, 4096), (4097, 4096), (1 << 50, 4096), (4096, 1024)] {
-        let command = Command::CreateVolume {
+        let command = Command::Volume(VolumeCommand::Create {
             name: "x".to_owned(),
             bytes,
             block_bytes,
             policy: VolumePolicy::default(),
-        };
+            replicas_per_domain: 1,
+        });
         assert!(matches!(cluster.refused(command), Refusal::Invalid(_)));
     }
     let policy = VolumePolicy {
@@ -79,12 +80,13 @@ fn volumes_out_of_bounds_are_refused() {
         ..VolumePolicy::default()
     };
     assert!(matches!(
-        cluster.refused(Command::CreateVolume {
+        cluster.refused(Command::Volume(VolumeCommand::Create {
             name: "x".to_owned(),
             bytes: 4096,
             block_bytes: 512,
-            policy
-        }),
+            policy,
+            replicas_per_domain: 1
+        })),
         Refusal::Invalid(_)
     ));
 }
@@ -94,26 +96,32 @@ fn an_attached_volume_is_not_deleted() {
     let mut cluster = Cluster::with_volume();
     cluster.serve(1);
     assert_eq!(
-        cluster.refused(Command::DeleteVolume { volume: DEMO }),
+        cluster.refused(Command::Volume(VolumeCommand::Delete {
+            volume: DEMO,
+            idle: None
+        })),
         Refusal::InUse("demo".to_owned())
     );
     let mut idle = Cluster::with_volume();
     idle.serve(1);
     let epoch = idle.epoch();
-    let delete = Command::DeleteIdleVolume {
+    let delete = Command::Volume(VolumeCommand::Delete {
         volume: DEMO,
-        epoch,
-    };
+        idle: Some(epoch),
+    });
     idle.done(idle.shrink(1, &[2]));
     assert!(matches!(idle.refused(delete), Refusal::InUse(_)));
     let epoch = idle.epoch();
-    idle.done(Command::DeleteIdleVolume {
+    idle.done(Command::Volume(VolumeCommand::Delete {
         volume: DEMO,
-        epoch,
-    });
+        idle: Some(epoch),
+    }));
     assert!(idle.catalog.was_deleted(DEMO));
     cluster.done(cluster.release(1));
-    cluster.done(Command::DeleteVolume { volume: DEMO });
+    cluster.done(Command::Volume(VolumeCommand::Delete {
+        volume: DEMO,
+        idle: None,
+    }));
     assert_eq!(
         cluster.done(create("demo")),
         Answer::Volume(VolumeId(2)),
@@ -159,11 +167,11 @@ fn only_a_member_of_the_set_is_promoted() {
         node: NodeId(1),
         incarnation: Incarnation(99),
     };
-    let command = Command::Promote {
+    let command = Command::Replica(ReplicaCommand::Promote {
         volume: DEMO,
         expected: cluster.epoch(),
         candidate: unknown,
-    };
+    });
     assert_eq!(cluster.refused(command), Refusal::NotInSync(unknown));
 }
 
@@ -236,11 +244,11 @@ fn commands_of_an_earlier_epoch_or_another_primary_are_refused() {
     let mut cluster = Cluster::with_volume();
     cluster.serve(1);
     let stale = cluster.shrink(1, &[2]);
-    cluster.done(Command::Renew {
+    cluster.done(Command::Replica(ReplicaCommand::Renew {
         volume: DEMO,
         epoch: cluster.epoch(),
         primary: replica(1),
-    });
+    }));
     assert!(matches!(cluster.refused(stale), Refusal::StaleEpoch { .. }));
     assert_eq!(
         cluster.refused(cluster.release(2)),

@@ -3,39 +3,38 @@ use super::*;
 /// Node 6, in domain A.
 const NODE: NodeId = NodeId(6);
 
-fn record(name: &str, domain: DomainId) -> NodeRecord {
-    NodeRecord {
+fn record(name: &str, domain: DomainId) -> NodeEntry {
+    NodeEntry {
         name: name.to_owned(),
         domain,
         peer_address: "127.0.0.1:1".to_owned(),
         api_address: "127.0.0.1:2".to_owned(),
         nbd_address: Some("127.0.0.1:3".to_owned()),
-        incarnation: None,
-        starts: 0,
     }
 }
 
 fn add(node: u32, name: &str, domain: DomainId) -> Command {
-    Command::AddDiskless {
+    Command::Node(NodeCommand::Add {
         node: NodeId(node),
         record: Box::new(record(name, domain)),
-    }
+        is_diskless: true,
+    })
 }
 
 fn publish(node: u32) -> Command {
-    Command::Publish {
+    Command::Volume(VolumeCommand::Publish {
         volume: DEMO,
         node: NodeId(node),
         read_only: false,
-    }
+    })
 }
 
 fn unpublish(node: u32, idle: bool) -> Command {
-    Command::Unpublish {
+    Command::Volume(VolumeCommand::Unpublish {
         volume: DEMO,
         node: NodeId(node),
         idle,
-    }
+    })
 }
 
 /// All nodes have started, and a diskless one.
@@ -54,14 +53,15 @@ fn a_diskless_node_is_added_once_and_may_move() {
     let revision = cluster.catalog.revision;
     cluster.done(add(6, "worker", A));
     assert_eq!(cluster.catalog.revision, revision, "nothing has changed");
-    let moved = NodeRecord {
+    let moved = NodeEntry {
         peer_address: "127.0.0.2:1".to_owned(),
         ..record("worker", A)
     };
-    cluster.done(Command::AddDiskless {
+    cluster.done(Command::Node(NodeCommand::Add {
         node: NODE,
         record: Box::new(moved),
-    });
+        is_diskless: true,
+    }));
     let known = &cluster.catalog.nodes[&NODE];
     assert_eq!(known.peer_address, "127.0.0.2:1");
     assert!(known.incarnation.is_some(), "it is the same store");
@@ -127,11 +127,11 @@ fn what_is_published_to_a_diskless_node_is_served_for_its_clients_only() {
     cluster.done(publish(6));
     assert!(!lets_in(&cluster, 1) && lets_in(&cluster, 6));
     // Wherever the primary is: it moves, and the publication stays.
-    cluster.done(Command::Relocate {
+    cluster.done(Command::Volume(VolumeCommand::Relocate {
         volume: DEMO,
         to: NodeId(2),
-    });
-    assert!(cluster.catalog.relocations.contains_key(&DEMO));
+    }));
+    assert!(cluster.catalog.relocation(DEMO).is_some());
     cluster.done(publish(6));
     cluster.done(Cluster::deactivate(A, &[2, 3]));
     assert!(!lets_in(&cluster, 6), "its domain serves nothing (I8)");
@@ -164,10 +164,10 @@ fn a_diskless_node_gives_a_publication_back_when_the_primary_says_so() {
         cluster.refused(publish(2)),
         Refusal::Published { .. }
     ));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
+    }));
     cluster.done(publish(2));
 }
 
@@ -176,5 +176,5 @@ fn without_a_primary_nobody_serves_a_diskless_node() {
     let mut cluster = with_diskless();
     cluster.done(publish(6));
     cluster.done(unpublish(6, false));
-    assert!(cluster.catalog.published.is_empty());
+    assert!(cluster.demo().published.is_none());
 }

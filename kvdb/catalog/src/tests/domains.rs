@@ -2,10 +2,10 @@ use super::*;
 use crate::{Handover, UpdateEnd, UpdateStatus};
 
 fn deactivated(domain: DomainId) -> Command {
-    Command::Deactivated {
+    Command::Domain(DomainCommand::Deactivated {
         domain,
         proof: "its lease is over".to_owned(),
-    }
+    })
 }
 
 fn state(cluster: &Cluster, domain: DomainId) -> DomainState {
@@ -85,11 +85,12 @@ fn accepting_data_loss_takes_the_replicas_that_answer_and_says_so() {
     let mut cluster = Cluster::with_volume();
     cluster.serve(1);
     cluster.done(cluster.shrink(1, &[2]));
-    cluster.done(Command::Deactivate {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[2, 3]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     let demo = cluster.demo();
     assert_eq!(
         (
@@ -120,11 +121,12 @@ fn a_replica_that_had_no_part_in_the_first_opening_is_not_complete() {
     );
     cluster.done(cluster.open(1));
     assert_eq!(cluster.demo().complete, replicas(&[1]));
-    cluster.done(Command::Deactivate {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[2, 3]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     assert_eq!(
         cluster.demo().in_sync,
         replicas(&[1]),
@@ -141,18 +143,19 @@ fn a_replica_that_is_being_copied_over_never_serves_not_even_where_a_loss_is_acc
     assert_eq!(demo.complete, replicas(&[1, 2]), "an old state is a state");
     let primary = demo.primary.unwrap();
     let joining = *replicas(&[2]).first().unwrap();
-    cluster.done(Command::BeginCopy {
+    cluster.done(Command::Replica(ReplicaCommand::BeginCopy {
         volume: DEMO,
         epoch: demo.epoch,
         primary,
         joining,
-    });
+    }));
     assert_eq!(cluster.demo().complete, replicas(&[1]));
-    cluster.done(Command::Deactivate {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[2, 3]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     let demo = cluster.demo();
     assert_eq!(
         (demo.in_sync.clone(), demo.primary),
@@ -168,21 +171,25 @@ fn accepting_data_loss_with_nobody_left_keeps_the_set() {
     cluster.done(cluster.shrink(1, &[2]));
     // Its other node votes, and holds no replica.
     cluster.done(started(5, 5, 1));
-    cluster.done(Command::Deactivate {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[3, 5]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     assert_eq!(
         (cluster.demo().in_sync.clone(), cluster.demo().primary),
         (replicas(&[1]), None)
     );
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
-    cluster.done(Command::Activate { domain: A });
-    cluster.done(Command::Activated { domain: A });
+    }));
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
+    cluster.done(Command::Domain(DomainCommand::Activated { domain: A }));
     cluster.serve(1);
 }
 
@@ -203,11 +210,12 @@ fn before_opened_deactivation_falls_back_to_the_last_opened_set() {
 fn the_last_active_data_domain_is_never_deactivated() {
     let mut cluster = Cluster::with_volume();
     cluster.done(Cluster::deactivate(A, &[2, 3]));
-    let accept = Command::Deactivate {
+    let accept = Command::Domain(DomainCommand::Deactivate {
         domain: B,
         answering: nodes(&[2]),
-        accept_data_loss: true,
-    };
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    });
     assert_eq!(
         cluster.refused(accept),
         Refusal::LastDataDomain("site-b".to_owned())
@@ -225,16 +233,21 @@ fn unknown_and_inactive_domains_are_refused_with_clear_words() {
         refusal.to_string(),
         "cluster domain site-a is being deactivated: wait until that is done, or has failed"
     );
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
+    }));
     assert_eq!(
         cluster.refused(Cluster::deactivate(A, &[2])).to_string(),
         "cluster domain site-a is inactive"
     );
     assert_eq!(
-        cluster.refused(Command::Activate { domain: B }).to_string(),
+        cluster
+            .refused(Command::Domain(DomainCommand::Activate {
+                domain: B,
+                name: None
+            }))
+            .to_string(),
         "cluster domain site-b is active already"
     );
 }
@@ -243,10 +256,10 @@ fn unknown_and_inactive_domains_are_refused_with_clear_words() {
 fn a_domain_goes_through_its_states_in_order() {
     let mut cluster = Cluster::with_volume();
     assert!(matches!(
-        cluster.refused(Command::Deactivated {
+        cluster.refused(Command::Domain(DomainCommand::Deactivated {
             domain: A,
             proof: String::new()
-        }),
+        })),
         Refusal::DomainState { .. }
     ));
     let Answer::Update(name) = cluster.done(Cluster::deactivate(A, &[2])) else {
@@ -254,22 +267,28 @@ fn a_domain_goes_through_its_states_in_order() {
     };
     assert!(name.starts_with("site-a-deactivate-"), "{name}");
     assert!(matches!(
-        cluster.refused(Command::Activate { domain: A }),
+        cluster.refused(Command::Domain(DomainCommand::Activate {
+            domain: A,
+            name: None
+        })),
         Refusal::DomainState { .. }
     ));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: "its lease is over".to_owned(),
-    });
+    }));
     assert_eq!(
         cluster.catalog.updates.back().unwrap().status,
         UpdateStatus::Successful
     );
     assert!(matches!(
-        cluster.refused(Command::Activated { domain: A }),
+        cluster.refused(Command::Domain(DomainCommand::Activated { domain: A })),
         Refusal::DomainState { .. }
     ));
-    cluster.done(Command::Activate { domain: A });
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
     assert!(
         matches!(
             cluster.refused(cluster.promote(1)),
@@ -277,7 +296,7 @@ fn a_domain_goes_through_its_states_in_order() {
         ),
         "it serves nothing before it is active"
     );
-    cluster.done(Command::Activated { domain: A });
+    cluster.done(Command::Domain(DomainCommand::Activated { domain: A }));
     assert_eq!(state(&cluster, A), DomainState::Active);
     assert_eq!(
         cluster.demo().in_sync,
@@ -289,9 +308,11 @@ fn a_domain_goes_through_its_states_in_order() {
 #[test]
 fn a_failed_update_goes_the_safe_way() {
     let mut cluster = Cluster::with_volume();
-    let failed = |domain| Command::UpdateFailed {
-        domain,
-        reason: "no quorum".to_owned(),
+    let failed = |domain| {
+        Command::Domain(DomainCommand::UpdateFailed {
+            domain,
+            reason: "no quorum".to_owned(),
+        })
     };
     cluster.done(Cluster::deactivate(A, &[2]));
     cluster.done(failed(A));
@@ -307,14 +328,20 @@ fn a_failed_update_goes_the_safe_way() {
     cluster.done(Cluster::deactivate(A, &[2]));
     cluster.done(failed(A));
     let is_fenced = |cluster: &Cluster| !cluster.catalog.may_serve(cluster.demo(), NodeId(1));
-    cluster.done(Command::Activate { domain: A });
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
     assert!(!is_fenced(&cluster), "an activation proves nothing");
     cluster.done(failed(A));
     assert_eq!(state(&cluster, A), DomainState::Deactivating);
     assert!(!is_fenced(&cluster));
     cluster.done(Cluster::deactivate(A, &[2]));
     cluster.done(deactivated(A));
-    cluster.done(Command::Activate { domain: A });
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
     assert!(is_fenced(&cluster));
     cluster.done(failed(A));
     assert_eq!(state(&cluster, A), DomainState::Inactive);
@@ -343,26 +370,27 @@ fn a_plan_says_what_a_deactivation_does() {
     cluster.done(create("alone"));
     cluster.serve(1);
     let alone = VolumeId(3);
-    cluster.done(Command::Promote {
+    cluster.done(Command::Replica(ReplicaCommand::Promote {
         volume: alone,
         expected: Epoch {
             generation: 0,
             number: 1,
         },
         candidate: replica(1),
-    });
+    }));
     let epoch = cluster.catalog.volumes[&alone].epoch;
-    cluster.done(Command::Opened {
+    cluster.done(Command::Replica(ReplicaCommand::Opened {
         volume: alone,
         epoch,
         primary: replica(1),
-    });
-    cluster.done(Command::Shrink {
+    }));
+    cluster.done(Command::Replica(ReplicaCommand::Shrink {
         volume: alone,
         epoch,
         primary: replica(1),
         leaving: replicas(&[2]),
-    });
+        committed: None,
+    }));
     let plan = cluster
         .catalog
         .plan_deactivation(A, &nodes(&[1, 2, 3]), |_, _| true)
@@ -394,12 +422,15 @@ fn texts_and_trails_are_bounded() {
     let mut cluster = Cluster::with_volume();
     for _ in 0..Catalog::UPDATES_MAX + 10 {
         cluster.done(Cluster::deactivate(A, &[2]));
-        cluster.done(Command::Deactivated {
+        cluster.done(Command::Domain(DomainCommand::Deactivated {
             domain: A,
             proof: "ä".repeat(10_000),
-        });
-        cluster.done(Command::Activate { domain: A });
-        cluster.done(Command::Activated { domain: A });
+        }));
+        cluster.done(Command::Domain(DomainCommand::Activate {
+            domain: A,
+            name: None,
+        }));
+        cluster.done(Command::Domain(DomainCommand::Activated { domain: A }));
     }
     assert_eq!(cluster.catalog.updates.len(), Catalog::UPDATES_MAX);
     assert!(
@@ -424,19 +455,24 @@ fn what_was_decided_of_one_update_does_not_end_the_next_one() {
     let Answer::Update(first) = cluster.done(Cluster::deactivate(A, &[2])) else {
         panic!("an update has a name")
     };
-    let end = |end| Command::EndUpdate {
-        update: first.clone(),
-        end,
+    let end = |end| {
+        Command::Domain(DomainCommand::EndUpdate {
+            update: first.clone(),
+            end,
+        })
     };
     let proven = || UpdateEnd::Deactivated {
         proof: "all is off".to_owned(),
     };
     cluster.done(end(proven()));
     assert_eq!(state(&cluster, A), DomainState::Inactive);
-    cluster.done(Command::Activate { domain: A });
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
     cluster.done(end(UpdateEnd::Activated));
     assert_eq!(state(&cluster, A), DomainState::Activating);
-    cluster.done(Command::Activated { domain: A });
+    cluster.done(Command::Domain(DomainCommand::Activated { domain: A }));
     cluster.done(Cluster::deactivate(A, &[2]));
     let revision = cluster.catalog.revision;
     for late in [
@@ -454,10 +490,10 @@ fn what_was_decided_of_one_update_does_not_end_the_next_one() {
 #[test]
 fn an_operators_deactivation_takes_a_domain_over_from_the_policy() {
     let mut cluster = Cluster::with_volume();
-    cluster.done(Command::FailOver {
+    cluster.done(Command::Domain(DomainCommand::FailOver {
         domain: A,
         answering: nodes(&[2, 3]),
-    });
+    }));
     cluster.done(deactivated(A));
     assert!(cluster.catalog.is_failed_over_by_policy(A));
     let epoch = cluster.epoch();

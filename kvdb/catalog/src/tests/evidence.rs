@@ -43,7 +43,7 @@ fn returns(node: u32, with_all: bool) -> Command {
         copied_ms: 0,
         with_all,
     });
-    Command::Start(start)
+    Command::Node(NodeCommand::Start(start))
 }
 
 fn through(seq: u64) -> Committed {
@@ -62,7 +62,11 @@ impl Cluster {
         let mut cluster = Cluster::with_volume();
         cluster.catalog.level = Level::NEWEST;
         for node in 1..=3 {
-            cluster.done(Command::Start(start(node, life(2, 7), &[1])));
+            cluster.done(Command::Node(NodeCommand::Start(start(
+                node,
+                life(2, 7),
+                &[1],
+            ))));
         }
         cluster.serve(1);
         cluster.sights(replica(1), Sighting::Committed(through(5)));
@@ -71,7 +75,10 @@ impl Cluster {
 
     fn sights(&mut self, replica: ReplicaId, sighting: Sighting) {
         let sightings = vec![(DEMO, self.epoch(), sighting)];
-        self.done(Command::NoteMarks { replica, sightings });
+        self.done(Command::Replica(ReplicaCommand::NoteMarks {
+            replica,
+            sightings,
+        }));
     }
 }
 
@@ -80,8 +87,11 @@ fn another_past_is_refused_at_every_try_and_unheard_starts_are_not() {
     for (second, is_refused) in [(life(2, 8), true), (life(2, 7), false)] {
         let mut earlier = vec![1, second];
         for count in 3..13 {
-            let answer =
-                Cluster::marked().apply(Command::Start(start(2, life(count, 9), &earlier)));
+            let answer = Cluster::marked().apply(Command::Node(NodeCommand::Start(start(
+                2,
+                life(count, 9),
+                &earlier,
+            ))));
             assert_eq!(
                 matches!(answer, Answer::Refused(Refusal::RolledBack { .. })),
                 is_refused
@@ -97,7 +107,11 @@ fn a_store_that_went_back_leaves_the_set_and_its_old_incarnation_is_over() {
     cluster.done(returns(2, false));
     assert_eq!(cluster.demo().in_sync, replicas(&[1]));
     assert_eq!(cluster.catalog.seat_of(NodeId(2)), Some(Incarnation(2)));
-    cluster.refused(Command::Start(start(2, life(9, 9), &[life(2, 7)])));
+    cluster.refused(Command::Node(NodeCommand::Start(start(
+        2,
+        life(9, 9),
+        &[life(2, 7)],
+    ))));
     let bytes = cluster.catalog.encode().unwrap();
     assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
 }
@@ -111,7 +125,7 @@ fn only_the_same_boot_and_lock_spare_the_next_primary_a_lease() {
     ] {
         let (mut cluster, mut start) = (Cluster::marked(), start(1, life(3, 1), &[life(2, 7)]));
         (start.boot, start.lock) = (BootId(boot), LockId(lock));
-        cluster.done(Command::Start(start));
+        cluster.done(Command::Node(NodeCommand::Start(start)));
         assert_eq!(cluster.demo().handover, handover);
         assert!(!cluster.demo().granted_set.contains(&replica(1)));
     }
@@ -121,17 +135,19 @@ fn only_the_same_boot_and_lock_spare_the_next_primary_a_lease() {
 fn a_primary_behind_the_mark_throws_nobody_out() {
     let mut cluster = Cluster::marked();
     let epoch = cluster.epoch();
-    let shrink = |seq| Command::ShrinkAt {
-        volume: DEMO,
-        epoch,
-        primary: replica(1),
-        leaving: replicas(&[2]),
-        committed: through(seq),
+    let shrink = |seq| {
+        Command::Replica(ReplicaCommand::Shrink {
+            volume: DEMO,
+            epoch,
+            primary: replica(1),
+            leaving: replicas(&[2]),
+            committed: Some(through(seq)),
+        })
     };
     cluster.refused(shrink(4));
     cluster.done(shrink(6));
     cluster.sights(replica(2), Sighting::Committed(through(9)));
-    assert_eq!(cluster.catalog.evidence.marks[&DEMO].committed, through(6));
+    assert_eq!(cluster.catalog.mark(DEMO).unwrap().committed, through(6));
 }
 
 #[test]
@@ -150,12 +166,12 @@ fn a_stranded_volume_goes_on_only_without_loss_or_where_all_were_restored() {
     ] {
         let mut cluster = Cluster::marked();
         if is_released {
-            cluster.done(Command::ReleaseAt {
+            cluster.done(Command::Replica(ReplicaCommand::Release {
                 volume: DEMO,
                 epoch: cluster.epoch(),
                 primary: replica(1),
-                committed: through(5),
-            });
+                committed: Some(through(5)),
+            }));
         }
         cluster.done(returns(2, with_all[0]));
         cluster.done(returns(1, with_all[1]));

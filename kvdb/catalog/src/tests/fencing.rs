@@ -1,14 +1,14 @@
 use super::*;
 
 fn fence(node: u32) -> Command {
-    Command::FenceNode { node: NodeId(node) }
+    Command::Node(NodeCommand::Fence { node: NodeId(node) })
 }
 
 fn name(node: u32) -> Command {
-    Command::NameReplica {
+    Command::Replica(ReplicaCommand::Name {
         volume: DEMO,
         replica: replica(node),
-    }
+    })
 }
 
 #[test]
@@ -51,18 +51,19 @@ fn a_volume_whose_loss_was_accepted_need_not_wait_for_a_member_that_is_off_for_g
     let mut cluster = Cluster::with_volume();
     cluster.done(started(5, 5, 1));
     cluster.serve(1);
-    cluster.done(Command::AddReplica {
+    cluster.done(Command::Replica(ReplicaCommand::Add {
         volume: DEMO,
         node: NodeId(5),
-    });
+    }));
     cluster.done(cluster.grow(1, replica(5)));
     cluster.done(cluster.shrink(1, &[5]));
     // 1 and 2 are gone. Only 2 could know that 1 serves no more, or 1 that 2 does not.
-    cluster.done(Command::Deactivate {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[3, 5]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     assert_eq!(cluster.demo().in_sync, replicas(&[2]));
     let refusal = cluster.refused(name(5));
     assert!(matches!(refusal, Refusal::Proven(_)), "{refusal}");
@@ -71,10 +72,10 @@ fn a_volume_whose_loss_was_accepted_need_not_wait_for_a_member_that_is_off_for_g
     assert!(matches!(refusal, Refusal::Unproven(_)), "{refusal}");
     let refusal = cluster.refused(name(5)).to_string();
     assert!(refusal.contains("node-1 may still serve"), "{refusal}");
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: "its time is over".to_owned(),
-    });
+    }));
     cluster.done(name(5));
     cluster.serve(5);
     // What was declared off comes back, and is copied over.

@@ -2,14 +2,14 @@ use super::*;
 use crate::Lineage;
 
 fn force(id: u64) -> Command {
-    Command::ForceGeneration { id }
+    Command::Cluster(ClusterCommand::ForceGeneration { id })
 }
 
 fn name(node: u32) -> Command {
-    Command::NameReplica {
+    Command::Replica(ReplicaCommand::Name {
         volume: DEMO,
         replica: replica(node),
-    }
+    })
 }
 
 #[test]
@@ -36,12 +36,12 @@ fn nobody_is_promoted_in_a_forced_generation_until_a_replica_is_named() {
     assert!(matches!(refusal, Refusal::NotInSync(_)), "{refusal}");
     cluster.serve(2);
     // The other one is copied over, and joins.
-    cluster.done(Command::BeginCopy {
+    cluster.done(Command::Replica(ReplicaCommand::BeginCopy {
         volume: DEMO,
         epoch: cluster.epoch(),
         primary: replica(2),
         joining: replica(1),
-    });
+    }));
     cluster.done(cluster.grow(2, replica(1)));
     assert_eq!(cluster.demo().unprotected_since_ms, None);
 }
@@ -63,10 +63,10 @@ fn a_replica_is_named_once_and_only_where_none_counts() {
 fn a_replica_in_an_inactive_domain_is_not_named() {
     let mut cluster = Cluster::with_volume();
     cluster.done(Cluster::deactivate(B, &[1, 3]));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: B,
         proof: String::new(),
-    });
+    }));
     cluster.done(force(77));
     let refusal = cluster.refused(name(2));
     assert!(matches!(refusal, Refusal::DomainState { .. }), "{refusal}");
@@ -78,7 +78,10 @@ fn volumes_that_the_generation_has_not_heard_of_are_not_deleted_ones() {
     let mut cluster = Cluster::with_volume();
     cluster.done(create("gone"));
     let gone = VolumeId(2);
-    cluster.done(Command::DeleteVolume { volume: gone });
+    cluster.done(Command::Volume(VolumeCommand::Delete {
+        volume: gone,
+        idle: None,
+    }));
     cluster.done(force(77));
     let Answer::Volume(new) = cluster.done(create("new")) else {
         panic!("no volume")

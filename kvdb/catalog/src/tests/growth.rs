@@ -1,11 +1,11 @@
 //! What a commit costs beside many volumes, and that shared collections do what the standard ones do.
 
-use super::{Cluster, DEMO, create, replica, started};
+use super::{Cluster, DEMO, create, started};
 use crate::codec::{Kind, seal};
 use crate::difference::differing;
-use crate::{Answer, Catalog, Cause, Command, Concerned, Request, RequestId};
+use crate::{Answer, Catalog, Cause, Command, Concerned, Request, RequestId, VolumeCommand};
 use imbl::{OrdMap, Vector};
-use isthmus_engine::{NodeId, VolumeId};
+use isthmus_engine::VolumeId;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -41,10 +41,10 @@ fn copied<'a, T: 'a>(
 fn a_commit_copies_few_records_and_concerns_its_volume_only() {
     let mut cluster = with_volumes(5000);
     let (before, volume) = (cluster.catalog.clone(), VolumeId(2500));
-    cluster.done(Command::ExpandVolume {
+    cluster.done(Command::Volume(VolumeCommand::Expand {
         volume,
         bytes: 2 << 20,
-    });
+    }));
     let after = &cluster.catalog;
     assert!(copied(before.volumes.values(), after.volumes.values()) <= 64);
     assert!(copied(before.audit.iter(), after.audit.iter()) <= 256);
@@ -58,50 +58,16 @@ fn a_commit_copies_few_records_and_concerns_its_volume_only() {
 }
 
 #[test]
-fn whatever_is_kept_beside_a_volume_s_record_concerns_it() {
-    let before = Cluster::with_volume().catalog;
-    let changes: [fn(&mut Catalog); 7] = [
-        |it| _ = it.rebooted.insert(DEMO, BTreeSet::new()),
-        |it| _ = it.unproven.insert(DEMO),
-        |it| _ = it.rulings.insert(DEMO, (replica(1), 1)),
-        |it| _ = it.evidence.marks.insert(DEMO, crate::Mark::default()),
-        |it| _ = it.evidence.stranded.insert(DEMO, BTreeMap::new()),
-        |it| {
-            _ = it.relocations.insert(
-                DEMO,
-                crate::Relocation {
-                    to: NodeId(1),
-                    since_ms: 0,
-                },
-            )
-        },
-        |it| {
-            _ = it.published.insert(
-                DEMO,
-                crate::Publication {
-                    node: NodeId(1),
-                    read_only: false,
-                    since_ms: 0,
-                },
-            )
-        },
-    ];
-    for change in changes {
-        let mut after = before.clone();
-        change(&mut after);
-        assert_eq!(after.difference(&before), Concerned::Volumes([DEMO].into()));
-        assert_eq!(before.difference(&after), Concerned::Volumes([DEMO].into()));
-    }
-}
-
-#[test]
 fn a_full_catalog_is_read_back_and_refuses_a_volume_more_by_its_limit() {
     let mut cluster = with_volumes(Catalog::VOLUMES_MAX);
     let read = Catalog::decode(&cluster.catalog.encode().unwrap()).unwrap();
     assert!(read == cluster.catalog);
     let refusal = cluster.refused(create("more")).to_string();
     assert!(refusal.contains("at most 10000 volumes"), "{refusal}");
-    cluster.done(Command::DeleteVolume { volume: DEMO });
+    cluster.done(Command::Volume(VolumeCommand::Delete {
+        volume: DEMO,
+        idle: None,
+    }));
     cluster.done(create("more"));
 }
 

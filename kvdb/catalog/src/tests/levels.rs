@@ -23,20 +23,20 @@ fn reports() -> BTreeMap<NodeId, NodeReport> {
 }
 
 fn raise(reports: BTreeMap<NodeId, NodeReport>) -> Command {
-    Command::RaiseLevel {
+    Command::Cluster(ClusterCommand::RaiseLevel {
         to: SECOND,
         reports,
-    }
+    })
 }
 
 fn started_with(node: u32, starts: u64, terms: NodeTerms) -> Command {
-    Command::NodeStartedWith {
+    Command::Node(NodeCommand::StartedWith {
         node: NodeId(node),
         incarnation: Incarnation(u64::from(node)),
         starts,
         boot: BootId(1),
         terms,
-    }
+    })
 }
 
 fn refusal(answer: &Answer) -> String {
@@ -76,7 +76,7 @@ fn what_a_node_said_before_it_was_started_anew_does_not_count() {
 #[test]
 fn a_node_that_is_declared_off_does_not_hold_the_level_down() {
     let mut cluster = Cluster::new();
-    cluster.done(Command::FenceNode { node: NodeId(2) });
+    cluster.done(Command::Node(NodeCommand::Fence { node: NodeId(2) }));
     let mut others = reports();
     others.remove(&NodeId(2));
     cluster.done(raise(others));

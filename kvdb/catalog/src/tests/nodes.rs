@@ -139,22 +139,23 @@ fn forming_twice_is_fine_with_the_same_id_only() {
     let before = cluster.catalog.clone();
     cluster.done(form());
     assert_eq!(before, cluster.catalog);
-    let Command::Form {
+    let Command::Cluster(ClusterCommand::Form {
         cluster_name,
         domains,
         nodes,
         ..
-    } = form()
+    }) = form()
     else {
         unreachable!()
     };
     assert_eq!(
-        cluster.refused(Command::Form {
+        cluster.refused(Command::Cluster(ClusterCommand::Form {
             cluster_name,
             cluster_id: 8,
             domains,
-            nodes
-        }),
+            nodes,
+            level: Level::FIRST
+        })),
         Refusal::OtherCluster(7)
     );
 }
@@ -173,12 +174,12 @@ fn nothing_happens_before_the_cluster_is_formed() {
 
 #[test]
 fn a_malformed_cluster_is_refused() {
-    let Command::Form {
+    let Command::Cluster(ClusterCommand::Form {
         cluster_name,
         domains,
         nodes,
         ..
-    } = form()
+    }) = form()
     else {
         unreachable!()
     };
@@ -186,11 +187,14 @@ fn a_malformed_cluster_is_refused() {
         catalog: Catalog::default(),
         requests: 0,
     };
-    let form = |domains: &[_], nodes: &[_]| Command::Form {
-        cluster_name: cluster_name.clone(),
-        cluster_id: 1,
-        domains: domains.to_vec(),
-        nodes: nodes.to_vec(),
+    let form = |domains: &[_], nodes: &[_]| {
+        Command::Cluster(ClusterCommand::Form {
+            cluster_name: cluster_name.clone(),
+            cluster_id: 1,
+            domains: domains.to_vec(),
+            nodes: nodes.to_vec(),
+            level: Level::FIRST,
+        })
     };
     assert!(
         matches!(
@@ -215,12 +219,12 @@ fn a_malformed_cluster_is_refused() {
 }
 
 fn started_in(node: u32, starts: u64, boot: u128) -> Command {
-    Command::NodeStartedIn {
+    Command::Node(NodeCommand::Started {
         node: NodeId(node),
         incarnation: Incarnation(u64::from(node)),
         starts,
-        boot: BootId(boot),
-    }
+        boot: Some(BootId(boot)),
+    })
 }
 
 /// Nodes 1 and 2 have said under which boot they run; `demo` answers what is held.
@@ -232,18 +236,18 @@ fn flush_volume() -> Cluster {
         durability: Durability::Flush,
         ..VolumePolicy::default()
     };
-    cluster.done(Command::CreateVolume {
+    cluster.done(Command::Volume(VolumeCommand::Create {
         name: "demo".to_owned(),
         bytes: 1 << 20,
         block_bytes: 4096,
         policy,
-    });
+        replicas_per_domain: 1,
+    }));
     cluster
 }
 
 fn rebooted(cluster: &Cluster) -> BTreeSet<ReplicaId> {
-    let rebooted = cluster.catalog.rebooted.get(&DEMO);
-    rebooted.cloned().unwrap_or_default()
+    cluster.demo().rebooted.clone()
 }
 
 #[test]
@@ -294,11 +298,13 @@ fn a_member_that_has_caught_up_may_be_promoted() {
     cluster.serve(1);
     let before = cluster.epoch();
     cluster.done(started_in(2, 3, 22));
-    let caught_up = |epoch| Command::CaughtUp {
-        volume: DEMO,
-        epoch,
-        primary: replica(1),
-        replicas: replicas(&[2]),
+    let caught_up = |epoch| {
+        Command::Replica(ReplicaCommand::CaughtUp {
+            volume: DEMO,
+            epoch,
+            primary: replica(1),
+            replicas: replicas(&[2]),
+        })
     };
     // Said of the process before.
     assert!(matches!(
@@ -322,11 +328,12 @@ fn a_site_is_not_given_up_for_a_rebooted_replica_without_a_word() {
         cluster.refused(Cluster::deactivate(A, &[2])),
         Refusal::WouldLose { .. }
     ));
-    cluster.done(Command::Deactivate {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: A,
         answering: nodes(&[2]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     assert_eq!(rebooted(&cluster), BTreeSet::new());
     assert_eq!(cluster.demo().in_sync, replicas(&[2]));
     cluster.done(cluster.promote(2));
@@ -337,12 +344,13 @@ fn who_leaves_the_set_is_no_rebooted_member() {
     let mut cluster = flush_volume();
     cluster.serve(1);
     cluster.done(started_in(2, 3, 22));
-    let shrink = Command::Shrink {
+    let shrink = Command::Replica(ReplicaCommand::Shrink {
         volume: DEMO,
         epoch: cluster.epoch(),
         primary: replica(1),
         leaving: replicas(&[2]),
-    };
+        committed: None,
+    });
     cluster.done(shrink);
     assert_eq!(rebooted(&cluster), BTreeSet::new());
     // The only member left loses power, too: it leads on, as a disk does.
@@ -357,12 +365,12 @@ fn where_the_one_that_kept_its_memory_is_replaced_the_others_may_lead() {
     cluster.serve(1);
     cluster.done(started_in(2, 3, 22));
     // The disk of node 1 is another one.
-    cluster.done(Command::NodeStartedIn {
+    cluster.done(Command::Node(NodeCommand::Started {
         node: NodeId(1),
         incarnation: Incarnation(100),
         starts: 1,
-        boot: BootId(11),
-    });
+        boot: Some(BootId(11)),
+    }));
     assert_eq!(cluster.demo().opened_set, replicas(&[2]));
     assert_eq!(rebooted(&cluster), BTreeSet::new());
     cluster.done(cluster.promote(2));
@@ -374,12 +382,13 @@ fn a_set_of_rebooted_members_that_never_opened_goes_back_to_those_who_kept_their
     cluster.serve(1);
     cluster.done(started_in(1, 3, 11));
     cluster.done(cluster.promote(2));
-    let shrink = Command::Shrink {
+    let shrink = Command::Replica(ReplicaCommand::Shrink {
         volume: DEMO,
         epoch: cluster.epoch(),
         primary: replica(2),
         leaving: replicas(&[1]),
-    };
+        committed: None,
+    });
     cluster.done(shrink);
     assert_eq!(cluster.demo().in_sync, replicas(&[2]));
     // It loses power before it opened.
@@ -408,7 +417,7 @@ fn a_node_that_is_off_stays_in_the_set_where_only_it_has_kept_what_was_answered(
     cluster.serve(2);
     cluster.done(started_in(1, 3, 12));
     assert_eq!(rebooted(&cluster), replicas(&[1]));
-    cluster.done(Command::FenceNode { node: NodeId(2) });
+    cluster.done(Command::Node(NodeCommand::Fence { node: NodeId(2) }));
     assert_eq!(cluster.demo().in_sync, replicas(&[1, 2]));
     assert_eq!(
         cluster.refused(cluster.promote(1)),

@@ -2,33 +2,33 @@ use super::*;
 use crate::{BootId, Durability, OnPeerLoss};
 
 fn publish(node: u32) -> Command {
-    Command::Publish {
+    Command::Volume(VolumeCommand::Publish {
         volume: DEMO,
         node: NodeId(node),
         read_only: false,
-    }
+    })
 }
 
 fn unpublish(node: u32) -> Command {
-    Command::Unpublish {
+    Command::Volume(VolumeCommand::Unpublish {
         volume: DEMO,
         node: NodeId(node),
         idle: false,
-    }
+    })
 }
 
 fn relocate(to: u32) -> Command {
-    Command::Relocate {
+    Command::Volume(VolumeCommand::Relocate {
         volume: DEMO,
         to: NodeId(to),
-    }
+    })
 }
 
 fn expand(bytes: u64) -> Command {
-    Command::ExpandVolume {
+    Command::Volume(VolumeCommand::Expand {
         volume: DEMO,
         bytes,
-    }
+    })
 }
 
 #[test]
@@ -52,7 +52,10 @@ fn a_volume_is_published_to_one_node_at_a_time() {
         Refusal::UnknownNode(_)
     ));
     assert!(matches!(
-        cluster.refused(Command::DeleteVolume { volume: DEMO }),
+        cluster.refused(Command::Volume(VolumeCommand::Delete {
+            volume: DEMO,
+            idle: None
+        })),
         Refusal::Published { .. }
     ));
 }
@@ -71,11 +74,11 @@ fn a_node_that_may_serve_keeps_its_publication() {
         Refusal::Published { .. }
     ));
     // Unless it says that no client is left there.
-    cluster.done(Command::Unpublish {
+    cluster.done(Command::Volume(VolumeCommand::Unpublish {
         volume: DEMO,
         node: NodeId(1),
         idle: true,
-    });
+    }));
     cluster.done(publish(1));
     // The site is being deactivated: its grants may be out still.
     cluster.done(Cluster::deactivate(A, &[2]));
@@ -90,7 +93,7 @@ fn a_node_that_may_serve_keeps_its_publication() {
     // The other replica has opened, having seen them out: that is proof enough.
     cluster.serve(2);
     cluster.done(publish(2));
-    assert_eq!(cluster.catalog.published[&DEMO].node, NodeId(2));
+    assert_eq!(cluster.catalog.published(DEMO).unwrap().node, NodeId(2));
     cluster.done(unpublish(1));
 }
 
@@ -100,10 +103,10 @@ fn an_inactive_domain_gives_publications_back() {
     cluster.done(publish(1));
     cluster.serve(1);
     cluster.done(Cluster::deactivate(A, &[2]));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
+    }));
     cluster.done(unpublish(1));
     cluster.done(publish(2));
     assert!(matches!(
@@ -115,10 +118,10 @@ fn an_inactive_domain_gives_publications_back() {
 /// Node 4, in domain A, has a store and no replica of the volume.
 #[test]
 fn a_node_without_a_replica_forwards_and_keeps_its_publication_like_a_diskless_one() {
-    let add = Command::AddReplica {
+    let add = Command::Replica(ReplicaCommand::Add {
         volume: DEMO,
         node: NodeId(4),
-    };
+    });
     let mut cluster = Cluster::with_volume();
     cluster.done(started(4, 4, 1));
     cluster.serve(1);
@@ -139,12 +142,12 @@ fn a_node_without_a_replica_forwards_and_keeps_its_publication_like_a_diskless_o
     // With a replica there, it would prove something.
     assert!(matches!(cluster.refused(add.clone()), Refusal::Invalid(_)));
     cluster.done(relocate(2));
-    assert_eq!(cluster.catalog.published[&DEMO].node, NodeId(4));
-    cluster.done(Command::Unpublish {
+    assert_eq!(cluster.catalog.published(DEMO).unwrap().node, NodeId(4));
+    cluster.done(Command::Volume(VolumeCommand::Unpublish {
         volume: DEMO,
         node: NodeId(4),
         idle: true,
-    });
+    }));
     cluster.done(add);
     assert!(!lets_in(&cluster, 4), "it can be primary itself now");
 }
@@ -162,10 +165,10 @@ fn a_node_without_a_replica_forwards_nothing_where_its_domain_is_inactive() {
         cluster.refused(publish(2)),
         Refusal::Published { .. }
     ));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
+    }));
     cluster.done(publish(2));
 }
 
@@ -178,15 +181,12 @@ fn a_volume_moves_to_a_replica_that_is_in_sync_only() {
         Refusal::NoReplica { .. }
     ));
     cluster.done(relocate(1));
-    assert!(
-        cluster.catalog.relocations.is_empty(),
-        "it is there already"
-    );
+    assert!(cluster.demo().relocation.is_none(), "it is there already");
     cluster.done(relocate(2));
-    assert_eq!(cluster.catalog.relocations[&DEMO].to, NodeId(2));
+    assert_eq!(cluster.catalog.relocation(DEMO).unwrap().to, NodeId(2));
     // Asked back before it has happened.
     cluster.done(relocate(1));
-    assert!(cluster.catalog.relocations.is_empty());
+    assert!(cluster.demo().relocation.is_none());
     cluster.done(cluster.shrink(1, &[2]));
     assert!(matches!(cluster.refused(relocate(2)), Refusal::Invalid(_)));
 }
@@ -204,7 +204,7 @@ fn a_published_volume_moves_with_its_publication_only() {
     cluster.done(relocate(2));
     // Published elsewhere meanwhile: the move is off.
     cluster.done(publish(1));
-    assert!(cluster.catalog.relocations.is_empty());
+    assert!(cluster.demo().relocation.is_none());
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_move_ends_when_its_goal_is_deactivated() {
     cluster.serve(1);
     cluster.done(relocate(2));
     cluster.done(Cluster::deactivate(B, &[1]));
-    assert!(cluster.catalog.relocations.is_empty());
+    assert!(cluster.demo().relocation.is_none());
 }
 
 #[test]
@@ -222,32 +222,38 @@ fn a_move_ends_when_its_goal_leaves_the_set() {
     cluster.serve(1);
     cluster.done(relocate(2));
     cluster.done(cluster.shrink(1, &[2]));
-    assert!(cluster.catalog.relocations.is_empty());
+    assert!(cluster.demo().relocation.is_none());
     let mut cluster = Cluster::with_volume();
     cluster.done(relocate(2));
-    assert_eq!(cluster.catalog.relocations.len(), 1);
+    assert_eq!(cluster.catalog.volumes.relocations().count(), 1);
     // Its disk was replaced.
     cluster.done(started(2, 22, 1));
-    assert!(cluster.catalog.relocations.is_empty());
+    assert!(cluster.demo().relocation.is_none());
 }
 
 #[test]
 fn a_move_ends_when_its_goal_loses_power_and_may_lack_what_was_answered() {
     let mut cluster = Cluster::with_volume();
     cluster.done(change(Some(Durability::Flush), None));
-    let booted = |starts, boot| Command::NodeStartedIn {
-        node: NodeId(2),
-        incarnation: replica(2).incarnation,
-        starts,
-        boot: BootId(boot),
+    let booted = |starts, boot| {
+        Command::Node(NodeCommand::Started {
+            node: NodeId(2),
+            incarnation: replica(2).incarnation,
+            starts,
+            boot: Some(BootId(boot)),
+        })
     };
     cluster.done(booted(2, 1));
     cluster.serve(1);
     cluster.done(relocate(2));
     cluster.done(booted(3, 1));
-    assert_eq!(cluster.catalog.relocations.len(), 1, "its memory is kept");
+    assert_eq!(
+        cluster.catalog.volumes.relocations().count(),
+        1,
+        "its memory is kept"
+    );
     cluster.done(booted(4, 2));
-    assert!(cluster.catalog.relocations.is_empty());
+    assert!(cluster.demo().relocation.is_none());
 }
 
 #[test]
@@ -271,12 +277,12 @@ fn a_volume_grows_and_never_shrinks() {
 }
 
 fn change(durability: Option<Durability>, preferred: Option<Option<DomainId>>) -> Command {
-    Command::ChangePolicy {
+    Command::Volume(VolumeCommand::ChangePolicy {
         volume: DEMO,
         on_peer_loss: None,
         durability,
         preferred_domain: preferred,
-    }
+    })
 }
 
 #[test]
@@ -307,10 +313,10 @@ fn a_failover_is_reported_with_what_it_found() {
     cluster.done(create("idle"));
     cluster.serve(1);
     let epoch = cluster.epoch();
-    let answer = cluster.done(Command::FailOver {
+    let answer = cluster.done(Command::Domain(DomainCommand::FailOver {
         domain: A,
         answering: nodes(&[2, 3]),
-    });
+    }));
     let report = cluster.catalog.failovers.back().unwrap().clone();
     assert_eq!(answer, Answer::Update(report.name.clone()));
     assert!(report.automatic && report.domain == A && report.others == 0);
@@ -321,9 +327,11 @@ fn a_failover_is_reported_with_what_it_found() {
     assert!(volume.moved && !volume.lost && volume.epoch == epoch);
     assert_eq!(volume.in_sync_before, nodes(&[1, 2]));
     assert_eq!(volume.in_sync_after, nodes(&[2]));
-    let note = |seq| Command::NoteFailover {
-        name: report.name.clone(),
-        positions: vec![(DEMO, seq), (VolumeId(99), 1)],
+    let note = |seq| {
+        Command::Domain(DomainCommand::NoteFailover {
+            name: report.name.clone(),
+            positions: vec![(DEMO, seq), (VolumeId(99), 1)],
+        })
     };
     cluster.done(note(7));
     cluster.done(note(5));
@@ -336,22 +344,24 @@ fn the_policy_fails_nothing_over_that_would_be_lost() {
     let mut cluster = Cluster::with_volume();
     cluster.serve(1);
     cluster.done(cluster.shrink(1, &[2]));
-    let refused = cluster.refused(Command::FailOver {
+    let refused = cluster.refused(Command::Domain(DomainCommand::FailOver {
         domain: A,
         answering: nodes(&[2, 3]),
-    });
+    }));
     assert!(matches!(refused, Refusal::WouldLose { .. }));
 }
 
 #[test]
 fn writes_that_a_returning_replica_loses_are_in_the_audit_trail() {
     let mut cluster = Cluster::with_volume();
-    let note = |node, acknowledged_writes| Command::NoteOverwritten {
-        volume: DEMO,
-        node: NodeId(node),
-        writes: 5,
-        acknowledged_writes,
-        bytes: (acknowledged_writes == 0).then_some(8192),
+    let note = |node, acknowledged_writes| {
+        Command::Replica(ReplicaCommand::NoteOverwritten {
+            volume: DEMO,
+            node: NodeId(node),
+            writes: 5,
+            acknowledged_writes,
+            bytes: (acknowledged_writes == 0).then_some(8192),
+        })
     };
     let refusal = cluster.refused(note(3, 0));
     assert!(matches!(refusal, Refusal::NoReplica { .. }), "{refusal}");
@@ -377,7 +387,7 @@ fn a_changed_audit_record_shows() {
     let changes: [fn(&mut Catalog, usize); 3] = [
         |catalog, at| catalog.audit[at].who = "nobody".to_owned(),
         |catalog, at| catalog.audit[at].at_ms += 1,
-        |catalog, at| drop((catalog.audit.remove(at), catalog.audit_digests.remove(at))),
+        |catalog, at| drop(catalog.audit.remove(at)),
     ];
     for change in changes {
         let mut changed = cluster.catalog.clone();

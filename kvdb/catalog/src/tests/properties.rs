@@ -69,83 +69,90 @@ fn command(catalog: &Catalog, step: &Step) -> Command {
     let domain = DomainId(step.domain);
     match step.what {
         0 => create(&format!("volume-{}", step.volume)),
-        1 if step.accept && step.off > 0 => Command::DeleteIdleVolume { volume, epoch },
-        1 if step.accept => Command::DeleteVolume { volume },
-        1..=3 => Command::Promote {
+        1 if step.accept && step.off > 0 => Command::Volume(VolumeCommand::Delete {
+            volume,
+            idle: Some(epoch),
+        }),
+        1 if step.accept => Command::Volume(VolumeCommand::Delete { volume, idle: None }),
+        1..=3 => Command::Replica(ReplicaCommand::Promote {
             volume,
             expected: epoch,
             candidate: registered(step.node),
-        },
-        4 | 5 => Command::Opened {
+        }),
+        4 | 5 => Command::Replica(ReplicaCommand::Opened {
             volume,
             epoch,
             primary,
-        },
-        6 => Command::Shrink {
+        }),
+        6 => Command::Replica(ReplicaCommand::Shrink {
             volume,
             epoch,
             primary,
             leaving: [registered(step.node), registered(step.other)].into(),
-        },
-        7 => Command::Shrink {
+            committed: None,
+        }),
+        7 => Command::Replica(ReplicaCommand::Shrink {
             volume,
             epoch,
             primary,
             leaving: [registered(step.other)].into(),
-        },
-        8 if step.accept => Command::BeginCopy {
+            committed: None,
+        }),
+        8 if step.accept => Command::Replica(ReplicaCommand::BeginCopy {
             volume,
             epoch,
             primary,
             joining: registered(step.other),
-        },
-        8 => Command::Grow {
+        }),
+        8 => Command::Replica(ReplicaCommand::Grow {
             volume,
             epoch,
             primary,
             joining: registered(step.other),
-        },
-        9 if step.accept => Command::Renew {
+        }),
+        9 if step.accept => Command::Replica(ReplicaCommand::Renew {
             volume,
             epoch,
             primary,
-        },
-        9 => Command::Release {
+        }),
+        9 => Command::Replica(ReplicaCommand::Release {
             volume,
             epoch,
             primary,
-        },
+            committed: None,
+        }),
         10 => {
             let starts = catalog.nodes.get(&NodeId(step.node)).map_or(1, |node| {
                 (node.starts + 1).saturating_sub(u64::from(step.off))
             });
-            Command::NodeStartedIn {
+            Command::Node(NodeCommand::Started {
                 node: NodeId(step.node),
                 incarnation: registered(step.node).incarnation,
                 starts,
-                boot: BootId(u128::from(step.accept)),
-            }
+                boot: Some(BootId(u128::from(step.accept))),
+            })
         }
         11 => started(
             step.node,
             u64::from(step.other) * 100 + u64::from(step.off),
             1,
         ),
-        12 => Command::Deactivate {
+        12 => Command::Domain(DomainCommand::Deactivate {
             domain,
             answering: step.answering.iter().map(|node| NodeId(*node)).collect(),
-            accept_data_loss: step.accept,
-        },
-        13 if step.off > 0 => Command::UpdateFailed {
+            accepted_loss: step.accept.then(Newest::new),
+            name: None,
+        }),
+        13 if step.off > 0 => Command::Domain(DomainCommand::UpdateFailed {
             domain,
             reason: String::new(),
-        },
-        13 => Command::Deactivated {
+        }),
+        13 => Command::Domain(DomainCommand::Deactivated {
             domain,
             proof: String::new(),
-        },
-        14 => Command::Activate { domain },
-        15 if step.accept => Command::EndUpdate {
+        }),
+        14 => Command::Domain(DomainCommand::Activate { domain, name: None }),
+        15 if step.accept => Command::Domain(DomainCommand::EndUpdate {
             update: (catalog.updates.iter().rev())
                 .find(|update| update.domain == domain)
                 .map_or_else(String::new, |update| update.name.clone()),
@@ -155,88 +162,87 @@ fn command(catalog: &Catalog, step: &Step) -> Command {
                     reason: String::new(),
                 },
             },
-        },
-        15 => Command::Activated { domain },
-        16 => Command::Publish {
+        }),
+        15 => Command::Domain(DomainCommand::Activated { domain }),
+        16 => Command::Volume(VolumeCommand::Publish {
             volume,
             node: NodeId(step.node),
             read_only: step.accept,
-        },
-        17 => Command::Unpublish {
+        }),
+        17 => Command::Volume(VolumeCommand::Unpublish {
             volume,
             node: NodeId(step.node),
             idle: step.off > 0,
-        },
-        18 if step.accept => Command::EndRelocation {
+        }),
+        18 if step.accept => Command::Volume(VolumeCommand::EndRelocation {
             volume,
             to: NodeId(step.node),
-        },
-        18 => Command::Relocate {
+        }),
+        18 => Command::Volume(VolumeCommand::Relocate {
             volume,
             to: NodeId(step.node),
-        },
-        19 if step.accept => Command::NoteFailover {
+        }),
+        19 if step.accept => Command::Domain(DomainCommand::NoteFailover {
             name: catalog
                 .failovers
                 .back()
                 .map_or_else(String::new, |report| report.name.clone()),
             positions: vec![(volume, u64::from(step.other))],
-        },
-        19 => Command::FailOver {
+        }),
+        19 => Command::Domain(DomainCommand::FailOver {
             domain,
             answering: step.answering.iter().map(|node| NodeId(*node)).collect(),
-        },
-        20 if step.off > 0 => Command::ForceGeneration {
+        }),
+        20 if step.off > 0 => Command::Cluster(ClusterCommand::ForceGeneration {
             id: u64::from(step.other),
-        },
-        20 => Command::NameReplica {
+        }),
+        20 => Command::Replica(ReplicaCommand::Name {
             volume,
             replica: registered(step.node),
-        },
-        21 | 22 if step.accept => Command::AddReplica {
+        }),
+        21 | 22 if step.accept => Command::Replica(ReplicaCommand::Add {
             volume,
             node: NodeId(step.node),
-        },
-        21 | 22 => Command::RemoveReplica {
+        }),
+        21 | 22 => Command::Replica(ReplicaCommand::Remove {
             volume,
             node: NodeId(step.node),
             answering: step.answering.iter().map(|node| NodeId(*node)).collect(),
-        },
-        23 if step.accept => Command::RemoveNode {
+        }),
+        23 if step.accept => Command::Node(NodeCommand::Remove {
             node: NodeId(step.node),
-        },
-        23 => Command::AddNode {
+        }),
+        23 => Command::Node(NodeCommand::Add {
             node: NodeId(step.node),
-            record: Box::new(NodeRecord {
+            record: Box::new(NodeEntry {
                 name: format!("node-{}", step.node),
                 domain,
                 peer_address: String::new(),
                 api_address: String::new(),
                 nbd_address: None,
-                incarnation: None,
-                starts: 0,
             }),
-        },
-        24 if step.off > 0 => Command::NoteOverwritten {
+            is_diskless: false,
+        }),
+        24 if step.off > 0 => Command::Replica(ReplicaCommand::NoteOverwritten {
             volume,
             node: NodeId(step.node),
             writes: u64::from(step.other),
             acknowledged_writes: u64::from(step.off),
             bytes: None,
-        },
-        24 => Command::FenceNode {
+        }),
+        24 => Command::Node(NodeCommand::Fence {
             node: NodeId(step.node),
-        },
-        _ if step.accept => Command::ExpandVolume {
+        }),
+        _ if step.accept => Command::Volume(VolumeCommand::Expand {
             volume,
             bytes: u64::from(step.other) << 20,
-        },
-        _ => Command::ChangePolicy {
+        }),
+        _ => Command::Volume(VolumeCommand::ChangePolicy {
             volume,
             on_peer_loss: Some(OnPeerLoss::Suspend),
             durability: (step.off > 0).then_some(Durability::Flush),
             preferred_domain: Some((step.other < 4).then_some(domain)),
-        },
+        }),
     }
 }
 
@@ -244,7 +250,10 @@ fn command(catalog: &Catalog, step: &Step) -> Command {
 fn check_change(before: &Catalog, command: &Command, after: &Catalog) {
     for (id, old) in &before.volumes {
         let Some(new) = after.volumes.get(id) else {
-            let is_idle = matches!(command, Command::DeleteIdleVolume { .. });
+            let is_idle = matches!(
+                command,
+                Command::Volume(VolumeCommand::Delete { idle: Some(_), .. })
+            );
             assert!(
                 old.primary.is_none() || is_idle,
                 "only a volume without a primary, or an idle one, is deleted"
@@ -337,12 +346,13 @@ fn a_policy_is_kept_as_it_was_given() {
         preferred_domain: Some(B),
         ..VolumePolicy::default()
     };
-    cluster.done(Command::CreateVolume {
+    cluster.done(Command::Volume(VolumeCommand::Create {
         name: "demo".to_owned(),
         bytes: 4096,
         block_bytes: 512,
         policy: policy.clone(),
-    });
+        replicas_per_domain: 1,
+    }));
     assert_eq!(cluster.demo().policy, policy);
 }
 

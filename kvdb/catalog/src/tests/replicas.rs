@@ -3,10 +3,10 @@ use crate::Handover;
 use isthmus_engine::Seq;
 
 fn add(node: u32) -> Command {
-    Command::AddReplica {
+    Command::Replica(ReplicaCommand::Add {
         volume: DEMO,
         node: NodeId(node),
-    }
+    })
 }
 
 /// All nodes answer.
@@ -15,11 +15,11 @@ fn remove(node: u32) -> Command {
 }
 
 fn remove_while(node: u32, answering: &[u32]) -> Command {
-    Command::RemoveReplica {
+    Command::Replica(ReplicaCommand::Remove {
         volume: DEMO,
         node: NodeId(node),
         answering: nodes(answering),
-    }
+    })
 }
 
 /// Replicas on 1 and 4 in domain A, on 2 in B; all in sync, served by 1.
@@ -36,12 +36,14 @@ fn with_two_in_a() -> Cluster {
 #[test]
 fn a_volume_is_created_with_several_replicas_in_each_site() {
     let mut cluster = Cluster::new();
-    let create = |per_domain| Command::CreateVolumeWith {
-        name: "demo".to_owned(),
-        bytes: 1 << 20,
-        block_bytes: 4096,
-        policy: VolumePolicy::default(),
-        replicas_per_domain: per_domain,
+    let create = |per_domain| {
+        Command::Volume(VolumeCommand::Create {
+            name: "demo".to_owned(),
+            bytes: 1 << 20,
+            block_bytes: 4096,
+            policy: VolumePolicy::default(),
+            replicas_per_domain: per_domain,
+        })
     };
     cluster.done(started(4, 4, 1));
     cluster.done(started(5, 5, 1));
@@ -146,10 +148,10 @@ fn a_lost_replica_is_replaced_by_one_on_another_node() {
     cluster.done(remove(2));
     assert_eq!(cluster.demo().replicas, nodes(&[1, 5]));
     assert_eq!(cluster.demo().unprotected_since_ms, None);
-    let gone = Command::RemoveNode { node: NodeId(2) };
+    let gone = Command::Node(NodeCommand::Remove { node: NodeId(2) });
     cluster.done(gone.clone());
     assert!(matches!(cluster.refused(gone), Refusal::UnknownNode(_)));
-    let needed = Command::RemoveNode { node: NodeId(5) };
+    let needed = Command::Node(NodeCommand::Remove { node: NodeId(5) });
     assert!(matches!(cluster.refused(needed), Refusal::Invalid(said) if said.contains("demo")));
 }
 
@@ -175,10 +177,13 @@ fn a_member_of_the_same_site_takes_over_and_one_of_the_other_does_not() {
 /// The set spans both sites, so its primary needs no grant of kvdb's: time alone does not end its rights.
 #[test]
 fn a_loss_is_accepted_only_for_replicas_that_know_of_the_end_of_the_old_primary() {
-    let accept = |answering: &[u32]| Command::Deactivate {
-        domain: A,
-        answering: nodes(answering),
-        accept_data_loss: true,
+    let accept = |answering: &[u32]| {
+        Command::Domain(DomainCommand::Deactivate {
+            domain: A,
+            answering: nodes(answering),
+            accepted_loss: Some(Newest::new()),
+            name: None,
+        })
     };
     let mut cluster = with_two_in_a();
     cluster.done(add(5));
@@ -246,12 +251,12 @@ fn of_several_replicas_that_are_left_the_one_that_holds_the_most_goes_on_alone()
     );
     assert_eq!(last(Some((1, 9)), (1, 9)), goes_on(2));
     assert_eq!(last(None, (1, 1)), goes_on(5), "2 says nothing");
-    cluster.done(Command::DeactivateKeeping {
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         name: None,
         domain: A,
         answering,
-        newest: last(Some((1, 5)), (1, 9)),
-    });
+        accepted_loss: Some(last(Some((1, 5)), (1, 9))),
+    }));
     assert_eq!(cluster.demo().in_sync, replicas(&[5]));
     assert!(
         cluster.demo().complete.contains(&replica(2)),
@@ -271,17 +276,21 @@ fn who_left_the_set_has_seen_out_nothing_of_what_the_primary_has_had_since() {
     // The primary in B goes on without A, and without its promises.
     cluster.done(Cluster::deactivate(A, &[2, 3]));
     assert_eq!(cluster.demo().granted_set, replicas(&[2]));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
-    cluster.done(Command::Activate { domain: A });
-    cluster.done(Command::Activated { domain: A });
-    cluster.done(Command::Deactivate {
+    }));
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
+    cluster.done(Command::Domain(DomainCommand::Activated { domain: A }));
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
         domain: B,
         answering: nodes(&[1, 3]),
-        accept_data_loss: true,
-    });
+        accepted_loss: Some(Newest::new()),
+        name: None,
+    }));
     let demo = cluster.demo();
     assert_eq!(
         (
@@ -297,18 +306,19 @@ fn who_left_the_set_has_seen_out_nothing_of_what_the_primary_has_had_since() {
 #[test]
 fn a_node_that_was_not_there_comes_later() {
     let mut cluster = Cluster::with_volume();
-    let record = |name: &str| NodeRecord {
+    let record = |name: &str| NodeEntry {
         name: name.to_owned(),
         domain: A,
         peer_address: "127.0.0.1:1".to_owned(),
         api_address: "127.0.0.1:2".to_owned(),
         nbd_address: None,
-        incarnation: None,
-        starts: 0,
     };
-    let add_node = |id: u32, name: &str| Command::AddNode {
-        node: NodeId(id),
-        record: Box::new(record(name)),
+    let add_node = |id: u32, name: &str| {
+        Command::Node(NodeCommand::Add {
+            node: NodeId(id),
+            record: Box::new(record(name)),
+            is_diskless: false,
+        })
     };
     assert!(matches!(
         cluster.refused(started(6, 6, 1)),

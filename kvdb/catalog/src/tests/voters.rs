@@ -77,11 +77,14 @@ fn without_the_witness_both_sites_vote() {
 fn a_domain_that_is_being_activated_votes_once_a_node_of_it_is_reachable() {
     let mut cluster = Cluster::with_volume();
     cluster.done(Cluster::deactivate(A, &[2, 3]));
-    cluster.done(Command::Deactivated {
+    cluster.done(Command::Domain(DomainCommand::Deactivated {
         domain: A,
         proof: String::new(),
-    });
-    cluster.done(Command::Activate { domain: A });
+    }));
+    cluster.done(Command::Domain(DomainCommand::Activate {
+        domain: A,
+        name: None,
+    }));
     assert_eq!(
         cluster.catalog.voters(&nodes(&[2, 3]), &nodes(&[2])),
         nodes(&[2])
@@ -115,18 +118,24 @@ fn nodes_that_have_not_registered_do_not_vote() {
 #[test]
 fn nothing_is_deactivated_that_would_leave_kvdb_without_a_majority() {
     let mut cluster = Cluster::with_volume();
-    let without_witness = |answering: &[u32]| Command::Deactivate {
-        domain: WITNESS,
-        answering: nodes(answering),
-        accept_data_loss: false,
+    let without_witness = |answering: &[u32]| {
+        Command::Domain(DomainCommand::Deactivate {
+            domain: WITNESS,
+            answering: nodes(answering),
+            accepted_loss: None,
+            name: None,
+        })
     };
     let refusal = cluster.refused(without_witness(&[1, 3])).to_string();
     assert!(refusal.contains("start node-2 first"), "{refusal}");
     // Not even where the loss of data is accepted: nobody could take it back.
-    let without_a = |accept_data_loss| Command::Deactivate {
-        domain: A,
-        answering: nodes(&[1, 3]),
-        accept_data_loss,
+    let without_a = |accept_data_loss: bool| {
+        Command::Domain(DomainCommand::Deactivate {
+            domain: A,
+            answering: nodes(&[1, 3]),
+            accepted_loss: accept_data_loss.then(Newest::new),
+            name: None,
+        })
     };
     let refusal = cluster.refused(without_a(false));
     assert!(matches!(refusal, Refusal::WouldLose { .. }), "{refusal}");

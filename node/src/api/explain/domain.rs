@@ -111,7 +111,7 @@ fn remedies(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String
     // A diskless node that is away takes nothing from the domain.
     let is_serving_less = facts
         .nodes_of(id)
-        .any(|(node, _)| !facts.answers(node) && !facts.catalog.diskless.contains(&node));
+        .any(|(node, _)| !facts.answers(node) && !facts.catalog.is_diskless(node));
     match (shown.state, shown.role) {
         // Without a majority none of these could be committed.
         _ if !facts.confirmed => {}

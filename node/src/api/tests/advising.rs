@@ -3,6 +3,7 @@
 use super::explaining::{consequence, explained, serve, texts};
 use super::links::link_to;
 use super::*;
+use isthmus_catalog::{ClusterCommand, DomainCommand};
 
 const LAST_RESORT: &str = "domain-ctl kvdb recover --force-new-cluster --dry-run";
 
@@ -42,10 +43,10 @@ async fn a_domain_whose_loss_would_cost_writes_says_what_prevents_that() {
         post(&memory, path, &id(3), json!({})).await.0,
         StatusCode::ACCEPTED
     );
-    let inactive = Command::Deactivated {
+    let inactive = Command::Domain(DomainCommand::Deactivated {
         domain: DomainId(2),
         proof: "test".to_owned(),
-    };
+    });
     let answer = apply(&mut memory.catalog.lock(), 200, inactive);
     assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
     let shown = explained(&memory, "clusterdomains/site-a").await;
@@ -86,10 +87,10 @@ async fn a_deactivation_that_failed_can_be_tried_again_or_taken_back() {
         post(&memory, path, &id(3), json!({})).await.0,
         StatusCode::ACCEPTED
     );
-    let failed = Command::UpdateFailed {
+    let failed = Command::Domain(DomainCommand::UpdateFailed {
         domain: DomainId(1),
         reason: "a1 does not say that it serves nothing".to_owned(),
-    };
+    });
     let answer = apply(&mut memory.catalog.lock(), 200, failed);
     assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
     let shown = explained(&memory, "clusterdomains/site-a").await;
@@ -156,7 +157,7 @@ async fn a_witness_that_is_started_votes_and_brings_no_replicas_back() {
 #[tokio::test]
 async fn a_volume_of_which_nobody_knows_the_replica_that_counts_is_not_in_sync() {
     let memory = with_volume().await;
-    let forced = Command::ForceGeneration { id: 5 };
+    let forced = Command::Cluster(ClusterCommand::ForceGeneration { id: 5 });
     assert_eq!(apply(&mut memory.catalog.lock(), 900, forced), Answer::Done);
     let (_, volume) = get(&memory, "/v1/volumes/demo").await;
     assert_eq!(
@@ -203,7 +204,7 @@ async fn what_many_volumes_share_is_said_once_with_the_first_of_them() {
         let made = post(&memory, "/v1/volumes", &id(number), body).await;
         assert_eq!(made.0, StatusCode::CREATED);
     }
-    let forced = Command::ForceGeneration { id: 5 };
+    let forced = Command::Cluster(ClusterCommand::ForceGeneration { id: 5 });
     assert_eq!(apply(&mut memory.catalog.lock(), 900, forced), Answer::Done);
     let (_, status) = get(&memory, "/v1/status").await;
     assert_eq!(status["volume_problems"].as_array().unwrap().len(), 60);

@@ -2,6 +2,7 @@
 
 use super::*;
 use isthmus_api::Grant;
+use isthmus_catalog::ReplicaCommand;
 
 pub async fn explained(memory: &Arc<Memory>, what: &str) -> Value {
     let (status, explanation) = get(memory, &format!("/v1/{what}/explain")).await;
@@ -43,11 +44,11 @@ pub fn serve(memory: &Memory, node: u32, role: VolumeRole, reason: &str) {
             node: NodeId(node),
             incarnation: Incarnation(u64::from(node)),
         };
-        let promote = Command::Promote {
+        let promote = Command::Replica(ReplicaCommand::Promote {
             volume: id,
             expected: epoch,
             candidate: replica,
-        };
+        });
         assert!(!matches!(
             apply(&mut catalog, 90, promote),
             Answer::Refused(_)

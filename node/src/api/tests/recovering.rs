@@ -1,6 +1,7 @@
 //! Going on without quorum, as far as a node decides it by itself.
 
 use super::*;
+use isthmus_catalog::ClusterCommand;
 
 const PATH: &str = "/v1/kvdb/recover";
 
@@ -108,7 +109,7 @@ async fn a_replica_is_named_only_where_none_counts_and_where_it_says_that_it_is_
     let forced = apply(
         &mut memory.catalog.lock(),
         900,
-        Command::ForceGeneration { id: 5 },
+        Command::Cluster(ClusterCommand::ForceGeneration { id: 5 }),
     );
     assert_eq!(forced, Answer::Done);
     let (_, shown) = get(&memory, "/v1/volumes/demo").await;

@@ -11,7 +11,7 @@ use crate::group::forming::VOTERS;
 use crate::group::{Group, GroupPlan, MEMBERS_MAX, Output, WiresPlan};
 use crate::scenario::{Scenario, VersionsPlan, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
-use isthmus_catalog::{Answer, Catalog, Command};
+use isthmus_catalog::{Answer, Catalog, Command, DomainCommand};
 use isthmus_control::Turn;
 use isthmus_engine::{Incarnation, Proposal, Time, VolumeId};
 use isthmus_journal::Shape;
@@ -568,10 +568,8 @@ impl Simulation {
     /// By any node that runs, as an operator would.
     pub(super) fn ask_group(&mut self, command: Command) {
         // Nobody takes a site away in the moment in which the other one's disk was lost.
-        if matches!(
-            command,
-            Command::Deactivate { .. } | Command::DeactivateKeeping { .. }
-        ) && !self.disks_are_registered()
+        if matches!(command, Command::Domain(DomainCommand::Deactivate { .. }))
+            && !self.disks_are_registered()
         {
             return;
         }

@@ -12,7 +12,8 @@ use crate::group::{MEMBERS_MAX, Store};
 use crate::scenario::Scenario;
 use crate::schedule::{MILLISECOND, SECOND};
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, Finding, Refusal, Request, RequestId,
+    Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainCommand, Finding, NodeCommand,
+    Refusal, Request, RequestId,
 };
 use isthmus_engine::{Incarnation, NodeId, Proposal, VolumeId};
 use std::collections::BTreeMap;
@@ -31,13 +32,13 @@ impl Kvdb {
         };
         let formed = formation(scenario.world.nodes());
         let (level, version) = (scenario.world.forms_at(), scenario.world.version());
-        kvdb.apply(Command::FormAt {
+        kvdb.apply(Command::Cluster(ClusterCommand::Form {
             level,
             cluster_name: "simulated".to_owned(),
             cluster_id: 7,
             domains: formed.domains.into_iter().collect(),
             nodes: formed.nodes.into_iter().collect(),
-        });
+        }));
         for node in nodes.iter() {
             kvdb.apply(
                 node.store
@@ -275,9 +276,8 @@ impl Simulation {
                 // Nobody takes a site away in the moment in which the other one's disk was lost.
                 let unsafe_now = matches!(
                     command,
-                    Command::Deactivate { .. }
-                        | Command::DeactivateKeeping { .. }
-                        | Command::FailOver { .. }
+                    Command::Domain(DomainCommand::Deactivate { .. })
+                        | Command::Domain(DomainCommand::FailOver { .. })
                 ) && !self.disks_are_registered();
                 if from.is_none_or(|(node, life)| life > self.kvdb.forgotten[node]) && !unsafe_now {
                     self.commit(command, from, answer);
@@ -322,12 +322,14 @@ impl Simulation {
         answer: Option<(usize, u64, VolumeId)>,
     ) {
         let before = Arc::clone(self.kvdb.catalog());
-        let is_start = matches!(command, Command::NodeStartedIn { .. } | Command::Start(_));
+        let is_start = matches!(
+            command,
+            Command::Node(NodeCommand::Started { .. }) | Command::Node(NodeCommand::Start(_))
+        );
         let is_deactivation = matches!(
             command,
-            Command::Deactivate { .. }
-                | Command::DeactivateKeeping { .. }
-                | Command::FailOver { .. }
+            Command::Domain(DomainCommand::Deactivate { .. })
+                | Command::Domain(DomainCommand::FailOver { .. })
         );
         let text = format!("{command:?}");
         let answered = self.kvdb.apply(command);

@@ -4,8 +4,9 @@
 mod evidence;
 
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, Command, DomainRecord, DomainRole, DomainState, Durability,
-    NodeRecord, OnPeerLoss, Refusal, Request, RequestId, UpdateEnd, VolumePolicy,
+    Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainCommand, DomainRecord,
+    DomainRole, DomainState, Durability, Level, Newest, NodeCommand, NodeEntry, OnPeerLoss,
+    Refusal, ReplicaCommand, Request, RequestId, UpdateEnd, VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
@@ -198,11 +199,12 @@ pub(super) fn catalog(random: &mut Random) -> Catalog {
     };
     apply(form(), random);
     for node in 1..=5 {
-        let started = Command::NodeStarted {
+        let started = Command::Node(NodeCommand::Started {
             node: NodeId(node),
             incarnation: Incarnation(u64::from(node)),
             starts: 1,
-        };
+            boot: None,
+        });
         apply(started, random);
     }
     for _ in 0..random.below(3) {
@@ -274,22 +276,20 @@ fn domain(id: u32, role: DomainRole) -> (DomainId, DomainRecord) {
     (DomainId(id), record)
 }
 
-fn node(id: u32, domain: u32) -> (NodeId, NodeRecord) {
-    let record = NodeRecord {
+fn node(id: u32, domain: u32) -> (NodeId, NodeEntry) {
+    let record = NodeEntry {
         name: format!("node-{id}"),
         domain: DomainId(domain),
         peer_address: format!("10.0.0.{id}:9540"),
         api_address: String::new(),
         nbd_address: (domain < 3).then(|| format!("10.0.0.{id}:10809")),
-        incarnation: None,
-        starts: 0,
     };
     (NodeId(id), record)
 }
 
 /// Nodes 1 and 4 in one data domain, 2 and 5 in the other, 3 the witness.
 pub(super) fn form() -> Command {
-    Command::Form {
+    Command::Cluster(ClusterCommand::Form {
         cluster_name: "fuzzed".to_owned(),
         cluster_id: 7,
         domains: vec![
@@ -298,11 +298,12 @@ pub(super) fn form() -> Command {
             domain(3, DomainRole::Witness),
         ],
         nodes: vec![node(1, 1), node(2, 2), node(3, 3), node(4, 1), node(5, 2)],
-    }
+        level: Level::FIRST,
+    })
 }
 
 pub(super) fn create(random: &mut Random) -> Command {
-    Command::CreateVolume {
+    Command::Volume(VolumeCommand::Create {
         name: random.name(),
         bytes: (random.below(100) + 1) << 20,
         block_bytes: if random.once_in(2) { 512 } else { 4096 },
@@ -319,7 +320,8 @@ pub(super) fn create(random: &mut Random) -> Command {
             },
             preferred_domain: random.once_in(3).then_some(DomainId(1)),
         },
-    }
+        replicas_per_domain: 1,
+    })
 }
 
 fn command(catalog: &Catalog, random: &mut Random) -> Command {
@@ -346,135 +348,141 @@ fn command(catalog: &Catalog, random: &mut Random) -> Command {
         31.. => evidence::command(catalog, (volume, epoch, primary), random),
         0 => form(),
         1 => create(random),
-        2 if random.once_in(2) => Command::DeleteIdleVolume { volume, epoch },
-        2 => Command::DeleteVolume { volume },
-        3..=5 => Command::Promote {
+        2 if random.once_in(2) => Command::Volume(VolumeCommand::Delete {
+            volume,
+            idle: Some(epoch),
+        }),
+        2 => Command::Volume(VolumeCommand::Delete { volume, idle: None }),
+        3..=5 => Command::Replica(ReplicaCommand::Promote {
             volume,
             expected: epoch,
             candidate: replica(random),
-        },
-        6..=7 => Command::Opened {
+        }),
+        6..=7 => Command::Replica(ReplicaCommand::Opened {
             volume,
             epoch,
             primary,
-        },
-        8 => Command::Shrink {
+        }),
+        8 => Command::Replica(ReplicaCommand::Shrink {
             volume,
             epoch,
             primary,
             leaving: (0..random.below(3)).map(|_| replica(random)).collect(),
-        },
-        9 => Command::Grow {
+            committed: None,
+        }),
+        9 => Command::Replica(ReplicaCommand::Grow {
             volume,
             epoch,
             primary,
             joining: replica(random),
-        },
-        10 => Command::Renew {
+        }),
+        10 => Command::Replica(ReplicaCommand::Renew {
             volume,
             epoch,
             primary,
-        },
-        11 if random.once_in(4) => Command::CaughtUp {
+        }),
+        11 if random.once_in(4) => Command::Replica(ReplicaCommand::CaughtUp {
             volume,
             epoch,
             primary,
             replicas: [primary].into(),
-        },
-        11 => Command::Release {
+        }),
+        11 => Command::Replica(ReplicaCommand::Release {
             volume,
             epoch,
             primary,
-        },
-        12 if random.once_in(2) => Command::NodeStartedIn {
+            committed: None,
+        }),
+        12 if random.once_in(2) => Command::Node(NodeCommand::Started {
             node: NodeId(random.below(7) as u32),
             incarnation: Incarnation(random.number()),
             starts: random.number(),
-            boot: BootId(u128::from(random.below(3))),
-        },
-        12 => Command::NodeStarted {
+            boot: Some(BootId(u128::from(random.below(3)))),
+        }),
+        12 => Command::Node(NodeCommand::Started {
             node: NodeId(random.below(7) as u32),
             incarnation: Incarnation(random.number()),
             starts: random.number(),
-        },
-        13 => Command::Deactivate {
+            boot: None,
+        }),
+        13 => Command::Domain(DomainCommand::Deactivate {
             domain,
             answering: nodes(random),
-            accept_data_loss: random.once_in(2),
-        },
-        14 => Command::Deactivated {
+            accepted_loss: random.once_in(2).then(Newest::new),
+            name: None,
+        }),
+        14 => Command::Domain(DomainCommand::Deactivated {
             domain,
             proof: random.name(),
-        },
-        15 => Command::Activate { domain },
-        16 => Command::Activated { domain },
-        17 => Command::ExpandVolume {
+        }),
+        15 => Command::Domain(DomainCommand::Activate { domain, name: None }),
+        16 => Command::Domain(DomainCommand::Activated { domain }),
+        17 => Command::Volume(VolumeCommand::Expand {
             volume,
             bytes: random.number(),
-        },
-        18 => Command::Publish {
+        }),
+        18 => Command::Volume(VolumeCommand::Publish {
             volume,
             node: primary.node,
             read_only: random.once_in(2),
-        },
-        19 => Command::Unpublish {
+        }),
+        19 => Command::Volume(VolumeCommand::Unpublish {
             volume,
             node: primary.node,
             idle: random.once_in(2),
-        },
-        20 if random.once_in(2) => Command::EndRelocation {
+        }),
+        20 if random.once_in(2) => Command::Volume(VolumeCommand::EndRelocation {
             volume,
             to: replica(random).node,
-        },
-        20 => Command::Relocate {
+        }),
+        20 => Command::Volume(VolumeCommand::Relocate {
             volume,
             to: replica(random).node,
-        },
-        21 => Command::FailOver {
+        }),
+        21 => Command::Domain(DomainCommand::FailOver {
             domain,
             answering: nodes(random),
-        },
-        22 => Command::NoteFailover {
+        }),
+        22 => Command::Domain(DomainCommand::NoteFailover {
             name: random.name(),
             positions: vec![(volume, random.number())],
-        },
-        23 => Command::AddDiskless {
+        }),
+        23 => Command::Node(NodeCommand::Add {
             node: NodeId(random.below(9) as u32),
-            record: Box::new(NodeRecord {
+            record: Box::new(NodeEntry {
                 name: random.name(),
                 domain,
                 peer_address: random.name(),
                 api_address: random.name(),
                 nbd_address: random.once_in(2).then(|| random.name()),
-                incarnation: None,
-                starts: random.number(),
             }),
-        },
-        24 => Command::FenceNode { node: primary.node },
-        25 => Command::ActivateAs {
-            name: random.name(),
+            is_diskless: true,
+        }),
+        24 => Command::Node(NodeCommand::Fence { node: primary.node }),
+        25 => Command::Domain(DomainCommand::Activate {
+            name: Some(random.name()),
             domain,
-        },
-        26 => Command::DeactivateAs {
-            name: random.name(),
+        }),
+        26 => Command::Domain(DomainCommand::Deactivate {
+            name: Some(random.name()),
             domain,
             answering: nodes(random),
-            accept_data_loss: random.once_in(2),
-        },
-        27 => Command::NoteOverwritten {
+            accepted_loss: random.once_in(2).then(Newest::new),
+        }),
+        27 => Command::Replica(ReplicaCommand::NoteOverwritten {
             volume,
             node: primary.node,
             writes: random.number(),
             acknowledged_writes: random.number(),
             bytes: random.once_in(2).then(|| random.number()),
-        },
-        28 => Command::DeactivateKeeping {
+        }),
+        28 => Command::Domain(DomainCommand::Deactivate {
             name: random.once_in(2).then(|| random.name()),
             domain,
             answering: nodes(random),
-            newest: [(volume, primary.node)].into(),
-        },
-        29 => Command::EndUpdate {
+            accepted_loss: Some([(volume, primary.node)].into()),
+        }),
+        29 => Command::Domain(DomainCommand::EndUpdate {
             update: (catalog.updates.back())
                 .map_or_else(|| random.name(), |last| last.name.clone()),
             end: match random.below(3) {
@@ -486,10 +494,10 @@ fn command(catalog: &Catalog, random: &mut Random) -> Command {
                     reason: random.name(),
                 },
             },
-        },
-        _ => Command::UpdateFailed {
+        }),
+        _ => Command::Domain(DomainCommand::UpdateFailed {
             domain,
             reason: random.name(),
-        },
+        }),
     }
 }

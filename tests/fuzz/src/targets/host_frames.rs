@@ -6,7 +6,7 @@
 //! whatever was taken for good, the next start must be able to read.
 
 use bytes::Bytes;
-use isthmus_catalog::{Catalog, Cause, Command, Request, RequestId};
+use isthmus_catalog::{Catalog, Cause, Command, NodeCommand, Request, RequestId, VolumeCommand};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
 use isthmus_host::{ClientRequest, Host, Identity, Lane, Outcome, Outputs, command_of};
 use isthmus_journal::Shape;
@@ -206,18 +206,20 @@ impl Recording {
         recording.tale.catalogs.push(Arc::default());
         recording.apply(catalog::form());
         for node in 1..=3 {
-            recording.apply(Command::NodeStarted {
+            recording.apply(Command::Node(NodeCommand::Started {
                 node: NodeId(node),
                 incarnation: Incarnation(u64::from(node)),
                 starts: 1,
-            });
+                boot: None,
+            }));
         }
-        recording.apply(Command::CreateVolume {
+        recording.apply(Command::Volume(VolumeCommand::Create {
             name: "demo".to_owned(),
             bytes: BLOCKS * BLOCK_BYTES,
             block_bytes: 512,
             policy: isthmus_catalog::VolumePolicy::default(),
-        });
+            replicas_per_domain: 1,
+        }));
         recording
     }
 

@@ -164,8 +164,8 @@ impl<R> Replica<R> {
         let has_risen = !comparison.is_known_to_all && catalog.level >= LEVEL;
         comparison.is_known_to_all |= has_risen;
         let findings = &mut comparison.findings;
-        let ruling = catalog.rulings.get(&self.volume);
-        let ruling = ruling.map(|(right, revision)| (*right, (catalog.lineage.0.len(), *revision)));
+        let ruling = catalog.volumes.get(&self.volume).and_then(|it| it.ruling);
+        let ruling = ruling.map(|(right, revision)| (right, (catalog.lineage.0.len(), revision)));
         let Some((right, number)) = ruling.filter(|(_, it)| *it > findings.ruling_heard) else {
             return has_risen;
         };

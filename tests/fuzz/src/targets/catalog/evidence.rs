@@ -2,8 +2,8 @@
 
 use crate::random::Random;
 use isthmus_catalog::{
-    BootId, Catalog, Command, Committed, Finding, Holding, Level, LockId, NodeReport, NodeTerms,
-    Renewal, Sighting, Start, starts_counted,
+    BootId, Catalog, ClusterCommand, Command, Committed, Finding, Holding, Level, LockId,
+    NodeCommand, NodeReport, NodeTerms, Renewal, ReplicaCommand, Sighting, Start, starts_counted,
 };
 use isthmus_engine::{Epoch, Incarnation, NodeId, Position, ReplicaId, Seq, VolumeId};
 
@@ -28,10 +28,10 @@ pub(super) fn command(
                 },
             )
         });
-        return Command::RaiseLevel {
+        return Command::Cluster(ClusterCommand::RaiseLevel {
             to: Level::NEWEST,
             reports: reports.collect(),
-        };
+        });
     }
     let node = NodeId(random.below(6) as u32);
     let known = catalog.nodes.get(&node).and_then(|node| node.incarnation);
@@ -47,31 +47,33 @@ pub(super) fn command(
         last,
         digest: random.once_in(2).then_some((last, 1)),
     };
-    let sights = |sighting| Command::NoteMarks {
-        replica,
-        sightings: vec![(volume, epoch, sighting)],
+    let sights = |sighting| {
+        Command::Replica(ReplicaCommand::NoteMarks {
+            replica,
+            sightings: vec![(volume, epoch, sighting)],
+        })
     };
     match random.below(9) {
-        0 => Command::ShrinkAt {
+        0 => Command::Replica(ReplicaCommand::Shrink {
             volume,
             epoch,
             primary,
             leaving: [replica].into(),
-            committed,
-        },
-        1 => Command::ReleaseAt {
+            committed: Some(committed),
+        }),
+        1 => Command::Replica(ReplicaCommand::Release {
             volume,
             epoch,
             primary,
-            committed,
-        },
+            committed: Some(committed),
+        }),
         2 => sights(Sighting::Committed(committed)),
         3 => sights(Sighting::Holds(Holding::Marked(last))),
-        4 => Command::WentOnWithout {
+        4 => Command::Node(NodeCommand::WentOnWithout {
             node,
             silent: [primary.node].into(),
-        },
-        5 => Command::Agrees { node },
+        }),
+        5 => Command::Node(NodeCommand::Agrees { node }),
         _ => start(replica, random),
     }
 }
@@ -88,7 +90,7 @@ fn start(mut replica: ReplicaId, random: &mut Random) -> Command {
             with_all: random.once_in(2),
         }
     });
-    Command::Start(Box::new(Start {
+    Command::Node(NodeCommand::Start(Box::new(Start {
         replica,
         starts: random.number(),
         earlier: vec![random.number()],
@@ -96,5 +98,5 @@ fn start(mut replica: ReplicaId, random: &mut Random) -> Command {
         lock: LockId(random.below(2).into()),
         terms: TERMS,
         renewal,
-    }))
+    })))
 }

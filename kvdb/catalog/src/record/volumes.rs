@@ -1,9 +1,8 @@
 //! The volumes' records, found by id or by name, and counted by node.
 
-use crate::record::VolumeRecord;
-use imbl::OrdMap;
+use super::volume::{Relocation, VolumeRecord};
+use imbl::{OrdMap, OrdSet};
 use isthmus_engine::{NodeId, VolumeId};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
@@ -16,6 +15,8 @@ pub struct Volumes {
     ids: OrdMap<String, VolumeId>,
     /// Never zero.
     replicas: BTreeMap<NodeId, usize>,
+    /// Those with a relocation: each commit looks at them.
+    moving: OrdSet<VolumeId>,
 }
 
 impl Volumes {
@@ -32,6 +33,11 @@ impl Volumes {
         self.replicas.get(&node).copied().unwrap_or_default()
     }
 
+    /// The planned moves that are under way.
+    pub fn relocations(&self) -> impl Iterator<Item = (VolumeId, Relocation)> {
+        (self.moving.iter()).filter_map(|id| Some((*id, self.records.get(id)?.relocation?)))
+    }
+
     /// Adds a volume, or replaces its record.
     pub fn insert(&mut self, id: VolumeId, record: VolumeRecord) {
         self.remove(&id);
@@ -39,12 +45,14 @@ impl Volumes {
         for node in &record.replicas {
             *self.replicas.entry(*node).or_default() += 1;
         }
+        self.moving.extend(record.relocation.map(|_| id));
         self.records.insert(id, record);
     }
 
     pub(crate) fn remove(&mut self, id: &VolumeId) -> Option<VolumeRecord> {
         let record = self.records.remove(id)?;
         self.ids.remove(&record.name);
+        self.moving.remove(id);
         self.replicas.retain(|node, count| {
             *count -= usize::from(record.replicas.contains(node));
             *count > 0
@@ -52,7 +60,7 @@ impl Volumes {
         Some(record)
     }
 
-    /// To change anything but a volume's name and the nodes of its replicas.
+    /// To change anything but a volume's name, its relocation and the nodes of its replicas.
     pub(crate) fn get_mut(&mut self, id: &VolumeId) -> Option<&mut VolumeRecord> {
         self.records.get_mut(id)
     }
@@ -68,13 +76,32 @@ impl Volumes {
         }
     }
 
-    /// Whether names and counts are what the records say.
+    /// Begins or ends a move. Returns the one before.
+    pub(crate) fn set_relocation(
+        &mut self,
+        id: VolumeId,
+        relocation: Option<Relocation>,
+    ) -> Option<Relocation> {
+        let record = self.records.get_mut(&id)?;
+        match relocation {
+            Some(_) => self.moving.insert(id),
+            None => self.moving.remove(&id),
+        };
+        std::mem::replace(&mut record.relocation, relocation)
+    }
+
+    /// Whether names, moves and counts are what the records say.
     pub(crate) fn is_indexed(&self) -> bool {
         let mut replicas = BTreeMap::new();
         for node in self.records.values().flat_map(|record| &record.replicas) {
             *replicas.entry(*node).or_default() += 1;
         }
+        let moving = self
+            .records
+            .iter()
+            .filter(|(_, it)| it.relocation.is_some());
         replicas == self.replicas
+            && moving.map(|(id, _)| id).eq(&self.moving)
             && self.ids.len() == self.records.len()
             && (self.records.iter()).all(|(id, record)| self.ids.get(&record.name) == Some(id))
     }
@@ -97,18 +124,12 @@ impl<'a> IntoIterator for &'a Volumes {
     }
 }
 
-impl Serialize for Volumes {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.records.serialize(to)
-    }
-}
-
-impl<'de> Deserialize<'de> for Volumes {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Volumes, D::Error> {
+impl FromIterator<(VolumeId, VolumeRecord)> for Volumes {
+    fn from_iter<I: IntoIterator<Item = (VolumeId, VolumeRecord)>>(records: I) -> Volumes {
         let mut volumes = Volumes::default();
-        for (id, record) in BTreeMap::deserialize(from)? {
+        for (id, record) in records {
             volumes.insert(id, record);
         }
-        Ok(volumes)
+        volumes
     }
 }

@@ -1,0 +1,225 @@
+//! Which function carries out which command.
+
+use super::Outcome;
+use super::domains::Manner;
+use crate::answer::Refusal;
+use crate::command::{ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, VolumeCommand};
+use crate::level::Level;
+use crate::record::Catalog;
+
+impl Catalog {
+    pub(super) fn on_cluster(
+        &mut self,
+        command: &ClusterCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        match command {
+            ClusterCommand::Form {
+                level,
+                cluster_name,
+                cluster_id,
+                domains,
+                nodes,
+            } => {
+                let outcome = self.form(cluster_name, *cluster_id, domains, nodes, at_ms)?;
+                if !matches!(outcome, Outcome::Unchanged(_)) {
+                    self.level = Level::FIRST.max(*level);
+                }
+                Ok(outcome)
+            }
+            ClusterCommand::RaiseLevel { to, reports } => self.raise_level(*to, reports),
+            ClusterCommand::ForceGeneration { id } => self.force_generation(*id),
+        }
+    }
+
+    pub(super) fn on_domain(
+        &mut self,
+        command: &DomainCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        match command {
+            DomainCommand::Deactivate {
+                domain,
+                answering,
+                accepted_loss,
+                name,
+            } => {
+                let name = name.as_deref();
+                let manner = Manner::Operator { name };
+                self.deactivate(*domain, answering, accepted_loss.as_ref(), manner, at_ms)
+            }
+            DomainCommand::FailOver { domain, answering } => {
+                self.deactivate(*domain, answering, None, Manner::Policy, at_ms)
+            }
+            DomainCommand::Activate { domain, name } => {
+                self.activate(*domain, name.as_deref(), at_ms)
+            }
+            DomainCommand::EndUpdate { update, end } => self.end_named_update(update, end, at_ms),
+            DomainCommand::Deactivated { domain, proof } => self.deactivated(*domain, proof, at_ms),
+            DomainCommand::Activated { domain } => self.activated(*domain, at_ms),
+            DomainCommand::UpdateFailed { domain, reason } => {
+                self.update_failed(*domain, reason, at_ms)
+            }
+            DomainCommand::NoteFailover { name, positions } => self.note_failover(name, positions),
+        }
+    }
+
+    pub(super) fn on_node(
+        &mut self,
+        command: &NodeCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        match command {
+            NodeCommand::Add {
+                node,
+                record,
+                is_diskless,
+            } => self.add_node(*node, record, *is_diskless),
+            NodeCommand::Started {
+                node,
+                incarnation,
+                starts,
+                boot,
+            } => {
+                self.check_version(*node, Level::FIRST)?;
+                self.node_started(*node, *incarnation, *starts, *boot, at_ms)
+            }
+            NodeCommand::StartedWith {
+                node,
+                incarnation,
+                starts,
+                boot,
+                terms,
+            } => {
+                self.check_version(*node, terms.newest)?;
+                let outcome =
+                    self.node_started(*node, *incarnation, *starts, Some(*boot), at_ms)?;
+                if matches!(outcome, Outcome::Changed(_)) {
+                    self.note_terms(*node, *terms);
+                }
+                Ok(outcome)
+            }
+            NodeCommand::Start(start) => self.start(start, at_ms),
+            NodeCommand::WentOnWithout { node, silent } => self.went_on_without(*node, silent),
+            NodeCommand::Agrees { node } => Ok(self.agrees(*node)),
+            NodeCommand::Fence { node } => self.fence_node(*node, at_ms),
+            NodeCommand::Remove { node } => self.remove_node(*node),
+        }
+    }
+
+    pub(super) fn on_volume(
+        &mut self,
+        command: &VolumeCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        match command {
+            VolumeCommand::Create {
+                name,
+                bytes,
+                block_bytes,
+                policy,
+                replicas_per_domain,
+            } => {
+                let per_domain = *replicas_per_domain;
+                self.create_volume(name, *bytes, *block_bytes, policy, per_domain, at_ms)
+            }
+            VolumeCommand::Expand { volume, bytes } => self.expand_volume(*volume, *bytes),
+            VolumeCommand::ChangePolicy {
+                volume,
+                on_peer_loss,
+                durability,
+                preferred_domain,
+            } => self.change_policy(*volume, *on_peer_loss, *durability, *preferred_domain),
+            VolumeCommand::Publish {
+                volume,
+                node,
+                read_only,
+            } => self.publish(*volume, *node, *read_only, at_ms),
+            VolumeCommand::Unpublish { volume, node, idle } => {
+                self.unpublish(*volume, *node, *idle)
+            }
+            VolumeCommand::Relocate { volume, to } => self.relocate(*volume, *to, at_ms),
+            VolumeCommand::EndRelocation { volume, to } => self.end_relocation(*volume, *to),
+            VolumeCommand::Mend { volume, from } => self.mend_volume(*volume, *from),
+            VolumeCommand::Delete { volume, idle } => self.delete_volume(*volume, *idle),
+        }
+    }
+
+    pub(super) fn on_replica(
+        &mut self,
+        command: &ReplicaCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        match command {
+            ReplicaCommand::Add { volume, node } => self.add_replica(*volume, *node, at_ms),
+            ReplicaCommand::Promote {
+                volume,
+                expected,
+                candidate,
+            } => self.promote(*volume, *expected, *candidate, at_ms),
+            ReplicaCommand::Opened {
+                volume,
+                epoch,
+                primary,
+            } => self.opened(*volume, *epoch, *primary),
+            ReplicaCommand::Shrink {
+                volume,
+                epoch,
+                primary,
+                leaving,
+                committed,
+            } => match *committed {
+                Some(at) => self.shrink_at((*volume, *epoch, *primary), leaving, at, at_ms),
+                None => self.shrink(*volume, *epoch, *primary, leaving, at_ms),
+            },
+            ReplicaCommand::BeginCopy {
+                volume,
+                epoch,
+                primary,
+                joining,
+            } => self.begin_copy(*volume, *epoch, *primary, *joining),
+            ReplicaCommand::Grow {
+                volume,
+                epoch,
+                primary,
+                joining,
+            } => self.grow(*volume, *epoch, *primary, *joining, at_ms),
+            ReplicaCommand::Renew {
+                volume,
+                epoch,
+                primary,
+            } => self.renew(*volume, *epoch, *primary),
+            ReplicaCommand::CaughtUp {
+                volume,
+                epoch,
+                primary,
+                replicas,
+            } => self.caught_up(*volume, *epoch, *primary, replicas),
+            ReplicaCommand::Release {
+                volume,
+                epoch,
+                primary,
+                committed,
+            } => match *committed {
+                Some(at) => self.release_at((*volume, *epoch, *primary), at),
+                None => self.release(*volume, *epoch, *primary),
+            },
+            ReplicaCommand::NoteMarks { replica, sightings } => {
+                self.note_marks(*replica, sightings, at_ms)
+            }
+            ReplicaCommand::NoteOverwritten {
+                volume,
+                node,
+                writes,
+                acknowledged_writes,
+                bytes,
+            } => self.note_overwritten(*volume, *node, *writes, *acknowledged_writes, *bytes),
+            ReplicaCommand::Name { volume, replica } => self.name_replica(*volume, *replica, at_ms),
+            ReplicaCommand::Remove {
+                volume,
+                node,
+                answering,
+            } => self.remove_replica(*volume, *node, answering, at_ms),
+        }
+    }
+}

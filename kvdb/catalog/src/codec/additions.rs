@@ -1,0 +1,75 @@
+//! What follows the released form of a catalog once the level has risen.
+
+use super::released::column;
+use crate::level::Level;
+use crate::record::{Catalog, Holdings, LockId, Mark, Rollback};
+use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A new field of a record gets its table at the end, and a new schema.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Additions {
+    // Schema 7.
+    level: Level,
+    leases: BTreeMap<NodeId, u32>,
+    // Schema 8.
+    marks: BTreeMap<VolumeId, Mark>,
+    promotions: BTreeMap<VolumeId, Epoch>,
+    locks: BTreeMap<NodeId, LockId>,
+    rollbacks: BTreeMap<NodeId, Rollback>,
+    stranded: BTreeMap<VolumeId, Holdings>,
+    unconfirmed: BTreeMap<NodeId, BTreeSet<NodeId>>,
+    doubted_failovers: BTreeMap<String, BTreeSet<NodeId>>,
+    rulings: BTreeMap<VolumeId, (ReplicaId, u64)>,
+}
+
+impl Additions {
+    pub(super) fn of(catalog: &Catalog) -> Additions {
+        let (nodes, volumes) = (&catalog.nodes, &catalog.volumes);
+        Additions {
+            level: catalog.level,
+            leases: column(nodes, |it| it.lease_ms),
+            marks: column(volumes, |it| it.mark),
+            promotions: column(volumes, |it| it.promotion),
+            locks: column(nodes, |it| it.lock),
+            rollbacks: column(nodes, |it| it.rollback.clone()),
+            stranded: column(volumes, |it| it.stranded.clone()),
+            unconfirmed: column(nodes, |it| {
+                (!it.went_on_without.is_empty()).then(|| it.went_on_without.clone())
+            }),
+            doubted_failovers: (catalog.failovers.iter())
+                .filter_map(|it| Some((it.name.clone(), it.doubted.clone()?)))
+                .collect(),
+            rulings: column(volumes, |it| it.ruling),
+        }
+    }
+
+    pub(super) fn add_to(mut self, catalog: &mut Catalog) {
+        catalog.level = self.level;
+        for (id, node) in &mut catalog.nodes {
+            node.lease_ms = self.leases.remove(id);
+            node.lock = self.locks.remove(id);
+            node.rollback = self.rollbacks.remove(id);
+            node.went_on_without = self.unconfirmed.remove(id).unwrap_or_default();
+        }
+        for id in catalog.volumes.keys().copied().collect::<Vec<_>>() {
+            if let Some(volume) = catalog.volumes.get_mut(&id) {
+                volume.mark = self.marks.remove(&id);
+                volume.promotion = self.promotions.remove(&id);
+                volume.stranded = self.stranded.remove(&id);
+                volume.ruling = self.rulings.remove(&id);
+            }
+        }
+        for report in catalog.failovers.iter_mut() {
+            report.doubted = self.doubted_failovers.get(&report.name).cloned();
+        }
+    }
+}
+
+impl Catalog {
+    /// Whether the schema of its level has a place for all that it holds.
+    pub(crate) fn fits_its_level(&self) -> bool {
+        self.level != Level::FIRST || Additions::of(self) == Additions::default()
+    }
+}

@@ -1,0 +1,204 @@
+//! The forms in which commands are stored and sent: a number, then the fields.
+//!
+//! A form's number is its place in the table, so new ones go last and none changes. A command is written in the first form that holds
+//! it. So whatever the released version knows is written as it reads it, and the form tells the level that a command needs.
+
+use crate::command::Command::{self, Cluster, Domain, Node, Replica, Volume};
+use crate::command::{
+    ClusterCommand as C, DomainCommand as D, Newest, NodeCommand as N, ReplicaCommand as R,
+    Sighting, Start, UpdateEnd, VolumeCommand as V,
+};
+use crate::level::{Level, NodeReport, NodeTerms};
+use crate::record::{
+    BootId, Committed, DomainRecord, Durability, NodeEntry, OnPeerLoss, VolumePolicy,
+};
+use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Command {
+    /// The first level at which the command is known.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        Form::of(self.clone()).level()
+    }
+}
+
+impl Serialize for Command {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Form::of(self.clone()).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Command {
+    fn deserialize<From: Deserializer<'de>>(from: From) -> Result<Command, From::Error> {
+        Form::deserialize(from).map(Form::command)
+    }
+}
+
+/// Makes `Form` from a table. `= [command]` is read and written, so the two can't disagree; `=> command` is read only, and written by
+/// the arms at the top. The compiler finds a command that has no form.
+macro_rules! forms {
+    (
+        { $($arms:tt)* }
+        $(level $level:literal {
+            $($form:ident($($field:ident: $type:ty),*) $(= [$($both:tt)*])? $(=> $read:expr)?;)*
+        })*
+    ) => {
+        #[derive(Serialize, Deserialize)]
+        enum Form {
+            $($($form($($type),*),)*)*
+        }
+
+        impl Form {
+            fn of(command: Command) -> Form {
+                forms!(@write command { $($arms)* } $($([$($($both)*)?] Form::$form($($field),*);)*)*)
+            }
+
+            fn command(self) -> Command {
+                match self {
+                    $($(Form::$form($($field),*) => $($($both)*)? $($read)?,)*)*
+                }
+            }
+
+            fn level(&self) -> Level {
+                match self {
+                    $($(Form::$form(..))|* => Level($level),)*
+                }
+            }
+        }
+    };
+    (@write $command:ident { $($arms:tt)* } $([$($pattern:pat)?] $form:expr;)*) => {
+        match $command {
+            $($arms)*
+            $($($pattern => $form,)?)*
+        }
+    };
+}
+
+forms! {
+    {
+        Domain(D::Deactivate { domain, answering, name, accepted_loss: None })
+            => deactivation(name, domain, answering, false),
+        Domain(D::Deactivate { domain, answering, name, accepted_loss: Some(newest) }) if newest.is_empty()
+            => deactivation(name, domain, answering, true),
+    }
+    level 1 {
+        Found(cluster_name: String, cluster_id: u64, domains: Vec<(DomainId, DomainRecord)>, nodes: Vec<(NodeId, NodeEntry)>)
+            = [Cluster(C::Form { cluster_name, cluster_id, domains, nodes, level: Level::FIRST })];
+        NodeStarted(node: NodeId, incarnation: Incarnation, starts: u64)
+            = [Node(N::Started { node, incarnation, starts, boot: None })];
+        CreateVolume(name: String, bytes: u64, block_bytes: u32, policy: VolumePolicy)
+            = [Volume(V::Create { name, bytes, block_bytes, policy, replicas_per_domain: 1 })];
+        DeleteVolume(volume: VolumeId)
+            = [Volume(V::Delete { volume, idle: None })];
+        Promote(volume: VolumeId, expected: Epoch, candidate: ReplicaId)
+            = [Replica(R::Promote { volume, expected, candidate })];
+        Opened(volume: VolumeId, epoch: Epoch, primary: ReplicaId)
+            = [Replica(R::Opened { volume, epoch, primary })];
+        Shrink(volume: VolumeId, epoch: Epoch, primary: ReplicaId, leaving: BTreeSet<ReplicaId>)
+            = [Replica(R::Shrink { volume, epoch, primary, leaving, committed: None })];
+        BeginCopy(volume: VolumeId, epoch: Epoch, primary: ReplicaId, joining: ReplicaId)
+            = [Replica(R::BeginCopy { volume, epoch, primary, joining })];
+        Grow(volume: VolumeId, epoch: Epoch, primary: ReplicaId, joining: ReplicaId)
+            = [Replica(R::Grow { volume, epoch, primary, joining })];
+        Renew(volume: VolumeId, epoch: Epoch, primary: ReplicaId)
+            = [Replica(R::Renew { volume, epoch, primary })];
+        Release(volume: VolumeId, epoch: Epoch, primary: ReplicaId)
+            = [Replica(R::Release { volume, epoch, primary, committed: None })];
+        Deactivate(domain: DomainId, answering: BTreeSet<NodeId>, accept_data_loss: bool)
+            => Domain(D::Deactivate { domain, answering, name: None, accepted_loss: accept_data_loss.then(Newest::new) });
+        Deactivated(domain: DomainId, proof: String)
+            = [Domain(D::Deactivated { domain, proof })];
+        Activate(domain: DomainId)
+            = [Domain(D::Activate { domain, name: None })];
+        Activated(domain: DomainId)
+            = [Domain(D::Activated { domain })];
+        UpdateFailed(domain: DomainId, reason: String)
+            = [Domain(D::UpdateFailed { domain, reason })];
+        Nothing() = [Command::Nothing];
+        NodeStartedIn(node: NodeId, incarnation: Incarnation, starts: u64, boot: BootId)
+            = [Node(N::Started { node, incarnation, starts, boot: Some(boot) })];
+        CaughtUp(volume: VolumeId, epoch: Epoch, primary: ReplicaId, replicas: BTreeSet<ReplicaId>)
+            = [Replica(R::CaughtUp { volume, epoch, primary, replicas })];
+        ExpandVolume(volume: VolumeId, bytes: u64)
+            = [Volume(V::Expand { volume, bytes })];
+        ChangePolicy(volume: VolumeId, on_peer_loss: Option<OnPeerLoss>, durability: Option<Durability>, preferred_domain: Option<Option<DomainId>>)
+            = [Volume(V::ChangePolicy { volume, on_peer_loss, durability, preferred_domain })];
+        Publish(volume: VolumeId, node: NodeId, read_only: bool)
+            = [Volume(V::Publish { volume, node, read_only })];
+        Unpublish(volume: VolumeId, node: NodeId, idle: bool)
+            = [Volume(V::Unpublish { volume, node, idle })];
+        Relocate(volume: VolumeId, to: NodeId)
+            = [Volume(V::Relocate { volume, to })];
+        EndRelocation(volume: VolumeId, to: NodeId)
+            = [Volume(V::EndRelocation { volume, to })];
+        FailOver(domain: DomainId, answering: BTreeSet<NodeId>)
+            = [Domain(D::FailOver { domain, answering })];
+        NoteFailover(name: String, positions: Vec<(VolumeId, u64)>)
+            = [Domain(D::NoteFailover { name, positions })];
+        ForceGeneration(id: u64)
+            = [Cluster(C::ForceGeneration { id })];
+        NameReplica(volume: VolumeId, replica: ReplicaId)
+            = [Replica(R::Name { volume, replica })];
+        AddDiskless(node: NodeId, record: Box<NodeEntry>)
+            = [Node(N::Add { node, record, is_diskless: true })];
+        CreateVolumeWith(name: String, bytes: u64, block_bytes: u32, policy: VolumePolicy, replicas_per_domain: u8)
+            = [Volume(V::Create { name, bytes, block_bytes, policy, replicas_per_domain })];
+        AddReplica(volume: VolumeId, node: NodeId)
+            = [Replica(R::Add { volume, node })];
+        RemoveReplica(volume: VolumeId, node: NodeId, answering: BTreeSet<NodeId>)
+            = [Replica(R::Remove { volume, node, answering })];
+        AddNode(node: NodeId, record: Box<NodeEntry>)
+            = [Node(N::Add { node, record, is_diskless: false })];
+        RemoveNode(node: NodeId)
+            = [Node(N::Remove { node })];
+        FenceNode(node: NodeId)
+            = [Node(N::Fence { node })];
+        ActivateAs(name: String, domain: DomainId)
+            = [Domain(D::Activate { name: Some(name), domain })];
+        DeactivateAs(name: String, domain: DomainId, answering: BTreeSet<NodeId>, accept_data_loss: bool)
+            => Domain(D::Deactivate { domain, answering, name: Some(name), accepted_loss: accept_data_loss.then(Newest::new) });
+        NoteOverwritten(volume: VolumeId, node: NodeId, writes: u64, acknowledged_writes: u64, bytes: Option<u64>)
+            = [Replica(R::NoteOverwritten { volume, node, writes, acknowledged_writes, bytes })];
+        DeactivateKeeping(name: Option<String>, domain: DomainId, answering: BTreeSet<NodeId>, newest: BTreeMap<VolumeId, NodeId>)
+            = [Domain(D::Deactivate { domain, answering, name, accepted_loss: Some(newest) })];
+        EndUpdate(update: String, end: UpdateEnd)
+            = [Domain(D::EndUpdate { update, end })];
+        DeleteIdleVolume(volume: VolumeId, epoch: Epoch)
+            = [Volume(V::Delete { volume, idle: Some(epoch) })];
+    }
+    level 2 {
+        RaiseLevel(to: Level, reports: BTreeMap<NodeId, NodeReport>)
+            = [Cluster(C::RaiseLevel { to, reports })];
+        NodeStartedWith(node: NodeId, incarnation: Incarnation, starts: u64, boot: BootId, terms: NodeTerms)
+            = [Node(N::StartedWith { node, incarnation, starts, boot, terms })];
+        FoundAt(level: Level, cluster_name: String, cluster_id: u64, domains: Vec<(DomainId, DomainRecord)>, nodes: Vec<(NodeId, NodeEntry)>)
+            = [Cluster(C::Form { level, cluster_name, cluster_id, domains, nodes })];
+        Start(start: Box<Start>) = [Node(N::Start(start))];
+        ShrinkAt(volume: VolumeId, epoch: Epoch, primary: ReplicaId, leaving: BTreeSet<ReplicaId>, committed: Committed)
+            = [Replica(R::Shrink { volume, epoch, primary, leaving, committed: Some(committed) })];
+        ReleaseAt(volume: VolumeId, epoch: Epoch, primary: ReplicaId, committed: Committed)
+            = [Replica(R::Release { volume, epoch, primary, committed: Some(committed) })];
+        NoteMarks(replica: ReplicaId, sightings: Vec<(VolumeId, Epoch, Sighting)>)
+            = [Replica(R::NoteMarks { replica, sightings })];
+        WentOnWithout(node: NodeId, silent: BTreeSet<NodeId>)
+            = [Node(N::WentOnWithout { node, silent })];
+        Agrees(node: NodeId)
+            = [Node(N::Agrees { node })];
+        MendVolume(volume: VolumeId, from: NodeId)
+            = [Volume(V::Mend { volume, from })];
+    }
+}
+
+fn deactivation(
+    name: Option<String>,
+    domain: DomainId,
+    answering: BTreeSet<NodeId>,
+    accept_data_loss: bool,
+) -> Form {
+    match name {
+        None => Form::Deactivate(domain, answering, accept_data_loss),
+        Some(name) => Form::DeactivateAs(name, domain, answering, accept_data_loss),
+    }
+}

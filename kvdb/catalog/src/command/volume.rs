@@ -1,0 +1,93 @@
+//! Commands about a volume: what it is, and where it is used.
+
+use crate::record::{Durability, OnPeerLoss, VolumePolicy};
+use isthmus_engine::{DomainId, Epoch, NodeId, VolumeId};
+
+/// What may be done with a volume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VolumeCommand {
+    /// Makes a thin volume, with its replicas where [`crate::Catalog::place`] puts them. All are empty, and so in sync.
+    Create {
+        /// Its name: 1 to 63 of `a-z 0-9 . _ -`, beginning with a letter or digit.
+        name: String,
+        /// Its size in bytes: more than 0, a multiple of 4096, at most `Catalog::VOLUME_BYTES_MAX`.
+        bytes: u64,
+        /// 512 or 4096.
+        block_bytes: u32,
+        /// What its operator chose.
+        policy: VolumePolicy,
+        /// 1 to `Catalog::REPLICAS_PER_DOMAIN_MAX`, each on a node of its own.
+        replicas_per_domain: u8,
+    },
+    /// Makes a volume larger, on all replicas, also on those that are away: each takes the new size when it hears of it.
+    Expand {
+        /// Which volume.
+        volume: VolumeId,
+        /// Its size in bytes from now on: as in `Create`, and not less than now.
+        bytes: u64,
+    },
+    /// Changes what an operator chose for a volume, where something is given. `Flush` can't be taken back: what was acknowledged under it
+    /// may be in a kernel's memory still.
+    ChangePolicy {
+        /// Which volume.
+        volume: VolumeId,
+        /// What happens when a replica is lost.
+        on_peer_loss: Option<OnPeerLoss>,
+        /// What an acknowledgement means.
+        durability: Option<Durability>,
+        /// The domain that should go on when only the link between the sites is cut: given, and perhaps none.
+        preferred_domain: Option<Option<DomainId>>,
+    },
+    /// An orchestrator will use the volume on this node: clients come there only. Refused while it is published to another node, unless
+    /// that one's domain is inactive (which is proven), or another node is primary already. The node is in an
+    /// active data domain; where it holds no replica, it forwards its clients.
+    Publish {
+        /// Which volume.
+        volume: VolumeId,
+        /// Where.
+        node: NodeId,
+        /// Whether it only reads there.
+        read_only: bool,
+    },
+    /// The orchestrator uses the volume there no more. Refused while that node may still serve a client: it is primary and not said to be
+    /// idle, or its domain is being deactivated. For a node without a replica: while there is a primary that is not said to be idle. Not published
+    /// there: fine.
+    Unpublish {
+        /// Which volume.
+        volume: VolumeId,
+        /// Where.
+        node: NodeId,
+        /// The node says that it has no client of the volume (it may be primary to bring another replica back); of a node without a
+        /// replica, the volume's primary says so.
+        idle: bool,
+    },
+    /// Moves the primary of a volume to a node whose replica is in sync, in an active domain. Refused for a volume that is published to
+    /// another node with a replica.
+    Relocate {
+        /// Which volume.
+        volume: VolumeId,
+        /// Where to.
+        to: NodeId,
+    },
+    /// A move is over: a client has come, or nobody came in time.
+    EndRelocation {
+        /// Which volume.
+        volume: VolumeId,
+        /// Where it was moved to.
+        to: NodeId,
+    },
+    /// An operator's word: where the replicas of a volume are known to differ now, the one on this node is right. It is in sync. Needs level 2.
+    Mend {
+        /// Which volume.
+        volume: VolumeId,
+        /// Whose replica is right.
+        from: NodeId,
+    },
+    /// Deletes a volume that has no primary, or an idle one.
+    Delete {
+        /// Which.
+        volume: VolumeId,
+        /// The epoch of a primary that says that it has no client: it only brings another replica back.
+        idle: Option<Epoch>,
+    },
+}

@@ -1,0 +1,43 @@
+//! What tells a replica that is current from one that went back in time (I13, decision 34).
+
+use isthmus_engine::{Epoch, Position, ReplicaId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What every member of a volume's last opened set holds at least.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    /// From this epoch on no loss was accepted, and no store of another past came: each holds whatever any replica has committed since.
+    pub unbroken_since: Epoch,
+    /// An epoch that each has taken durably.
+    pub epoch: Epoch,
+    /// Records that each holds durably.
+    pub committed: Committed,
+    /// Whether the primary released the volume there: nothing later was acknowledged.
+    pub is_final: bool,
+    /// Members that have left since the volume was opened, because they were restored together with all nodes.
+    pub restored_with_all: u8,
+}
+
+/// How far a volume's records are committed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Committed {
+    /// The last of them.
+    pub last: Position,
+    /// Their running digest, where it is known: where it begins, and its value.
+    pub digest: Option<(Position, u64)>,
+}
+
+/// What a replica of a stranded volume holds. The more, the greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Holding {
+    /// Nothing that could be served.
+    Nothing,
+    /// The volume as it was at this record, before the mark.
+    Older(Position),
+    /// All that the mark names, and records up to this one.
+    Marked(Position),
+}
+
+/// What each replica of a stranded volume has said that it holds.
+pub type Holdings = BTreeMap<ReplicaId, Holding>;

@@ -1,0 +1,130 @@
+//! A volume: what was chosen for it, who serves it, and where it is used.
+
+use super::replica::{Holdings, Mark};
+use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A volume and its replicated configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VolumeRecord {
+    /// For people, flags and NBD export names, unique.
+    pub name: String,
+    /// Its size in bytes: a multiple of 4096.
+    pub bytes: u64,
+    /// Its logical block size in bytes: 512 or 4096.
+    pub block_bytes: u32,
+    /// When it was made, in ms of wall-clock time since 1970.
+    pub created_ms: u64,
+    /// What its operator chose.
+    pub policy: VolumePolicy,
+    /// The configuration number; rises with every change of `primary` or `in_sync`.
+    pub epoch: Epoch,
+    /// Who orders and serves I/O now; none while nobody is attached.
+    pub primary: Option<ReplicaId>,
+    /// Whether `in_sync` is the set that counts, because its primary has reconciled it and committed that (I3). Only then
+    /// may the primary serve. Cleared by a promotion; shrink, growth, release and loss of the primary keep it. While it
+    /// is set, `opened_set` equals `in_sync`.
+    pub opened: bool,
+    /// The replicas known to hold every acknowledged write. Never empty; holds `primary`; a part of `opened_set`.
+    pub in_sync: BTreeSet<ReplicaId>,
+    /// The set of the last opened epoch: where a promotion that never opened may go back to (I3).
+    pub opened_set: BTreeSet<ReplicaId>,
+    /// The set of the last primary that opened the volume, i.e. whose grants the next one has to see out: a replica in it that has taken a
+    /// higher epoch has promised nothing to that primary any more, and without that promise it serves nothing.
+    pub granted_set: BTreeSet<ReplicaId>,
+    /// The replicas that hold the volume whole, as it is or as it once was: those in the set, and those that have left an opened one and
+    /// have not begun to copy since. Only these can serve where the operator accepts a loss: a replica half way through a copy holds a
+    /// mixture that never was.
+    pub complete: BTreeSet<ReplicaId>,
+    /// How the last primary's rights ended.
+    pub handover: Handover,
+    /// Whether a primary has ever opened the volume. While none has, every replica is empty, and so whole.
+    pub served: bool,
+    /// The nodes that hold a replica.
+    pub replicas: BTreeSet<NodeId>,
+    /// Since when a domain that holds replicas has none in the in-sync set, in ms of wall-clock time; none while each has one.
+    pub unprotected_since_ms: Option<u64>,
+    /// With [`Durability::Flush`]: the members of `opened_set` that lost power since they last held everything acknowledged. They are not
+    /// promoted while another member may have kept it.
+    pub rebooted: BTreeSet<ReplicaId>,
+    /// The set does not count: a generation was forced, whose survivor may have missed its last changes, or the volume is stranded. Nobody
+    /// is promoted until a replica is named.
+    pub is_set_void: bool,
+    /// The node on which an orchestrator uses it.
+    pub published: Option<Publication>,
+    /// A planned move of its primary that is under way.
+    pub relocation: Option<Relocation>,
+    /// What every member of `opened_set` holds at least. This and the following are empty at the first level.
+    pub mark: Option<Mark>,
+    /// The epoch of a promotion that has not opened yet.
+    pub promotion: Option<Epoch>,
+    /// Set when its last member went back in time.
+    pub stranded: Option<Holdings>,
+    /// The replica that an operator last named as right where replicas differ, and the revision before that word.
+    pub ruling: Option<(ReplicaId, u64)>,
+}
+
+/// What an operator chose for a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumePolicy {
+    /// What happens when a replica is lost.
+    pub on_peer_loss: OnPeerLoss,
+    /// What an acknowledgement means.
+    pub durability: Durability,
+    /// The domain that should go on when only the link between the sites is cut.
+    pub preferred_domain: Option<DomainId>,
+}
+
+/// What a volume does when a replica of its set is lost.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnPeerLoss {
+    /// Go on with the others after a committed shrink.
+    #[default]
+    Degrade,
+    /// Hold I/O until the peer is back or its domain is deactivated.
+    Suspend,
+}
+
+/// What an acknowledgement means.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Durability {
+    /// On stable storage at every member.
+    #[default]
+    Acknowledged,
+    /// Held by every member's kernel; FLUSH and FUA make it durable.
+    Flush,
+}
+
+/// How the last primary's rights ended, which says how long the next one has to wait.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Handover {
+    /// It gave them back itself, or its process is known to be gone: no wait.
+    #[default]
+    Released,
+    /// It was taken away: every grant of lower epochs must run out first.
+    Taken,
+}
+
+/// A node has a volume in use: clients come there only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publication {
+    /// The node.
+    pub node: NodeId,
+    /// Whether it only reads.
+    pub read_only: bool,
+    /// Since when, in ms of wall-clock time since 1970.
+    pub since_ms: u64,
+}
+
+/// A volume's primary is being moved to a node: the old one sends its clients away and releases the volume, the new one is promoted and
+/// waits for clients. Ends when a client has come there, or by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Relocation {
+    /// Where to.
+    pub to: NodeId,
+    /// When it was asked for, in ms of wall-clock time since 1970.
+    pub since_ms: u64,
+}
