@@ -80,7 +80,7 @@ impl Client {
         }
         if let Some(wrong) = addresses.iter().find(|text| !text.starts_with("http://")) {
             return Err(format!(
-                "--api: '{wrong}' is no address: write http://HOST:PORT"
+                "--api: '{wrong}' is not an address: use http://HOST:PORT"
             ));
         }
         Ok(Client {

@@ -71,8 +71,8 @@ impl SeenKind {
             SeenKind::NodeBack => format!("node {subject} is back"),
             SeenKind::IoFrozen => format!("I/O of volume {subject} froze"),
             SeenKind::IoThawed => format!("I/O of volume {subject} thawed"),
-            SeenKind::IoGivenUp => format!("frozen I/O of volume {subject} was given up"),
-            SeenKind::Other => format!("{subject}: an event that only a later version knows"),
+            SeenKind::IoGivenUp => format!("frozen I/O of volume {subject} was aborted"),
+            SeenKind::Other => format!("{subject}: unknown event from a newer version"),
         }
     }
 }

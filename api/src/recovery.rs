@@ -72,9 +72,9 @@ impl KvdbSnapshot {
                 _ => None,
             })
             .collect();
-        let bytes = bytes.ok_or("its catalog is no hex text")?;
+        let bytes = bytes.ok_or("its catalog is not valid hex")?;
         if crc32fast::hash(&bytes) != self.crc32 {
-            return Err("it is damaged: the checksum of its catalog differs".to_owned());
+            return Err("it is damaged: its catalog's checksum does not match".to_owned());
         }
         Ok(bytes)
     }

@@ -12,7 +12,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
     let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     if !is_digits(whole) || !is_digits(fraction) {
         return Err(format!(
-            "'{text}' is no size: write a number with a unit, e.g. 10GiB, 1.5TiB or 4096"
+            "'{text}' is not a size: use a number with a unit, e.g. 10GiB, 1.5TiB or 4096"
         ));
     }
     let shift = match unit.trim().to_ascii_lowercase().as_str() {
@@ -23,7 +23,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
         "t" | "ti" | "tib" => 40,
         "kb" | "mb" | "gb" | "tb" => {
             return Err(format!(
-                "the unit of '{text}' may mean two things: write KiB, MiB, GiB or TiB (powers of 1024)"
+                "the unit of '{text}' is ambiguous: use KiB, MiB, GiB or TiB (powers of 1024)"
             ));
         }
         _ => {
@@ -33,7 +33,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
         }
     };
     let part = fraction_bytes(fraction, 1 << shift).ok_or_else(|| {
-        format!("'{text}' is no whole number of bytes: write a whole number of a smaller unit, e.g. 1100MiB")
+        format!("'{text}' is not a whole number of bytes: use a smaller unit, e.g. 1100MiB")
     })?;
     whole
         .parse::<u64>()
@@ -41,7 +41,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
         .and_then(|count| count.checked_mul(1 << shift)?.checked_add(part))
         .filter(|bytes| *bytes > 0)
         .ok_or_else(|| {
-            format!("'{text}' is out of range: a size is more than 0 and less than 16 EiB")
+            format!("'{text}' is out of range: a size must be more than 0 and less than 16 EiB")
         })
 }
 
@@ -88,17 +88,17 @@ mod tests {
     #[test]
     fn what_is_no_size_is_refused_with_a_reason() {
         for (text, word) in [
-            ("", "no size"),
-            ("GiB", "no size"),
-            ("-1", "no size"),
-            ("1,5G", "no size"),
-            ("1.G", "no size"),
-            ("1.2.3G", "no size"),
-            ("1.1G", "no whole number of bytes"),
-            ("1.5", "no whole number of bytes"),
+            ("", "not a size"),
+            ("GiB", "not a size"),
+            ("-1", "not a size"),
+            ("1,5G", "not a size"),
+            ("1.G", "not a size"),
+            ("1.2.3G", "not a size"),
+            ("1.1G", "not a whole number of bytes"),
+            ("1.5", "not a whole number of bytes"),
             ("0.0G", "out of range"),
             ("1X", "unknown unit"),
-            ("10GB", "two things"),
+            ("10GB", "ambiguous"),
             ("0", "out of range"),
             ("99999999999999999999", "out of range"),
             ("16777216T", "out of range"),

@@ -67,11 +67,11 @@ impl Controller for Moves {
                 seen.goal_heard = view.now;
             }
             let why = if goal.is_some_and(|goal| goal.welcomed) {
-                "a client has come"
+                "a client has connected"
             } else if view.now.since(seen.goal_heard) >= GOAL_SILENCE_MAX {
-                "its goal does not answer, or can't serve it"
+                "its target does not answer or can't serve it"
             } else if view.now.since(seen.since) >= self.time_max {
-                "no client came in time"
+                "no client connected in time"
             } else {
                 continue;
             };

@@ -116,7 +116,8 @@ impl Sites {
                 }
                 Ok(plan) => {
                     let text = format!(
-                        "{} volumes would be left without an in-sync replica that answers and can serve",
+                        "{} volumes would be left without an in-sync replica that is reachable \
+                         and can serve",
                         plan.lost.len()
                     );
                     self.keep(catalog, id, text, findings);

@@ -33,10 +33,10 @@ pub struct Arguments {
     /// Admin API addresses of the cluster's nodes, tried in this order until one answers.
     #[arg(long, global = true, env = "ISTHMUS_API", default_value = API_DEFAULT, value_delimiter = ',', value_name = "URL")]
     pub api: Vec<String>,
-    /// How to print the answer
+    /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t)]
     pub output: Format,
-    /// Ignored: storkctl's manuals type it, and nothing here has a namespace
+    /// Ignored; accepted for compatibility with storkctl
     #[arg(
         short = 'n',
         long = "namespace",
@@ -53,12 +53,12 @@ pub struct Arguments {
 /// How to print.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people
+    /// Human-readable text
     #[default]
     Table,
     /// JSON, as the admin API describes it
     Json,
-    /// The same as YAML
+    /// The same data in YAML
     Yaml,
 }
 
@@ -77,7 +77,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Activate,
     },
-    /// Make a cluster domain serve nothing: the switch for a failover
+    /// Stop a cluster domain from serving, to fail over to the other site
     Deactivate {
         /// What to deactivate.
         #[command(subcommand)]
@@ -95,13 +95,13 @@ pub enum Command {
         #[command(subcommand)]
         what: Describe,
     },
-    /// Let a node hold a replica of a volume, too: a second one in a site, or one that replaces another
+    /// Add a replica of a volume: an extra one in a site, or a replacement
     Add {
         /// What to add.
         #[command(subcommand)]
         what: Add,
     },
-    /// Take a replica of a volume, or a node, out of the cluster
+    /// Remove a replica or a node from the cluster
     Remove {
         /// What to remove.
         #[command(subcommand)]
@@ -113,86 +113,87 @@ pub enum Command {
         #[command(subcommand)]
         what: Delete,
     },
-    /// Make a volume larger, on both sites in one step, while it is in use
+    /// Grow a volume at both sites in one step, even while it is in use
     Expand {
         /// What to expand.
         #[command(subcommand)]
         what: Expand,
     },
-    /// Say which replica is right, where the scrub has found that they differ
+    /// Choose the correct replica after the scrub has found differences
     Mend {
         /// What to mend.
         #[command(subcommand)]
         what: Mend,
     },
-    /// Change what was chosen for a volume
+    /// Change a volume's settings
     Set {
         /// What to change.
         #[command(subcommand)]
         what: Set,
     },
-    /// Move primaries to another site by plan: without data loss, and with a pause of some milliseconds
+    /// Move primaries to another site, with no data loss and a pause of milliseconds
     Relocate {
         /// What to move.
         #[command(subcommand)]
         what: Move,
     },
-    /// Say that an orchestrator uses a volume on a node: clients are let in there only
+    /// Publish a volume to a node for an orchestrator: clients can connect only there
     Publish {
         /// What to publish.
         #[command(subcommand)]
         what: Publish,
     },
-    /// Say that an orchestrator uses a volume on a node no more
+    /// Release a volume from the node it was published to
     Unpublish {
         /// What to unpublish.
         #[command(subcommand)]
         what: Unpublish,
     },
-    /// What a failover meant for each volume: who was in sync, and whether anything was lost
+    /// Show a failover's outcome for each volume: which replicas were in sync, and whether anything
+    /// was lost
     Report {
         /// What to report.
         #[command(subcommand)]
         what: Report,
     },
-    /// kvdb, which agrees on who may serve: saving it, and going on where it has lost its majority for good
+    /// Inspect, back up or recover kvdb, which decides which nodes may serve
     Kvdb {
         /// What to do.
         #[command(subcommand)]
         what: Kvdb,
     },
-    /// Name the replica of a volume that counts, where nobody else can say it
+    /// Choose which replica to keep after a forced recovery
     Recover {
         /// What to recover.
         #[command(subcommand)]
         what: Recover,
     },
-    /// Say that a node is off for good or until it is started again, where nothing but an operator's word can prove it
+    /// Mark an unreachable node as off until its next start
     Fence {
         /// What is off.
         #[command(subcommand)]
         what: Fence,
     },
-    /// Change the cluster to a new version, node by node
+    /// Upgrade the cluster to a new version, node by node
     Upgrade {
         /// What to do about it.
         #[command(subcommand)]
         what: Upgrade,
     },
-    /// The cluster at one glance: would any data be lost if a site failed now?
+    /// Show the cluster at a glance: would any data be lost if a site failed now?
     #[command(after_help = "Examples:\n  domain-ctl status\n  domain-ctl status --watch")]
     Status {
-        /// Show it again every second, until interrupted
+        /// Refresh every second until interrupted
         #[arg(short, long)]
         watch: bool,
     },
-    /// Why a volume or a cluster domain is in its state, which rule holds it, and what would change it
+    /// Explain why a volume or cluster domain is in its state, and what would change it
     Explain {
         /// What to explain.
         #[command(subcommand)]
         what: Explain,
     },
-    /// Write what a shell needs to complete this program's command lines
+    /// Print a shell completion script
     #[command(
         after_help = "Example:\n  domain-ctl completion bash > /etc/bash_completion.d/domain-ctl"
     )]
@@ -201,14 +202,14 @@ pub enum Command {
         #[arg(value_enum)]
         shell: isthmus_manual::Shell,
     },
-    /// Write the manual page of this program, or of one of its commands, in roff
+    /// Print the manual page for this program or one of its commands, in roff
     #[command(
         after_help = "Examples:\n  domain-ctl manual deactivate clusterdomain | man -l -\n  domain-ctl manual --all /usr/share/man/man1"
     )]
     Manual {
-        /// The words of a command
+        /// The command whose page to print
         command: Vec<String>,
-        /// Write all pages into this folder, which is made where it is missing
+        /// Write all pages to this directory, creating it if needed
         #[arg(long, value_name = "FOLDER", conflicts_with = "command")]
         all: Option<PathBuf>,
     },
@@ -249,7 +250,7 @@ pub struct Wanted {
     /// Which.
     #[command(flatten)]
     pub selection: Selection,
-    /// Go on with each that changes, one a line, until interrupted
+    /// Keep printing changes, one per line, until interrupted
     #[arg(short, long)]
     pub watch: bool,
 }
@@ -273,7 +274,7 @@ pub enum Get {
         after_help = "Examples:\n  domain-ctl get clusterdomainupdate\n  domain-ctl get cdu site-a-deactivate-17 -o yaml"
     )]
     ClusterDomainUpdate(Wanted),
-    /// Cluster domains one a line, the witness too
+    /// Cluster domains, one per line, including the witness
     #[command(name = "clusterdomains", visible_aliases = ["cd", "domains"], aliases = ["clusterdomain", "domain"])]
     #[command(
         after_help = "Examples:\n  domain-ctl get clusterdomains\n  domain-ctl get clusterdomains --watch"
@@ -288,7 +289,7 @@ pub enum Get {
     /// Nodes
     #[command(alias = "node", after_help = "Example:\n  domain-ctl get nodes")]
     Nodes(Wanted),
-    /// The links between the data domains: round trips, losses, and what is done about one that is too slow
+    /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,
     /// Who changed what, when and why
@@ -297,7 +298,7 @@ pub enum Get {
         after_help = "Examples:\n  domain-ctl get events\n  domain-ctl get events --follow -o json"
     )]
     Events {
-        /// Go on with those that come, one a line, until interrupted
+        /// Keep printing new events, one per line, until interrupted
         #[arg(short, long)]
         follow: bool,
     },
@@ -312,10 +313,10 @@ pub struct Change {
     /// How long --wait waits, e.g. 60s or 5m
     #[arg(long, value_parser = duration, default_value = "60s")]
     pub timeout: Duration,
-    /// Why, for the audit trail
+    /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
-    /// How the update is called in `get clusterdomainupdate`; a name is made where none is given
+    /// The update's name in `get clusterdomainupdate`; generated if omitted
     #[arg(long, value_name = "UPDATE")]
     pub name: Option<String>,
 }
@@ -344,7 +345,7 @@ pub enum Activate {
 /// What to deactivate.
 #[derive(Debug, Subcommand)]
 pub enum Deactivate {
-    /// Make a cluster domain serve nothing
+    /// Stop a cluster domain from serving
     #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
     #[command(
         after_help = "Examples:\n  domain-ctl deactivate clusterdomain site-a --dry-run\n  domain-ctl deactivate clusterdomain site-a --wait --reason 'power cut'"
@@ -353,10 +354,11 @@ pub enum Deactivate {
         /// The cluster domain's name
         #[arg(value_name = "DOMAIN")]
         domain: Option<String>,
-        /// Change nothing; say what would happen, and what would be lost
+        /// Show what would happen and what would be lost, without changing anything
         #[arg(long)]
         dry_run: bool,
-        /// Go on even where a volume's only in-sync replica is in this domain: its latest writes may be lost
+        /// Proceed even if a volume's only in-sync replica is in this domain: its latest writes may
+        /// be lost
         #[arg(long)]
         accept_data_loss: bool,
         /// How.
@@ -368,7 +370,7 @@ pub enum Deactivate {
 /// What to report.
 #[derive(Debug, Subcommand)]
 pub enum Report {
-    /// Failovers: the last ones, or those of these names (see `get clusterdomainupdate`)
+    /// Recent failovers, or the named ones (see `get clusterdomainupdate`)
     #[command(
         alias = "failovers",
         after_help = "Examples:\n  domain-ctl report failover\n  domain-ctl report failover site-a-deactivate-17"
@@ -383,7 +385,7 @@ fn duration(text: &str) -> Result<Duration, String> {
         "" | "s" => 1,
         "m" => 60,
         "h" => 3600,
-        _ => return Err(format!("'{text}' is no duration: write e.g. 60s or 5m")),
+        _ => return Err(format!("'{text}' is not a duration: use e.g. 60s or 5m")),
     };
     let seconds = number
         .parse::<u64>()
@@ -392,5 +394,5 @@ fn duration(text: &str) -> Result<Duration, String> {
         .filter(|seconds| (1..=86_400).contains(seconds));
     seconds
         .map(Duration::from_secs)
-        .ok_or_else(|| format!("'{text}' is no duration between 1s and 24h"))
+        .ok_or_else(|| format!("'{text}' is not a duration between 1s and 24h"))
 }

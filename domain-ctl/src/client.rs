@@ -52,7 +52,8 @@ impl Client {
             .map_err(|error| failure(path, &error))?;
         if !is_confirmed(&value) && !self.warned.replace(true) {
             output::complain(
-                "warning: no node reaches a majority of kvdb's voters; this is what one node knew last, and may be old: see domain-ctl status",
+                "warning: no node reaches a majority of kvdb's voters; this is one node's last \
+                 known state and may be stale: see domain-ctl status",
             );
         }
         decode(value)
@@ -160,8 +161,12 @@ fn unknown(path: &str) -> String {
 }
 
 fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Failure> {
-    serde_json::from_value(output::fit_to_show(value))
-        .map_err(|error| Failure::Plain(format!("error: the answer is not what this domain-ctl understands ({error}); are both of one version?")))
+    serde_json::from_value(output::fit_to_show(value)).map_err(|error| {
+        Failure::Plain(format!(
+            "error: domain-ctl can't parse the answer \
+            ({error}); check that it is the same version as isthmusd"
+        ))
+    })
 }
 
 /// The first error that a node gave, else who was tried.
@@ -179,7 +184,7 @@ fn failure(path: &str, error: &ClientError) -> Failure {
     let error = said.unwrap_or_else(|| {
         ApiError::new("no node of the cluster answers")
             .because(error.to_string())
-            .next("start a node, or name the nodes' admin API addresses with --api or ISTHMUS_API")
+            .next("start a node, or set the nodes' admin API addresses with --api or ISTHMUS_API")
     });
     decode(serde_json::json!(error)).map_or_else(|failure| failure, Failure::Refused)
 }
@@ -188,6 +193,6 @@ fn older(address: &str) -> ApiError {
     ApiError::new(format!(
         "the isthmusd at {address} does not know this command"
     ))
-    .because("its version is older than that of this domain-ctl")
+    .because("it is older than this domain-ctl")
     .next("install the newer version on all nodes: docs/versions.md")
 }

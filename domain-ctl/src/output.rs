@@ -67,7 +67,7 @@ pub fn end() -> Result<(), Failure> {
     match LOST.get() {
         None => Ok(()),
         Some(why) => Err(Failure::Plain(format!(
-            "error: the answer can't be written to standard output: {why}"
+            "error: can't write to standard output: {why}"
         ))),
     }
 }

@@ -38,7 +38,7 @@ fn an_explanation_says_what_is_so_which_rule_holds_it_and_what_changes_it() {
         }),
     ]);
     let text = "volume db: Frozen, InSync\n\n\
-                What is so:\n  - its I/O waits at a1: waiting for b1\n  - its in-sync set, as kvdb has it: a1 and b1 (epoch 1.7)\n\n\
+                Facts:\n  - its I/O waits at a1: waiting for b1\n  - its in-sync set, as kvdb has it: a1 and b1 (epoch 1.7)\n\n\
                 The rule: a write is answered once every member holds it (I1)\n\n\
                 What would change it:\n  start b1\n      I/O goes on by itself\n  \
                 domain-ctl deactivate clusterdomain site-b --wait\n      site-b is fenced\n";
@@ -173,7 +173,7 @@ fn an_answer_that_is_lost_is_an_error_and_one_that_nobody_reads_is_none() {
         .unwrap();
     let lost = explain(full.into());
     assert_eq!(lost.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&lost.stderr).contains("can't be written"));
+    assert!(String::from_utf8_lossy(&lost.stderr).contains("can't write to standard output"));
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let unread = explain(writer.into());

@@ -197,7 +197,7 @@ fn refusals_and_wrong_usage_have_their_exit_codes() {
     }
     let output = run(&api.address, &["create", "volume", "x", "--size", "10GB"]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("write KiB, MiB, GiB or TiB"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("use KiB, MiB, GiB or TiB"));
     assert_eq!(
         run("https://127.0.0.1:1", &["status"]).status.code(),
         Some(2)

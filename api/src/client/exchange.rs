@@ -57,7 +57,7 @@ impl Question {
 
     pub fn json(&self, address: &str) -> Outcome {
         serde_json::from_str(&self.text(address)?).map_err(|error| {
-            ClientError::no_answer(address, format!("its answer is no JSON ({error})"))
+            ClientError::no_answer(address, format!("its answer is not JSON ({error})"))
         })
     }
 

@@ -107,7 +107,7 @@ impl fmt::Display for Miss {
             Cause::NoAnswer(why) => out.write_str(why),
             Cause::Foreign(status) => write!(
                 out,
-                "HTTP status {status}; is an isthmusd's admin API there?"
+                "HTTP status {status}; is this the address of an isthmusd admin API?"
             ),
             Cause::UnknownPath(refusal) | Cause::Unable(refusal) => refusal.error.fmt(out),
         }

@@ -100,14 +100,14 @@ impl Fence {
     fn end_of(&self, view: &View<'_>, node: NodeId) -> Option<String> {
         let name = view.catalog.node_name(node);
         if view.catalog.is_declared_off(node) {
-            return Some(format!("{name} is off, as an operator said"));
+            return Some(format!("an operator marked {name} as off"));
         }
         let report = view.registered(node)?;
         let serves_nothing = report.process.acted_on_revision >= self.revision
             && report.replicas.values().all(|replica| !replica.may_serve);
         serves_nothing.then(|| {
             let at = clock_time_ms(report.heard_at_ms);
-            format!("{name} said at {at} that it serves nothing")
+            format!("{name} confirmed at {at} that it serves nothing")
         })
     }
 
@@ -276,8 +276,8 @@ fn check_known(catalog: &Catalog, silent: &[NodeId]) -> Result<(), String> {
     }
     let all = names.join(" and ");
     Err(format!(
-        "{all} has never registered with this cluster, so nobody here knows what it serves: start it; or, if it is off, domain-ctl fence node {} \
-         --i-know-it-is-off",
+        "{all} has never registered with this cluster, so what it serves is unknown: start it, \
+         or if it is off, run domain-ctl fence node {} --i-know-it-is-off",
         names[0]
     ))
 }

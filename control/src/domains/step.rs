@@ -88,7 +88,7 @@ impl Update {
         }
         if !answers {
             return Err(format!(
-                "none of its nodes answers and is registered: start {}",
+                "none of its nodes is both reachable and registered: start {}",
                 silent.join(" or ")
             ));
         }

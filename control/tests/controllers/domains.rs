@@ -178,7 +178,7 @@ fn the_proof_says_which_epochs_the_survivors_hold() {
     assert_eq!(
         proof(look(&mut update, &seen)),
         format!(
-            "b1 holds epoch {epoch} of 1 volume; a1 said at 00:00:00.001 UTC that it serves nothing"
+            "b1 holds epoch {epoch} of 1 volume; a1 confirmed at 00:00:00.001 UTC that it serves nothing"
         )
     );
 }
@@ -225,7 +225,7 @@ fn time_proves_nothing_of_a_node_that_never_registered() {
     waits(&look(&catalog), "a2 has never registered with this cluster");
     let fence = Command::Node(NodeCommand::Fence { node });
     assert_eq!(apply(&mut catalog, 21, fence), Answer::Done);
-    assert!(proof(look(&catalog)).contains("a2 is off, as an operator said"));
+    assert!(proof(look(&catalog)).contains("an operator marked a2 as off"));
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn a_site_whose_node_was_declared_off_needs_no_wait() {
     let mut update = Update::new(&catalog, START, LEASE);
     let seen = reports(&[2, 3]);
     let done = step(&mut update, &catalog, &record, &seen, &[2], Duration::ZERO);
-    assert_eq!(proof(done), "a1 is off, as an operator said");
+    assert_eq!(proof(done), "an operator marked a1 as off");
 }
 
 /// a1's, as it serves.

@@ -381,7 +381,7 @@ fn a_move_ends_with_the_first_client_at_its_goal() {
         (volume.may_serve, volume.welcomed) = (true, true)
     });
     let findings = world.look(Duration::from_secs(1), MANUAL);
-    assert!(ends_move(&findings, "has come"), "{findings:?}");
+    assert!(ends_move(&findings, "has connected"), "{findings:?}");
 }
 
 #[test]

@@ -8,21 +8,27 @@ use std::time::Duration;
 /// What to do with kvdb.
 #[derive(Debug, Subcommand)]
 pub enum Kvdb {
-    /// Its members, its leader, what it can lose, and the cluster's generation
+    /// Show kvdb's members and leader, the losses it can tolerate, and the cluster's generation
     #[command(after_help = "Example:\n  domain-ctl kvdb status")]
     Status,
-    /// A copy of it in a file
+    /// Save, check or restore a snapshot of kvdb
     Snapshot {
         /// What to do with it.
         #[command(subcommand)]
         what: Snapshot,
     },
-    /// Go on from a surviving data node without the majority that kvdb has lost for good
-    #[command(
-        after_help = "Examples:\n  domain-ctl --api http://127.0.0.1:9441 kvdb recover --force-new-cluster --dry-run\n  domain-ctl --api http://127.0.0.1:9441 kvdb recover --force-new-cluster --others-are-off --reason 'site-a and the witness burnt down'\nThe node starts anew in a new generation. Nodes of the one before follow when they meet it.\nThen name the replica that counts of each volume: domain-ctl recover volume --all --from NODE"
-    )]
+    /// Recover from a surviving data node after kvdb has permanently lost its majority
+    #[command(after_help = "Examples:\n  \
+            domain-ctl --api http://127.0.0.1:9441 kvdb recover --force-new-cluster \
+            --dry-run\n  \
+            domain-ctl --api http://127.0.0.1:9441 kvdb recover --force-new-cluster \
+            --others-are-off --reason 'site-a and the witness burnt down'\n\
+            The node restarts in a new generation. The other nodes follow when they connect to \
+            it.\n\
+            Then choose which replica of each volume to keep: domain-ctl recover volume --all \
+            --from NODE")]
     Recover {
-        /// Say that this is what is wanted: a new generation of the cluster, begun by this node alone
+        /// Confirm that this node alone is to start a new generation of the cluster
         #[arg(long, required = true)]
         force_new_cluster: bool,
         /// How to go on.
@@ -34,19 +40,20 @@ pub enum Kvdb {
 /// What to do with a copy of kvdb.
 #[derive(Debug, Subcommand)]
 pub enum Snapshot {
-    /// Save it to a file
+    /// Save a snapshot to a file
     #[command(after_help = "Example:\n  domain-ctl kvdb snapshot save /var/backups/kvdb.json")]
     Save {
-        /// The file, which must not be there yet
+        /// The file to create; it must not exist
         file: PathBuf,
     },
-    /// What a file holds, and whether it is whole
+    /// Show what a snapshot contains and whether it is intact
     #[command(after_help = "Example:\n  domain-ctl kvdb snapshot status /var/backups/kvdb.json")]
     Status {
         /// The file
         file: PathBuf,
     },
-    /// Go on from a data node with what a file holds, in a new generation: all that kvdb has agreed on since is given up
+    /// Restore a snapshot on a data node, in a new generation: all later changes to kvdb are
+    /// discarded
     #[command(
         after_help = "Examples:\n  domain-ctl kvdb snapshot restore /var/backups/kvdb.json --dry-run\n  domain-ctl kvdb snapshot restore /var/backups/kvdb.json --others-are-off"
     )]
@@ -62,13 +69,13 @@ pub enum Snapshot {
 /// The operator's word for going on without others.
 #[derive(Debug, Args)]
 pub struct Word {
-    /// No other node serves anything, nor will before it has met this one
+    /// Confirm that no other node is serving, or will serve before it has connected to this one
     #[arg(long)]
     pub others_are_off: bool,
-    /// Change nothing; say what would happen
+    /// Show what would happen, without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Why, for the audit trail
+    /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
     /// How long to wait until the node is up again, e.g. 60s or 5m
@@ -87,16 +94,16 @@ pub enum Recover {
         /// The volume's name
         #[arg(required_unless_present = "all")]
         name: Option<String>,
-        /// All volumes for which no replica was named yet
+        /// All volumes for which no replica has been chosen yet
         #[arg(short, long, conflicts_with = "name", requires = "from")]
         all: bool,
-        /// The node whose replica counts from now on
+        /// The node whose replica to keep
         #[arg(long, value_name = "NODE")]
         from: Option<String>,
-        /// Go on even where other replicas may hold acknowledged writes that this one does not
+        /// Proceed even if other replicas may hold acknowledged writes that this one lacks
         #[arg(long)]
         accept_data_loss: bool,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -107,16 +114,27 @@ pub enum Recover {
 pub enum Fence {
     /// A node that does not answer
     #[command(
-        long_about = "Say that a node is off, where nothing but your word can prove it.\n\nIts promises to other nodes, and its rights to serve, count as over. Its replicas leave every in-sync set; where the node comes back, it is a member again after it was started anew, and its replicas are brought back: what changed meanwhile is copied. A volume of which nobody else was in sync is served by nobody until the node was started anew, or you name another replica: domain-ctl recover volume NAME.\n\nIF IT IS NOT OFF, but only out of reach, it may go on serving its clients together with other nodes that are cut off with it: there are two versions of a volume then, and the one that it has acknowledged is thrown away when it comes back. Cut its power, or its network and its clients' way to it, before you say this.\n\nYou don't need this to lose a site: deactivate its cluster domain, which is proven without your word.",
+        long_about = "Mark a node as off when the cluster can't prove that it is.\n\n\
+            Its grants to other nodes and its right to serve end, and its replicas leave every \
+            in-sync set. It rejoins after its next start, and its replicas then copy what \
+            changed. If it held a volume's only in-sync replica, that volume is unavailable \
+            until the node restarts or you choose another replica: domain-ctl recover volume \
+            NAME.\n\n\
+            IF IT IS NOT OFF but only unreachable, it may keep serving its clients, along with \
+            any nodes that are cut off with it. A volume then has two versions, and the writes \
+            that this node acknowledged are discarded when it returns. First cut its power, or \
+            disconnect it from both the cluster and its clients.\n\n\
+            You don't need this command when a site is lost. Deactivate its cluster domain \
+            instead: the cluster proves that fence by itself.",
         after_help = "Example:\n  domain-ctl fence node b1 --i-know-it-is-off --reason 'scrapped on Tuesday'"
     )]
     Node {
         /// The node's name
         name: String,
-        /// Your word: it serves nothing, and will not before it was started anew
+        /// Confirm that the node serves nothing, and won't until it is restarted
         #[arg(long)]
         i_know_it_is_off: bool,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },

@@ -5,16 +5,23 @@ use clap::Subcommand;
 /// What to do about the change to a new version.
 #[derive(Debug, Subcommand)]
 pub enum Upgrade {
-    /// Show which version each node runs, and what keeps the cluster from using all that is new
+    /// Show which version each node runs, and what blocks the upgrade
     #[command(after_help = "Example:\n  domain-ctl upgrade status")]
     Status,
-    /// Let the cluster use what is new; no node can go back to the version before then
+    /// Enable the new version's features; after this, no node can be downgraded
     #[command(
-        long_about = "Let the cluster use what is new: its level rises to the newest that all nodes know.\n\nUntil then each node can go back to the version before. Afterwards it can't: an older version is refused when it starts, and its replicas are kept until the node runs a newer one.\n\nEvery node must answer, or be declared off (domain-ctl fence node NAME). Without this command the level rises by itself once all nodes have run the new version for a day.",
+        long_about = "Enable the new version's features by raising the cluster's level to the \
+            highest that all nodes support.\n\n\
+            Until then, any node can go back to the previous version. Afterwards, a node that \
+            starts with an older version is refused. Its replicas are kept until it runs a \
+            newer one.\n\n\
+            Every node must be reachable or marked as off (domain-ctl fence node NAME). Without \
+            this command, the level rises automatically once all nodes have run the new version \
+            for a day.",
         after_help = "Example:\n  domain-ctl upgrade finish --reason 'a week without complaints'"
     )]
     Finish {
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },

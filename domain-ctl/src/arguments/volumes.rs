@@ -13,7 +13,7 @@ pub enum Create {
         after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2"
     )]
     Volume {
-        /// 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit
+        /// 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit
         name: String,
         /// Its size, e.g. 10GiB, 512MiB or plain bytes
         #[arg(long, value_parser = size::parse)]
@@ -27,13 +27,13 @@ pub enum Create {
         /// What an acknowledged write survives
         #[arg(long, value_enum, default_value_t)]
         durability: Durability,
-        /// The domain that goes on when only the link between the sites is cut
+        /// The domain that keeps serving if only the link between the sites fails
         #[arg(long, value_name = "DOMAIN")]
         preferred_domain: Option<String>,
         /// Replicas in each data domain, each on a node of its own
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3), value_name = "1..3")]
         replicas: u8,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -74,7 +74,7 @@ pub enum AddReplica {
     Volume {
         /// The volume's name
         name: String,
-        /// The node that shall hold it: one with a store, in a data domain
+        /// The node to hold it; must have a store and be in a data domain
         #[arg(long)]
         node: String,
         /// Wait until it is in sync; exit code 1 if it takes longer than --timeout
@@ -83,7 +83,7 @@ pub enum AddReplica {
         /// How long --wait waits, e.g. 60s or 5m
         #[arg(long, value_parser = duration, default_value = "10m")]
         timeout: Duration,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -92,18 +92,18 @@ pub enum AddReplica {
 /// What to remove.
 #[derive(Debug, Subcommand)]
 pub enum Remove {
-    /// A replica, with all that it holds; another one in its site must be in sync
+    /// A replica and all its data; another replica in its site must be in sync
     Replica {
         /// Of what.
         #[command(subcommand)]
         of: RemoveReplica,
     },
-    /// A node that holds no replica any more; stop it first
+    /// A node that holds no replicas; stop it first
     #[command(after_help = "Example:\n  domain-ctl remove node a1")]
     Node {
         /// The node's name
         name: String,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -117,10 +117,10 @@ pub enum RemoveReplica {
     Volume {
         /// The volume's name
         name: String,
-        /// The node that shall hold none any more
+        /// The node to remove it from
         #[arg(long)]
         node: String,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -134,7 +134,7 @@ pub enum Delete {
     Volume {
         /// The volume's name
         name: String,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -143,17 +143,17 @@ pub enum Delete {
 /// What to mend.
 #[derive(Debug, Subcommand)]
 pub enum Mend {
-    /// A volume: where its replicas are known to differ, the others take the blocks of one, and lose their own
+    /// A volume: blocks that are known to differ are overwritten from the replica you choose
     #[command(
         after_help = "Example:\n  domain-ctl mend volume vm1 --from a1\nTo see what differs: domain-ctl explain volume vm1"
     )]
     Volume {
         /// The volume's name
         name: String,
-        /// The node whose replica is right
+        /// The node with the correct replica
         #[arg(long, value_name = "NODE")]
         from: String,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -169,10 +169,10 @@ pub enum Expand {
     Volume {
         /// The volume's name
         name: String,
-        /// Its size from now on, e.g. 20GiB or plain bytes: not less than now
+        /// The new size, e.g. 20GiB or plain bytes; at least the current size
         #[arg(long, value_parser = size::parse)]
         size: u64,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -192,13 +192,13 @@ pub enum Set {
         /// What happens when a replica is lost
         #[arg(long, value_enum, group = "change")]
         on_peer_loss: Option<OnPeerLoss>,
-        /// What an acknowledged write survives; flush can't be taken back
+        /// What an acknowledged write survives; a change to flush can't be undone
         #[arg(long, value_enum, group = "change")]
         durability: Option<Durability>,
-        /// The domain that goes on when only the link between the sites is cut; none for no such domain
+        /// The domain that keeps serving if only the link between the sites fails; none clears it
         #[arg(long, value_name = "DOMAIN|none", group = "change")]
         preferred_domain: Option<String>,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -207,12 +207,12 @@ pub enum Set {
 /// What to move.
 #[derive(Debug, Subcommand)]
 pub enum Move {
-    /// A volume's primary; its clients are sent away and connect at the goal
+    /// A volume's primary; its clients are disconnected and reconnect at the target
     #[command(after_help = "Example:\n  domain-ctl relocate volume vm1 --to site-b --wait")]
     Volume {
         /// The volume's name
         name: String,
-        /// The cluster domain, or the node, that shall serve it
+        /// The cluster domain or node to move it to
         #[arg(long)]
         to: String,
         /// Wait until it is served there; exit code 1 if it takes longer than --timeout
@@ -221,11 +221,11 @@ pub enum Move {
         /// How long --wait waits, e.g. 60s or 5m
         #[arg(long, value_parser = duration, default_value = "60s")]
         timeout: Duration,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
-    /// All primaries in a cluster domain, before it is taken down by plan
+    /// All primaries in a cluster domain, before planned downtime
     #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
     #[command(
         after_help = "Example:\n  domain-ctl relocate clusterdomain site-a --reason 'new switches'"
@@ -233,10 +233,10 @@ pub enum Move {
     ClusterDomain {
         /// The cluster domain's name
         name: String,
-        /// The cluster domain, or the node, that shall serve them; by default wherever an in-sync replica is
+        /// The cluster domain or node to move them to; by default, any with an in-sync replica
         #[arg(long)]
         to: Option<String>,
-        /// Why, for the audit trail
+        /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
@@ -253,7 +253,7 @@ pub enum Publish {
         /// The node's name
         #[arg(long)]
         node: String,
-        /// It is only read there
+        /// Publish it read-only
         #[arg(long)]
         read_only: bool,
     },
@@ -276,7 +276,7 @@ pub enum Unpublish {
 /// What happens when a replica is lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OnPeerLoss {
-    /// Go on without it once kvdb agreed
+    /// Continue without it once kvdb has agreed
     #[default]
     Degrade,
     /// Hold I/O until it is back or its domain is deactivated
@@ -296,10 +296,10 @@ impl OnPeerLoss {
 /// What an acknowledged write survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Durability {
-    /// The loss of power everywhere: it is on stable storage at every site
+    /// Power loss at all sites: the write is on stable storage at each
     #[default]
     Acknowledged,
-    /// The loss of power everywhere once it was flushed, and of either site before: like a disk's write cache
+    /// Power loss at either site, or at all sites once flushed, like a disk's write cache
     Flush,
 }
 

@@ -362,7 +362,8 @@ fn wait(
                 format!(" ({detail})")
             };
             return Err(Failure::Plain(format!(
-                "error: Timed out performing task: {update} is not done after {}s{why}; it goes on: domain-ctl get clusterdomainupdate {update}",
+                "error: Timed out performing task: {update} is not done after {}s{why}; it is \
+                 still running: domain-ctl get clusterdomainupdate {update}",
                 timeout.as_secs()
             )));
         }
@@ -388,7 +389,7 @@ fn find(client: &Client, update: &str) -> Result<ClusterDomainUpdate, Failure> {
     let found = list.items.into_iter().find(|item| item.name == update);
     found.ok_or_else(|| {
         Failure::Plain(format!(
-            "clusterdomainupdate {update} is not known at the node that answers"
+            "the node that answered does not know clusterdomainupdate {update}"
         ))
     })
 }

@@ -18,7 +18,8 @@ pub fn get(client: &Client, follow: bool) -> Result<(), Failure> {
     let list: EventList = client.get("/v1/events")?;
     if let Some(revision) = list.broken_at {
         output::complain(&format!(
-            "warning: the audit trail is broken: the event of revision {revision} is not what its digest says, or one before it is missing"
+            "warning: the audit trail is broken: the event of revision {revision} does not \
+             match its digest, or an earlier event is missing"
         ));
     }
     if !follow {

@@ -26,7 +26,7 @@ fn text(explanation: &Explanation) -> String {
             timestamp::age(now_ms, since_ms)
         ));
     }
-    text.push_str("\n\nWhat is so:\n");
+    text.push_str("\n\nFacts:\n");
     for fact in &explanation.facts {
         text.push_str(&format!("  - {fact}\n"));
     }

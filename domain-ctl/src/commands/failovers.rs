@@ -12,8 +12,8 @@ pub fn report(client: &Client, selection: &Selection) -> Result<(), Failure> {
     let mut list: FailoverReportList = client.get("/v1/failovers")?;
     let missing = |name: &str| {
         Failure::Refused(
-            ApiError::new(format!("there is no report of a failover {name}"))
-                .next("domain-ctl report failover shows those that are kept"),
+            ApiError::new(format!("there is no report for failover {name}"))
+                .next("domain-ctl report failover lists the available reports"),
         )
     };
     select(
@@ -35,7 +35,7 @@ fn text(report: &FailoverReport) -> String {
     let verdict = match report.zero_data_loss {
         true => "no acknowledged write was lost (RPO 0)",
         false if report.volumes.iter().all(|volume| volume.unproven) => {
-            "NOT PROVEN: no loss was accepted, and none can be ruled out"
+            "NOT PROVEN: no loss was accepted, but loss can't be ruled out"
         }
         false => "a LOSS was accepted: see the volumes",
     };
@@ -44,7 +44,7 @@ fn text(report: &FailoverReport) -> String {
         false => "an operator",
     };
     let proof = match report.proof.as_str() {
-        "" => "not there yet",
+        "" => "not proven yet",
         proof => proof,
     };
     let mut text = format!(

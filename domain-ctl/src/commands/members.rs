@@ -34,7 +34,8 @@ pub fn add(client: &Client, what: &Add) -> Result<(), Failure> {
     }
     output::print(&volume, |_| {
         format!(
-            "Volume {name} has a replica on {node}; it is brought in sync while a client is attached or a replica can serve\n"
+            "Volume {name} has a replica on {node}; it syncs while a client is attached or a \
+             replica can serve\n"
         )
     })
 }
@@ -96,14 +97,14 @@ pub fn remove(client: &Client, what: &Remove) -> Result<(), Failure> {
             let path = with_reason(path, reason);
             let volume: Described = client.change(Method::DELETE, &path, None::<&()>)?;
             output::print(&volume, |_| {
-                format!("Volume {name} has no replica on {node} any more\n")
+                format!("Volume {name} no longer has a replica on {node}\n")
             })
         }
         Remove::Node { name, reason } => {
             let path = with_reason(format!("/v1/nodes/{}", segment(name)), reason);
             let gone: NodeRemoved = client.change(Method::DELETE, &path, None::<&()>)?;
             output::print(&gone, |gone| {
-                format!("Node {} is no member any more\n", gone.name)
+                format!("Node {} is no longer a member\n", gone.name)
             })
         }
     }

@@ -69,12 +69,13 @@ pub fn fence(client: &Client, what: &Fence) -> Result<(), Failure> {
     let fenced: NodeFenced = client.change(Method::POST, &path, Some(&wanted))?;
     output::print(&fenced, |fenced| {
         let mut text = format!(
-            "Node {} counts as off: it takes part again once it was started anew\n",
+            "Node {} is marked as off; it rejoins after its next start\n",
             fenced.name
         );
         for volume in &fenced.unproven {
             text.push_str(&format!(
-                "Nobody else was in sync with volume {volume}: domain-ctl recover volume {volume} shows what its replicas hold\n"
+                "Volume {volume} has no other in-sync replica: domain-ctl recover volume \
+                 {volume} shows what its replicas hold\n"
             ));
         }
         text

@@ -53,7 +53,7 @@ fn status(client: &Client) -> Result<(), Failure> {
     output::print(&shown, |shown| {
         let kvdb = &shown.kvdb;
         let quorum = match (shown.confirmed, kvdb.quorum_margin) {
-            (true, Some(margin)) => format!("yes, {margin} more may be lost"),
+            (true, Some(margin)) => format!("yes, can lose {margin} more"),
             _ => coloured("NO: nothing can be committed", Colour::Red),
         };
         let all = |names: &[String]| match names {
@@ -81,7 +81,8 @@ fn status(client: &Client) -> Result<(), Failure> {
 /// What to do about nodes that went another way.
 pub fn strangers(kvdb: &KvdbStatus) -> String {
     format!(
-        "{}: {} went on apart from this generation ({}): decide which one counts, and empty the data directories of the others\n",
+        "{}: {} diverged from this generation ({}): decide which one to keep, and empty the \
+         data directories of the others\n",
         coloured("Strangers", Colour::Red),
         kvdb.strangers.join(", "),
         kvdb.generation
@@ -93,7 +94,8 @@ fn save(client: &Client, file: &Path) -> Result<(), Failure> {
     snapshot.bytes().map_err(|why| wrong(file, &why))?;
     if !snapshot.confirmed {
         output::complain(
-            "warning: no majority of kvdb's voters confirmed this: it is what one node knew last, and may be old",
+            "warning: no majority of kvdb's voters confirmed this: it is one node's last known \
+             state and may be stale",
         );
     }
     let text =
@@ -129,13 +131,13 @@ fn read(file: &Path) -> Result<KvdbSnapshot, Failure> {
     };
     let bytes = read().map_err(|error| wrong(file, &error.to_string()))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(wrong(file, "it is longer than any copy of kvdb"));
+        return Err(wrong(file, "it is too large to be a kvdb snapshot"));
     }
     let value = serde_json::from_slice(&bytes).map(output::fit_to_show);
     let snapshot: KvdbSnapshot = value.and_then(serde_json::from_value).map_err(|error| {
         wrong(
             file,
-            &format!("it is no copy of kvdb, or damaged ({error})"),
+            &format!("it is damaged or not a kvdb snapshot ({error})"),
         )
     })?;
     snapshot.bytes().map_err(|why| wrong(file, &why))?;
@@ -146,7 +148,7 @@ fn wrong(file: &Path, why: &str) -> Failure {
     Failure::Refused(
         ApiError::new(format!("can't use {}", file.display()))
             .because(why)
-            .next("take a file that domain-ctl kvdb snapshot save has written"),
+            .next("use a file written by domain-ctl kvdb snapshot save"),
     )
 }
 
@@ -231,17 +233,22 @@ fn go_on(client: &Client, word: &Word, snapshot: Option<KvdbSnapshot>) -> Result
         if since.elapsed() >= word.timeout {
             return Err(Failure::Refused(
                 ApiError::new(format!(
-                    "node {} was told to go on in generation {generation}, and has not said that it does",
+                    "node {} was told to start generation {generation} but has not confirmed it",
                     begun.node
                 ))
-                .next("look at its log; repeat nothing before it is clear that it did not"),
+                .next(
+                    "check its log; retry only if you are sure that it did not start that \
+                    generation",
+                ),
             ));
         }
         std::thread::sleep(POLL_PERIOD);
     }
     output::print(&begun, |begun| {
         format!(
-            "Node {} goes on in generation {generation}\nNext: domain-ctl recover volume NAME shows what the replicas of a volume hold, --from NODE names the one that counts\n",
+            "Node {} is now in generation {generation}\n\
+             Next: domain-ctl recover volume NAME shows what a volume's replicas hold; add \
+             --from NODE to choose which to keep\n",
             begun.node
         )
     })
@@ -253,7 +260,11 @@ fn plan(planned: &Recovery, from_file: bool) -> String {
         names => names.join(", "),
     };
     format!(
-        "Survivor:    {} in {}\nBegins with: revision {} {}\nVolumes:     {}, none served before a replica is named for it\nFollow now:  {}\nMust be off: {}\n",
+        "Survivor:    {} in {}\n\
+         Begins with: revision {} {}\n\
+         Volumes:     {}, each unavailable until you choose its replica\n\
+         Follow now:  {}\n\
+         Must be off: {}\n",
         planned.node,
         planned.domain,
         planned.revision,
@@ -321,7 +332,7 @@ fn recover_all(client: &Client, wanted: &RecoverVolume) -> Result<(), Failure> {
     match refused.as_slice() {
         [] => Ok(()),
         refused => Err(Failure::Refused(
-            ApiError::new(format!("{} volumes were left as they are", refused.len()))
+            ApiError::new(format!("{} volumes were left unchanged", refused.len()))
                 .because(refused.join("; ")),
         )),
     }
@@ -330,19 +341,16 @@ fn recover_all(client: &Client, wanted: &RecoverVolume) -> Result<(), Failure> {
 fn text(answer: &VolumeRecovery) -> String {
     if let Some(node) = &answer.named {
         return format!(
-            "Volume {}: the replica on {node} counts; the others are copied over\n",
+            "Volume {}: keeping the replica on {node}; the others will be overwritten from it\n",
             answer.volume
         );
     }
     let mut text = match answer.unproven {
         true => format!(
-            "Volume {}: nobody has said which replica counts in this generation\n",
+            "Volume {}: no replica has been chosen in this generation\n",
             answer.volume
         ),
-        false => format!(
-            "Volume {}: its in-sync set counts; there is nothing to say\n",
-            answer.volume
-        ),
+        false => format!("Volume {}: nothing to recover\n", answer.volume),
     };
     let rows: Vec<Vec<String>> = answer.replicas.iter().map(row).collect();
     text.push_str(&table::render(

@@ -50,7 +50,7 @@ fn text(status: &Status) -> String {
     );
     if !status.observed.confirmed {
         text.push_str(&coloured(
-            ", NOT CONFIRMED by a majority: may be old",
+            ", NOT CONFIRMED by a majority: may be stale",
             Colour::Red,
         ));
     }
@@ -62,10 +62,7 @@ fn text(status: &Status) -> String {
         let node = coloured(&format!("Node {}", problem.node), Colour::Yellow);
         format!("{node}: {}; {}\n", problem.reason, problem.next)
     });
-    text.push_str(&first_of(
-        lines,
-        "problems of nodes: domain-ctl status -o json",
-    ));
+    text.push_str(&first_of(lines, "node problems: domain-ctl status -o json"));
     let lines = status.disks.iter();
     let lines = lines.map(|disk| format!("{}: {}\n", coloured("Disk", Colour::Yellow), disk.text));
     text.push_str(&first_of(lines, "disks: domain-ctl status -o json"));
@@ -87,9 +84,9 @@ fn text(status: &Status) -> String {
     let kvdb = &status.kvdb;
     let margin = match kvdb.quorum_margin {
         None => coloured("NO QUORUM: nothing can be committed", Colour::Red),
-        Some(0) => coloured("no voter more may be lost", Colour::Yellow),
-        Some(1) => "1 voter more may be lost".to_owned(),
-        Some(count) => format!("{count} voters more may be lost"),
+        Some(0) => coloured("losing one more voter stops all changes", Colour::Yellow),
+        Some(1) => "can lose 1 more voter".to_owned(),
+        Some(count) => format!("can lose {count} more voters"),
     };
     text.push_str(&format!(
         "kvdb: leader {}; voters {} (answering: {}); {margin}; tolerates loss of: {}\n",
@@ -244,7 +241,10 @@ fn verdict(site: &SiteLoss, now_ms: u64) -> String {
         }
     }
     if site.zero_data_loss && !site.kvdb_goes_on {
-        line.push_str(&coloured(", but nobody could take over", Colour::Yellow));
+        line.push_str(&coloured(
+            ", but no other site could take over",
+            Colour::Yellow,
+        ));
     }
     if !site.reasons.is_empty() {
         line.push_str(&format!(" ({})", site.reasons.join("; ")));

@@ -23,12 +23,12 @@ pub fn run(client: &Client, what: &What) -> Result<(), Failure> {
 fn text(upgrade: &Upgrade) -> String {
     let mut text = if upgrade.level >= upgrade.newest {
         format!(
-            "The cluster is at level {}, the newest of this version\n",
+            "The cluster is at level {}, the highest this version supports\n",
             upgrade.level
         )
     } else {
         format!(
-            "The cluster is at level {} of {}: each node can go back to the version before\n",
+            "The cluster is at level {} of {}: any node can go back to the previous version\n",
             upgrade.level, upgrade.newest
         )
     };
@@ -45,7 +45,7 @@ fn text(upgrade: &Upgrade) -> String {
     text.push_str(&table::render(&headers, &rows.collect::<Vec<_>>()));
     if let Some(seconds) = upgrade.by_itself_in_seconds {
         text.push_str(&format!(
-            "It rises to level {} by itself in {}\n",
+            "It rises to level {} automatically in {}\n",
             upgrade.ready_for,
             timestamp::age(seconds * 1000, 0)
         ));

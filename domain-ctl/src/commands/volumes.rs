@@ -79,7 +79,7 @@ pub fn expand(client: &Client, name: &str, bytes: u64, reason: String) -> Result
     let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
     output::print(&volume, |volume| {
         format!(
-            "Volume {} has {} now\n",
+            "Volume {} is now {}\n",
             volume.name,
             size::format(volume.bytes)
         )
@@ -93,7 +93,8 @@ pub fn mend(client: &Client, name: &str, from: String, reason: String) -> Result
     let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
     output::print(&volume, |_| {
         format!(
-            "Where the replicas of {name} are known to differ, they take what {} holds; to follow it: domain-ctl describe volume {name}\n",
+            "Blocks of {name} that are known to differ will be overwritten from {}; for \
+             progress: domain-ctl describe volume {name}\n",
             wanted.from
         )
     })
@@ -189,7 +190,7 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             volume
                 .primary
                 .clone()
-                .unwrap_or_else(|| "- (nobody is attached)".to_owned()),
+                .unwrap_or_else(|| "- (no client is attached)".to_owned()),
         ),
         (
             "NBD",
@@ -247,11 +248,11 @@ fn text(volume: &Volume, now_ms: u64) -> String {
     for replica in &volume.replicas {
         if let Some(comparison) = &replica.disk.comparison {
             let pass = comparison.passed_at_ms.map_or_else(
-                || "no pass has ended yet".to_owned(),
+                || "no pass has finished yet".to_owned(),
                 |at_ms| format!("last pass {} ago", timestamp::age(now_ms, at_ms)),
             );
             text.push_str(&format!(
-                "Compared at {}: {pass}; {} blocks differed, {} mended here\n",
+                "Compared at {}: {pass}; {} blocks differed, {} repaired here\n",
                 replica.node, comparison.found_blocks, comparison.mended_blocks
             ));
         }
@@ -312,7 +313,7 @@ fn state(state: &ReplicaState) -> String {
         ReplicaState::NotInSync {
             dirty_bytes: Some(bytes),
             ..
-        } => format!("NotInSync ({} to bring)", size::format(*bytes)),
+        } => format!("NotInSync ({} to copy)", size::format(*bytes)),
         ReplicaState::NotInSync { .. } => "NotInSync".to_owned(),
         ReplicaState::Unknown => "SyncStatusUnknown".to_owned(),
     }

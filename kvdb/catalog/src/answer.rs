@@ -40,7 +40,9 @@ pub enum Refusal {
     OtherCluster(u64),
     /// The disk's start count went back: it was rolled back or copied.
     #[error(
-        "the store of node {node} was started {theirs} times, the cluster has seen {ours}, the last one not by this store: its disk was rolled back or copied; empty its data directory, so that it comes back as a new replica"
+        "the store of node {node} records {theirs} starts, but the cluster has seen {ours}, the \
+         last from a different store: its disk was rolled back or copied; empty its data \
+         directory so that it rejoins as a new replica"
     )]
     RolledBack {
         /// Which node.
@@ -60,7 +62,7 @@ pub enum Refusal {
     #[error("volume {0} does not exist")]
     UnknownVolume(VolumeId),
     /// A name is taken.
-    #[error("volume {0} exists already")]
+    #[error("volume {0} already exists")]
     VolumeExists(String),
     /// A value is out of its bounds.
     #[error("{0}")]
@@ -69,7 +71,7 @@ pub enum Refusal {
     #[error("no node with a store has registered in domain {0} yet: start it, then try again")]
     NoNode(String),
     /// The volume's configuration has moved on.
-    #[error("the volume is at epoch {ours}, the request was for epoch {theirs}")]
+    #[error("the volume is at epoch {ours}, but the request was for epoch {theirs}")]
     StaleEpoch {
         /// The volume's.
         ours: Epoch,
@@ -87,11 +89,13 @@ pub enum Refusal {
     NotInSync(ReplicaId),
     /// Nobody has said yet which replica counts in this generation.
     #[error(
-        "volume {0} is unproven (a generation was forced, or all that were in sync were declared off or went back in time): name the replica that counts with: domain-ctl recover volume {0} --from NODE"
+        "volume {0} is unproven (a generation was forced, or all in-sync replicas were marked \
+         as off or rolled back); choose which replica to keep: domain-ctl recover volume {0} \
+         --from NODE"
     )]
     Unproven(String),
     /// There is nothing to say about which replica counts.
-    #[error("volume {0} is not unproven: its in-sync set counts, and needs no word")]
+    #[error("volume {0} has a valid in-sync set: nothing to recover")]
     Proven(String),
     /// The volume is in use.
     #[error("volume {0} is attached: disconnect its clients first")]
@@ -108,7 +112,9 @@ pub enum Refusal {
     #[error("cluster domain {0} is the last active data domain: activate another one first")]
     LastDataDomain(String),
     /// Volumes would lose their only in-sync replica (the first [`Refusal::VOLUMES_MAX`] are named).
-    #[error("deactivating {domain} would leave these volumes without an in-sync replica that answers: {}; bring another replica in sync first, or accept the loss with --accept-data-loss", volumes.join(", "))]
+    #[error("deactivating {domain} would leave these volumes without a reachable in-sync \
+        replica: {}; bring another replica in sync first, or accept the loss with \
+        --accept-data-loss", volumes.join(", "))]
     WouldLose {
         /// The domain's name.
         domain: String,
@@ -117,13 +123,12 @@ pub enum Refusal {
     },
     /// The replica lost power, and may lack acknowledged writes that another member has.
     #[error(
-        "the machine of replica {0} was booted anew: the replica may lack writes that another in-sync replica holds, and has to catch up with that one first"
+        "the machine of replica {0} rebooted: the replica may lack writes that another in-sync \
+         replica holds, and must catch up first"
     )]
     Rebooted(ReplicaId),
     /// A volume does not shrink.
-    #[error(
-        "volume {name} has {bytes} bytes: it can be made larger, not smaller ({wanted} were asked for)"
-    )]
+    #[error("volume {name} has {bytes} bytes and can't shrink to {wanted}: volumes can only grow")]
     WouldShrink {
         /// Its name.
         name: String,
@@ -134,13 +139,12 @@ pub enum Refusal {
     },
     /// Durability can't be made stronger in place.
     #[error(
-        "volume {0} has durability flush: what was acknowledged so far may be in memory only, so it can't be called durable now; make a new volume and copy it"
+        "volume {0} has durability flush and can't be made durable, because acknowledged writes \
+         may still be only in memory; create a new volume and copy the data"
     )]
     StaysFlush(String),
     /// An orchestrator uses the volume on another node.
-    #[error(
-        "volume {volume} is published to node {node}, and it is not proven that this node can't serve it"
-    )]
+    #[error("volume {volume} is published to node {node}, which may still be able to serve it")]
     Published {
         /// Its name.
         volume: String,
@@ -167,7 +171,8 @@ pub enum Refusal {
     },
     /// kvdb would have no majority of voters that answer.
     #[error(
-        "deactivating {domain} would stop kvdb: its votes would be with {}, and no majority of these answers, so that nothing could be decided any more, not even an activation; start {} first",
+        "deactivating {domain} would stop kvdb: its voters would be {}, and no majority of them \
+         answers. That would block all changes, even an activation; start {} first",
         voters.join(", "), silent.join(", ")
     )]
     WouldStopKvdb {

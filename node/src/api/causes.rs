@@ -94,12 +94,12 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
     let (why, next) = match (fault.map(|fault| fault.kind), shortage) {
         (Some(FaultKind::Lost), _) => (said, String::new()),
         (_, Some(shortage)) => (shortage.reason, shortage.next),
-        (Some(FaultKind::Full), None) => (said, format!("make room on the disk of {name}")),
+        (Some(FaultKind::Full), None) => (said, format!("free up space on the disk of {name}")),
         (Some(FaultKind::Failing), None) => (
             said,
-            format!("see to the disk of {name}, and restart the node"),
+            format!("repair the disk of {name} and restart the node"),
         ),
-        (None, None) => (said, format!("look at the log of {name}")),
+        (None, None) => (said, format!("check the log of {name}")),
     };
     Some((format!("{name} can't use its replica: {why}"), next))
 }

@@ -79,7 +79,7 @@ pub async fn activate<A: ClusterAccess>(
         ("dry_run", change.dry_run),
     ] {
         if set {
-            return Err(HttpError::field(field, "it is for deactivations only"));
+            return Err(HttpError::field(field, "it applies only to deactivations"));
         }
     }
     let cause = operator(&headers, input::reason(&change.reason)?);
@@ -88,7 +88,7 @@ pub async fn activate<A: ClusterAccess>(
     let plan = vec![
         format!("the nodes of {name} catch up with kvdb; until then they serve nothing"),
         "the votes go back to all active domains".to_owned(),
-        "its replicas are brought back: only what changed is copied".to_owned(),
+        "its replicas resync: only what changed is copied".to_owned(),
     ];
     if earlier(&catalog, id).is_none()
         && let Some(answer) = already(&catalog, domain, &name, UpdateAction::Activate)
@@ -129,8 +129,9 @@ pub async fn deactivate<A: ClusterAccess>(
                 let refused = !plan.lost.is_empty() && !change.accept_data_loss;
                 let refusal = if refused {
                     format!(
-                        "these volumes would be left without an in-sync replica that answers: {}; \
-                             bring another replica in sync first, or accept the loss with --accept-data-loss",
+                        "these volumes would be left without a reachable in-sync replica: {}; \
+                         bring another replica in sync first, or accept the loss with \
+                         --accept-data-loss",
                         names(&facts.catalog, &plan.lost)
                     )
                 } else {
@@ -274,15 +275,15 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
     for (volumes, words) in [
         (
             &plan.moved,
-            "their primary ends; clients reconnect at the other site",
+            "their primary stops; clients reconnect at the other site",
         ),
         (
             &plan.unprotected,
-            "they stay whole, with one site's replicas only, until the domain is back and in sync",
+            "they keep all their data, but at one site only, until the domain is back and in sync",
         ),
         (
             &plan.lost,
-            "WITHOUT an in-sync replica that answers: acknowledged writes may be lost",
+            "WITHOUT a reachable in-sync replica: acknowledged writes may be lost",
         ),
     ] {
         if !volumes.is_empty() {
@@ -296,19 +297,22 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
     for (node, volumes) in kept {
         let (node, volumes) = (facts.node_name(node), names(catalog, &volumes));
         steps.push(format!(
-            "where the loss is accepted, {node} goes on with volumes {volumes}: of the replicas left, its own hold the newest writes"
+            "if you accept the loss, {node} takes over volumes {volumes}: it has the newest \
+             writes of the remaining replicas"
         ));
     }
     let voters: Vec<String> = plan.voters.iter().map(|id| facts.node_name(*id)).collect();
     steps.push(format!("kvdb's votes move to {}", voters.join(", ")));
     if !is_data && plan.voters.len() == 2 {
         steps.push(
-            "from then on each site needs the other: with either lost, the other one can't decide anything, and freezes"
+            "from then on each site needs the other: if either is lost, the other can't commit \
+             changes and freezes"
                 .to_owned(),
         );
     }
     steps.push(format!(
-        "successful once no node of {name} can serve any more: it said so, or its lease is over"
+        "succeeds once no node of {name} can serve: each has confirmed it, or its lease has \
+         expired"
     ));
     steps
 }
@@ -334,7 +338,7 @@ pub async fn create_volume<A: ClusterAccess>(
             let unknown = || {
                 HttpError::field(
                     "preferred_domain",
-                    format!("'{name}' is no data domain of the cluster"),
+                    format!("'{name}' is not a data domain of this cluster"),
                 )
             };
             Some(*domain.ok_or_else(unknown)?.0)
@@ -367,7 +371,7 @@ pub async fn create_volume<A: ClusterAccess>(
         ));
         return Err(HttpError {
             status: StatusCode::CONFLICT,
-            error: error.next("repeat it with a new request id"),
+            error: error.next("retry with a new request id"),
         });
     };
     room::until_made(api.cluster.as_ref(), &wanted.name, volume, answering).await?;
@@ -412,7 +416,7 @@ fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
     if !well_formed {
         return Err(HttpError::field(
             "name",
-            "write 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit",
+            "use 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit",
         ));
     }
     if wanted.bytes == 0
@@ -420,7 +424,7 @@ fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
         || wanted.bytes > Catalog::VOLUME_BYTES_MAX
     {
         let problem = format!(
-            "{} bytes: a size is a multiple of 4096, more than 0 and at most 256 TiB",
+            "{} bytes: a size must be a multiple of 4096, more than 0 and at most 256 TiB",
             wanted.bytes
         );
         return Err(HttpError::field("bytes", problem));
@@ -429,7 +433,7 @@ fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
         return Err(HttpError::field(
             "replicas_per_domain",
             format!(
-                "{}: write 1 to {}",
+                "{}: use 1 to {}",
                 wanted.replicas_per_domain,
                 Catalog::REPLICAS_PER_DOMAIN_MAX
             ),
@@ -438,7 +442,7 @@ fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
     if !matches!(wanted.block_bytes, 512 | 4096) {
         return Err(HttpError::field(
             "block_bytes",
-            format!("{}: write 512 or 4096", wanted.block_bytes),
+            format!("{}: use 512 or 4096", wanted.block_bytes),
         ));
     }
     Ok(())

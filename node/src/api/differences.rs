@@ -47,7 +47,7 @@ pub fn problem(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (String, S
     first.map_or_else(Default::default, |difference| {
         (
             format!("REPLICAS DIFFER: {difference}"),
-            format!("say which is right: {}", command(record, "NODE")),
+            format!("choose the correct replica: {}", command(record, "NODE")),
         )
     })
 }
@@ -58,7 +58,12 @@ pub fn findings(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<Strin
     for (node, comparison) in compared(facts, id, record) {
         findings.extend(difference(facts, node, comparison));
         if comparison.mended_blocks > 0 {
-            findings.push(format!("{} blocks differed at {} and were mended from another replica: its log has the ranges", comparison.mended_blocks, facts.node_name(node)));
+            findings.push(format!(
+                "{} blocks differed at {} and were repaired from another \
+                replica: its log lists the ranges",
+                comparison.mended_blocks,
+                facts.node_name(node)
+            ));
         }
     }
     findings
@@ -73,7 +78,7 @@ pub fn remedies(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<Remed
     let remedies = nodes.map(|node| Remedy {
         command: command(record, &node),
         consequence: format!(
-            "where they differ, the other replicas take what {node} holds, and lose their own"
+            "blocks that differ on the other replicas are overwritten from {node}"
         ),
     });
     remedies.collect()
@@ -103,7 +108,7 @@ fn difference(facts: &Facts, node: NodeId, comparison: &Comparison) -> Option<St
         format!("{} to {last}", range.offset)
     });
     Some(format!(
-        "{} holds other data than {} within bytes {} ({} in all), and no write explains it",
+        "{} differs from {} within bytes {} ({} in all), and no write explains it",
         facts.node_name(node),
         others.join(", "),
         ranges.collect::<Vec<_>>().join(", "),

@@ -82,7 +82,8 @@ fn sync_status(facts: &Facts, id: DomainId, record: &DomainRecord) -> SyncStatus
 fn when_silent(facts: &Facts, id: DomainId, record: &DomainRecord) -> String {
     let elsewhere = &facts.kvdb.of_other_cluster;
     if (facts.nodes_of(id)).any(|(node, _)| elsewhere.contains(&node.0)) {
-        return "it runs, in another cluster with the same id: decide which one counts".to_owned();
+        return "it is running in another cluster with the same id: decide which one to keep"
+            .to_owned();
     }
     if let Some(cure) = causes::cure(facts, facts.nodes_of(id).map(|(node, _)| node)) {
         return cure;
@@ -145,11 +146,11 @@ fn explanation(
                 "domain-ctl kvdb status".to_owned(),
             ),
             Some(SyncStatus::SyncStatusUnknown) if any_unproven(facts) => (
-                "of some volumes nobody has said yet which replica counts".to_owned(),
-                "domain-ctl recover volume --all --from NODE names those of one node".to_owned(),
+                "some volumes are waiting for you to choose a replica".to_owned(),
+                "domain-ctl recover volume --all --from NODE keeps that node's replicas".to_owned(),
             ),
             Some(SyncStatus::SyncStatusUnknown) => (
-                "nobody who would know how its replicas stand answers".to_owned(),
+                "no reachable node knows the state of its replicas".to_owned(),
                 "domain-ctl get nodes".to_owned(),
             ),
             None | Some(SyncStatus::InSync | SyncStatus::SyncInProgress) => {

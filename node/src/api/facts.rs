@@ -94,7 +94,7 @@ impl Facts {
             true => error,
             false => {
                 let unknown =
-                    format!("this node knows of no volume {name}, but that may be old news");
+                    format!("this node knows of no volume {name}, but its view may be stale");
                 HttpError::from(Unavailable(unknown))
             }
         })

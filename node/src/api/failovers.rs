@@ -48,10 +48,18 @@ fn one(facts: &Facts, report: &isthmus_catalog::FailoverReport) -> FailoverRepor
 /// `doubted` is what the catalog noted with the report: nothing at all where it kept no evidence yet.
 fn rests_on(facts: &Facts, doubted: Option<&BTreeSet<NodeId>>) -> String {
     match doubted {
-        None => "the in-sync sets in kvdb, and that no survivor's disk was restored or reverted: at level 1 the cluster did not check that".to_owned(),
-        Some(disks) if disks.is_empty() => "the in-sync sets in kvdb, and the survivors' disks, which were checked against kvdb's record of their starts and of each volume's position; \
-            a disk that went back only behind writes that kvdb had not noted yet (some seconds, while it has a majority) would not show".to_owned(),
-        Some(disks) => format!("the disk of {}, which was not proven current: if it was restored or reverted, writes since that copy may be lost", rollbacks::names(facts, disks)),
+        None => "the in-sync sets in kvdb, assuming that no survivor's disk was restored or \
+            reverted: at level 1 the cluster did not check that"
+            .to_owned(),
+        Some(disks) if disks.is_empty() => "the in-sync sets in kvdb, and the survivors' disks, \
+            which were checked against kvdb's record of their starts and of each volume's \
+            position; a rollback would go undetected if it lost only writes that kvdb had not \
+            yet recorded (a few seconds' worth, while it has a majority)"
+            .to_owned(),
+        Some(disks) => format!(
+            "the disk of {}, which was not proven current: if it was restored or reverted, writes since that copy may be lost",
+            rollbacks::names(facts, disks)
+        ),
     }
 }
 
@@ -74,9 +82,9 @@ fn one_volume(
             names(&volume.in_sync_before).join(" and ")
         )
     } else if is_doubted {
-        format!("not proven: {survivors} {were} in the last in-sync set that is known")
+        format!("not proven: {survivors} {were} in the last known in-sync set")
     } else if volume.unprotected_since_ms.is_some() {
-        format!("no loss: {survivors} {were} in the in-sync set, which lacked a site already")
+        format!("no loss: {survivors} {were} in the in-sync set, which already lacked a site")
     } else {
         format!("no loss: {survivors} {were} in the in-sync set, and held every acknowledged write")
     };

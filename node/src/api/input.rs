@@ -42,7 +42,7 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, HttpError> {
     parsed.map(Some).ok_or_else(|| {
         HttpError::field(
             &format!("header {REQUEST_ID_HEADER}"),
-            "write 16 hex digits, '-' and a decimal number",
+            "use 16 hex digits, '-' and a decimal number",
         )
     })
 }
@@ -57,7 +57,7 @@ pub fn said_to_be_json(headers: &HeaderMap) -> Result<(), HttpError> {
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default();
     if kind.split(';').next().map(str::trim) != Some("application/json") {
-        let error = ApiError::new("the body is not said to be JSON")
+        let error = ApiError::new("the body is not declared as JSON")
             .next("send the header content-type: application/json");
         return Err(HttpError {
             status: StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -124,7 +124,7 @@ pub fn reason(text: &str) -> Result<String, HttpError> {
         return Err(HttpError::field(
             "reason",
             format!(
-                "it has {} bytes, at most {REASON_BYTES_MAX} are kept",
+                "it has {} bytes; the limit is {REASON_BYTES_MAX}",
                 text.len()
             ),
         ));

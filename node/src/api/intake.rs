@@ -47,9 +47,9 @@ impl Budget {
         let share = Arc::clone(&self.bytes).try_acquire_many_owned(bytes.min(BUDGET_BYTES) as u32);
         share.map(Some).map_err(|_| HttpError {
             status: StatusCode::SERVICE_UNAVAILABLE,
-            error: ApiError::new("this node has no memory for another long request now")
+            error: ApiError::new("this node has no memory for another large request right now")
                 .because(format!(
-                    "others use its budget of {} MiB",
+                    "other requests are using its budget of {} MiB",
                     BUDGET_BYTES >> 20
                 ))
                 .next("try again in a few seconds"),
@@ -119,8 +119,8 @@ async fn read(mut body: Body, bytes_max: usize) -> Result<Body, HttpError> {
 fn too_long(limit: usize) -> HttpError {
     HttpError {
         status: StatusCode::PAYLOAD_TOO_LARGE,
-        error: ApiError::new("the body is longer than anything that this takes")
-            .because(format!("its limit is {limit} bytes")),
+        error: ApiError::new("the request body is too large")
+            .because(format!("the limit is {limit} bytes")),
     }
 }
 

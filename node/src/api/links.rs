@@ -57,12 +57,13 @@ pub fn check_new_volume(
                 && domain_of(facts, *from) != domain_of(facts, *to);
             if refuses {
                 let (from, to) = (facts.node_name(*from), facts.node_name(*to));
-                let error = ApiError::new(format!("volume {name} is not created"))
+                let error = ApiError::new(format!("volume {name} was not created"))
                     .because(format!(
                         "its replicas would be on {from} and {to}, and the link between them is too slow for new volumes ([link] action = \"refuse-new\"): {}",
                         link.reason
                     ))
-                    .next("wait until the link is good (domain-ctl get links), or raise [link] max_rtt_ms or write action = \"report\" on both nodes");
+                    .next("wait until the link is good (domain-ctl get links), or raise [link] \
+                        max_rtt_ms or set action = \"report\" on both nodes");
                 return Err(HttpError {
                     status: StatusCode::CONFLICT,
                     error,
@@ -152,23 +153,25 @@ fn link(facts: &Facts, one: NodeId, other: NodeId) -> Link {
         ),
         LinkState::Unknown => (
             "it has not been probed yet".to_owned(),
-            "look again in some seconds".to_owned(),
+            "check again in a few seconds".to_owned(),
         ),
         LinkState::LatencyExceeded => (
             said.map_or_else(String::new, |said| said.reason.clone()),
             format!(
-                "{}: ask who runs the link between the sites, or raise [link] max_rtt_ms",
+                "{}: contact the provider of the link between the sites, or raise [link] \
+                 max_rtt_ms",
                 match action {
-                    LinkAction::Report => "each write takes at least as long",
+                    LinkAction::Report => "each write takes at least that long",
                     LinkAction::RefuseNew =>
-                        "each write takes at least as long, and no volumes are created over it",
+                        "each write takes at least that long, and no volumes are created over \
+                         this link",
                     LinkAction::Degrade =>
                         "replicas behind it stay out of the in-sync sets of volumes with the policy degrade",
                 }
             ),
         ),
         LinkState::Down => {
-            let look = format!("look at the link and at {}", facts.node_name(to));
+            let look = format!("check the link and {}", facts.node_name(to));
             let next = match facts.in_active_domain(to) && facts.confirmed {
                 true => format!(
                     "{look}; if that site is lost: domain-ctl deactivate clusterdomain {} --wait",
@@ -210,7 +213,7 @@ pub fn staying_out(kept_out: &KeptOut, now_ms: u64) -> String {
         None => "it is not good now".to_owned(),
     };
     format!(
-        "replicas behind it come back when it was good for {} ({left})",
+        "replicas behind it rejoin once it has been good for {} ({left})",
         minutes(kept_out.hold_down_seconds)
     )
 }

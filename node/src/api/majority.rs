@@ -18,7 +18,7 @@ fn silent(facts: &Facts) -> impl Iterator<Item = NodeId> {
 pub fn next(facts: &Facts) -> String {
     if !facts.kvdb.waits_for.is_empty() {
         return format!(
-            "there is no cluster yet: this node waits for {}",
+            "there is no cluster yet: this node is waiting for {}",
             facts.kvdb.waits_for
         );
     }
@@ -30,14 +30,16 @@ pub fn next(facts: &Facts) -> String {
         }
         (false, _) if !cures.is_empty() => cures.join("; "),
         (false, None) if is_a_voter_behind(facts) => format!(
-            "a voter lacks decisions that another node knows; if that lasts, its disk went back in time: start all other nodes, or as the last resort: {LAST_RESORT}"
+            "a voter lacks decisions that another node has. If this persists, its disk was \
+             rolled back: start all other nodes, or as a last resort: {LAST_RESORT}"
         ),
         (false, None) => {
-            "enough of kvdb's voters answer: they agree on a leader within seconds".to_owned()
+            "enough of kvdb's voters answer: they will elect a leader within seconds".to_owned()
         }
         (false, Some(start)) => {
             format!(
-                "{start}: kvdb needs its majority; if they run, check the way to {}; only if they are lost for good: {LAST_RESORT}",
+                "{start}: kvdb needs its majority; if they are running, check the network path \
+                 to {}; only if they are lost for good: {LAST_RESORT}",
                 addresses(facts)
             )
         }
@@ -71,18 +73,19 @@ pub fn remedies(facts: &Facts) -> Vec<Remedy> {
     let Some(start) = start(facts) else {
         return vec![remedy(
             "domain-ctl kvdb status".to_owned(),
-            "enough of kvdb's voters answer, and agree on a leader within seconds: shows when they have",
+            "shows when kvdb has a leader; enough voters answer to elect one within seconds",
         )];
     };
     vec![
         remedy(
             start,
-            "kvdb has its majority again, nothing is lost, and a site that is lost can be deactivated",
+            "kvdb regains its majority with no data loss, and you can then deactivate a lost site",
         ),
         remedy(
             LAST_RESORT.to_owned(),
-            "the last resort, only where they are lost for good and off: shows what going on without them means, and changes nothing. \
-             Without --dry-run a new generation begins from the node that is asked, and of each volume you name the replica that counts",
+            "the last resort, only if they are off and lost for good: previews a recovery \
+             without them, and changes nothing. Without --dry-run, the node you ask starts a \
+             new generation, and you then choose which replica of each volume to keep",
         ),
     ]
 }
@@ -98,7 +101,7 @@ fn cures(facts: &Facts) -> Vec<Remedy> {
         .any(|cause| cause.kind == NodeProblemKind::EmptyStore);
     let known = causes.into_iter().map(|cause| Remedy {
         command: cause.next,
-        consequence: format!("ends what keeps {} out: {}", cause.node, cause.reason),
+        consequence: format!("fixes what keeps {} out: {}", cause.node, cause.reason),
     });
     let off = silent(facts).filter(|node| causes::of_silence(facts, *node).is_none());
     let off = off.map(|node| Remedy {
@@ -107,9 +110,10 @@ fn cures(facts: &Facts) -> Vec<Remedy> {
     });
     let last = may_be_lost.then(|| Remedy {
         command: format!(
-            "only if the data are lost for good, ask a node that has its own: {LAST_RESORT}"
+            "only if the data is lost for good, run this against a node that still has its \
+             data: {LAST_RESORT}"
         ),
-        consequence: "the last resort: shows what going on without them means, and changes nothing"
+        consequence: "the last resort: previews a recovery without them, and changes nothing"
             .to_owned(),
     });
     known.chain(off).chain(last).collect()

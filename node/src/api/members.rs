@@ -88,10 +88,10 @@ pub async fn remove_node<A: ClusterAccess>(
         Err(unknown) => return Err(unknown),
     };
     if node == api.cluster.this_node() {
-        let error = ApiError::new(format!("node {name} can't be asked to remove itself"));
+        let error = ApiError::new(format!("node {name} can't remove itself"));
         return Err(HttpError {
             status: StatusCode::CONFLICT,
-            error: error.next("stop it, and ask another node"),
+            error: error.next("stop it, then send the request to another node"),
         });
     }
     propose(&api, id, cause, Command::Node(NodeCommand::Remove { node })).await?;
@@ -121,10 +121,14 @@ pub async fn fence_node<A: ClusterAccess>(
         )));
     }
     if !wanted.i_know_it_is_off {
-        let error = ApiError::new(format!("nothing proves that node {name} is off"));
-        let error = error.because("if it is only out of reach, it may go on serving clients, and what it acknowledges is thrown away later");
+        let error = ApiError::new(format!("the cluster can't prove that node {name} is off"));
+        let error = error.because(
+            "if it is only unreachable, it may keep serving clients, and \
+            the writes it acknowledges will be discarded",
+        );
         return Err(refused(error.next(
-            "cut its power, or its network and its clients' way to it; then say so with --i-know-it-is-off",
+            "cut its power, or disconnect it from both the cluster and its clients; then \
+             confirm with --i-know-it-is-off",
         )));
     }
     propose(&api, id, cause, Command::Node(NodeCommand::Fence { node })).await?;

@@ -34,14 +34,13 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
         )
     } else if answers && facts.catalog.is_declared_off(id) {
         (
-            "an operator has declared it off: it takes part in nothing before it was started anew"
-                .to_owned(),
+            "an operator marked it as off; it rejoins after its next start".to_owned(),
             "restart it".to_owned(),
         )
     } else if let Some(problem) = causes::of_node(facts, id).into_iter().next() {
         (problem.reason, problem.next)
     } else if !answers {
-        let why = observation.map_or("nothing was heard of it yet", |observation| {
+        let why = observation.map_or("it has not been heard from yet", |observation| {
             observation.reason.as_str()
         });
         (

@@ -122,20 +122,25 @@ fn way_out(
     match domain {
         Some(domain) if domain.state == DomainState::Deactivating => error
             .because(format!(
-                "cluster domain {} is being deactivated, and the grants of {name} may not be over yet",
+                "cluster domain {} is being deactivated, and the grants of {name} may not have \
+                 expired yet",
                 domain.name
             ))
-            .next("ask again then")
+            .next("try again once they have expired")
             .after(seconds_left(domain.since_ms)),
         _ if catalog.forwards(record, node) => {
-            let primary = record.primary.map(|primary| catalog.node_name(primary.node));
+            let primary = record
+                .primary
+                .map(|primary| catalog.node_name(primary.node));
             let primary = primary.unwrap_or_else(|| "its primary".to_owned());
             error
                 .because(format!(
-                    "{name} forwards its clients to {primary}, which has one of the volume, or does not answer"
+                    "{name} forwards its clients to {primary}, which has a client of this \
+                     volume or does not answer"
                 ))
                 .next(format!(
-                    "disconnect its clients; where {name} has died, {primary} notices within seconds: ask again then"
+                    "disconnect its clients; if {name} has died, {primary} notices within \
+                     seconds: try again then"
                 ))
                 .after(FENCED_WITHIN_SECONDS)
         }
@@ -144,7 +149,8 @@ fn way_out(
             if let Some(mate) = mate(catalog, record, node) {
                 return error
                     .next(format!(
-                        "disconnect its clients there; where {name} has died, {mate} takes over within seconds: ask again then"
+                        "disconnect its clients there; if {name} has died, {mate} takes over \
+                         within seconds: try again then"
                     ))
                     .after(FENCED_WITHIN_SECONDS);
             }
@@ -156,9 +162,10 @@ fn way_out(
         }
         _ if catalog.may_serve(record, node) => error
             .because(format!(
-                "another replica takes over from {name}, whose grants may not be over yet"
+                "another replica is taking over from {name}, whose grants may not have expired \
+                 yet"
             ))
-            .next("ask again then")
+            .next("try again once they have expired")
             .after(FENCED_WITHIN_SECONDS),
         _ => error.next(format!(
             "domain-ctl unpublish volume {} --node {name}",
@@ -295,7 +302,7 @@ fn goals(facts: &Facts, name: &str) -> Result<BTreeSet<NodeId>, HttpError> {
     match node_named(&facts.catalog, name) {
         Ok(node) => Ok([node].into()),
         Err(_) => Err(HttpError::not_found(format!(
-            "there is no cluster domain and no node {name}"
+            "there is no cluster domain or node named {name}"
         ))),
     }
 }

@@ -118,14 +118,19 @@ pub async fn recover_kvdb<A: ClusterAccess>(
         return Ok((StatusCode::OK, Json(recovery)));
     }
     if !wanted.others_are_off {
-        let error = ApiError::new("other nodes may still serve, and what they acknowledge would be lost")
-            .because(format!("not known to be off: {}", others_named(&recovery)))
-            .next("see what would happen with --dry-run; make sure that they are off, then say so with --others-are-off");
+        let error =
+            ApiError::new("other nodes may still serve, and what they acknowledge would be lost")
+                .because(format!("not known to be off: {}", others_named(&recovery)))
+                .next(
+                    "preview with --dry-run; make sure that they are off, then confirm with \
+                --others-are-off",
+                );
         return Err(refused(error));
     }
     if before.0.len() >= Lineage::MAX {
         return Err(refused(ApiError::new(format!(
-            "a cluster has at most {} forced generations: make a new one, and copy the volumes",
+            "a cluster allows at most {} forced generations: create a new cluster and copy the \
+             volumes",
             Lineage::MAX
         ))));
     }
@@ -138,7 +143,7 @@ pub async fn recover_kvdb<A: ClusterAccess>(
         catalog: saved,
     };
     if !api.cluster.change_generation(change) {
-        let error = ApiError::new("this node is changing its generation already")
+        let error = ApiError::new("this node is already changing its generation")
             .next("wait until it is up again, then see domain-ctl status");
         return Err(refused(error));
     }
@@ -183,13 +188,13 @@ pub async fn recover_volume<A: ClusterAccess>(
             .map(|(_, replica)| replica.node.as_str())
             .collect();
         let error = ApiError::new(format!("node {from} holds no replica of volume {name}"))
-            .next(format!("name one of {}", holders.join(", ")));
+            .next(format!("choose one of {}", holders.join(", ")));
         return Err(refused(error));
     };
     if chosen.whole != Some(true) {
-        let error = ApiError::new(format!("the replica on {from} can't be named"))
+        let error = ApiError::new(format!("the replica on {from} can't be chosen"))
             .because(chosen.reason.clone())
-            .next("start its node, or name another one");
+            .next("start its node, or choose another replica");
         return Err(refused(error));
     }
     let others = replicas.iter().filter(|(other, _)| other != node);
@@ -197,19 +202,18 @@ pub async fn recover_volume<A: ClusterAccess>(
         .filter_map(|(other, shown)| holds_more(said(*node)?, &chosen.node, said(*other), shown))
         .collect();
     if facts.catalog.stranded(volume).is_some() {
-        better.push("the disks of all in-sync replicas went back in time".to_owned());
+        better.push("the disks of all in-sync replicas were rolled back".to_owned());
     } else if !chosen.was_in_sync {
-        better.push(format!(
-            "{from} was not in the last in-sync set that is known"
-        ));
+        better.push(format!("{from} was not in the last known in-sync set"));
     }
     if !better.is_empty() && !wanted.accept_data_loss {
         let error = ApiError::new(format!(
-            "naming the replica on {from} may lose acknowledged writes of volume {name}"
+            "choosing the replica on {from} may lose acknowledged writes of volume {name}"
         ))
         .because(better.join("; "))
         .next(
-            "bring these back first, name one of them, or accept the loss with --accept-data-loss",
+            "bring these back first, choose one of them, or accept the loss with \
+             --accept-data-loss",
         );
         return Err(refused(error));
     }
@@ -249,15 +253,17 @@ fn evidence(
     let reason = match (answers, whole) {
         (false, _) => "its node does not answer".to_owned(),
         (true, None) => {
-            "its node says nothing of it: it may not have a replica yet, or still be starting"
+            "its node does not report it: the node may have no replica yet, or may still be \
+             starting"
                 .to_owned()
         }
         (true, Some(false)) if said.is_some_and(|said| said.last_seq == 0) => {
-            "it holds nothing: it was to be copied, and never was; if no other replica holds anything either, delete the volume and make it again"
+            "it holds nothing because it was never synced; if all other replicas are empty too, \
+             delete the volume and create it again"
                 .to_owned()
         }
         (true, Some(false)) => {
-            "it was copied over in part: its blocks are not those of one moment".to_owned()
+            "it was only partly resynced, so its blocks are inconsistent".to_owned()
         }
         (true, Some(true)) => String::new(),
     };
@@ -291,7 +297,7 @@ fn holds_more(
         |said: &&VolumeRuntime| !matches!(said.role, VolumeRole::Stopped | VolumeRole::Unable);
     let Some(other) = other.filter(|_| shown.answers).filter(can_tell) else {
         let why = match shown.reason.as_str() {
-            "" => "its replica can't take part",
+            "" => "its replica is unusable",
             reason => reason,
         };
         return Some(format!("{name} may hold more: {why}"));
@@ -330,9 +336,9 @@ fn survivor(facts: &Facts, begins_with: &Catalog) -> Result<(String, String), Ht
         _ => Err(HttpError {
             status: StatusCode::SERVICE_UNAVAILABLE,
             error: ApiError::new(
-                "this node holds no replicas: a new generation is forced from one that does",
+                "this node holds no replicas: only a node that does can force a new generation",
             )
-            .next("name the admin API of a surviving data node with --api"),
+            .next("point --api at a surviving data node"),
         }),
     }
 }
@@ -367,7 +373,7 @@ fn refused(error: ApiError) -> HttpError {
 fn nothing_held() -> HttpError {
     HttpError {
         status: StatusCode::SERVICE_UNAVAILABLE,
-        error: ApiError::new("this node holds nothing of kvdb yet")
+        error: ApiError::new("this node has no kvdb data yet")
             .next("wait until it has joined the cluster, or ask another node"),
     }
 }
@@ -375,6 +381,6 @@ fn nothing_held() -> HttpError {
 fn no_numbers(error: std::io::Error) -> HttpError {
     HttpError {
         status: StatusCode::INTERNAL_SERVER_ERROR,
-        error: ApiError::new("there are no random numbers").because(error.to_string()),
+        error: ApiError::new("can't get random numbers").because(error.to_string()),
     }
 }

@@ -106,7 +106,7 @@ pub fn kept_out(facts: &Facts, volume: &VolumeRecord, node: NodeId) -> Option<St
         Some((member.node, kept_out))
     })?;
     Some(format!(
-        "it is out of the set for the link to {}, at {}: {}; {}",
+        "it is out of the set because of the link to {}, at {}: {}; {}",
         facts.node_name(member),
         clock_time(kept_out.since_ms),
         kept_out.reason,
@@ -120,8 +120,9 @@ fn slow(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId) -> Opt
     let mut absent = runtime.absent.iter();
     let slow = absent.find(|progress| progress.node == node.0)?.slow?;
     Some(format!(
-        "it is left out of the set because it is slow since {}: its disk, its process or the link to it takes too long; it is tried again all the time, and \
-         back once it has kept pace for {} s",
+        "it is left out of the set because it has been slow since {}: check its disk, its \
+         process and the link to it. It is retried continuously, and rejoins once it has kept \
+         up for {} s",
         clock_time(slow.since_ms),
         slow.back_in_ms.div_ceil(1000).max(1)
     ))
@@ -160,18 +161,18 @@ pub fn replica(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId)
         _ if slow(facts, id, volume, node).is_some() => {
             slow(facts, id, volume, node).unwrap_or_default()
         }
-        (ReplicaState::Resyncing { .. }, _) => "it is being brought back".to_owned(),
+        (ReplicaState::Resyncing { .. }, _) => "it is resyncing".to_owned(),
         (ReplicaState::NotInSync { .. }, _) if volume.primary.is_none() => {
-            "it lacks writes; it is brought back once a client is attached to the volume".to_owned()
+            "it lacks writes; it resyncs once a client is attached to the volume".to_owned()
         }
         (ReplicaState::NotInSync { .. }, _) => {
-            "it lacks writes and waits to be brought back".to_owned()
+            "it lacks writes and is waiting to resync".to_owned()
         }
         (ReplicaState::Unknown, _) if !facts.confirmed => {
             "no majority of kvdb's voters confirms it".to_owned()
         }
         (ReplicaState::Unknown, _) if facts.catalog.is_unproven(id) => {
-            "nobody has said yet which replica counts".to_owned()
+            "no replica has been chosen yet".to_owned()
         }
         (ReplicaState::Unknown, _) => "the volume's primary does not answer".to_owned(),
     };

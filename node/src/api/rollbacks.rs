@@ -69,7 +69,8 @@ fn of_node(facts: &Facts, node: NodeId) -> Vec<DiskNotice> {
     let silent = facts.catalog.nodes.get(&node).map(|it| &it.went_on_without);
     if let Some(silent) = silent.filter(|it| !it.is_empty()) {
         let text = format!(
-            "kvdb rests on the disk of {name}: it voted again without having heard {0}. If that disk was restored, decisions may be missing; start {0} to settle it",
+            "kvdb rests on the disk of {name}: it voted again without hearing from {0}. If that \
+             disk was restored, decisions may be missing; start {0} to settle it",
             names(facts, silent)
         );
         notices.push(notice(DiskNoticeKind::Unconfirmed, text));
@@ -82,7 +83,8 @@ fn of_node(facts: &Facts, node: NodeId) -> Vec<DiskNotice> {
     let mut clones = said.flat_map(|runtime| &runtime.kvdb.clones);
     if let Some((_, address)) = clones.find(|(of, _)| *of == node.0) {
         let text = format!(
-            "a clone of {name} was started at {address}, beside the original, and was refused; make sure that it stays off"
+            "a clone of {name} was started at {address} while the original was running, and was \
+             refused; make sure that it stays off"
         );
         notices.push(notice(DiskNoticeKind::Clone, text));
     }

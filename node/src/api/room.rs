@@ -37,7 +37,10 @@ pub async fn for_volume(
         && let Ok(places) = catalog.place(wanted.replicas_per_domain)
     {
         objections.retain(|node, _| places.contains(node));
-        heed(objections, format!("volume {} is not created", wanted.name))?;
+        heed(
+            objections,
+            format!("volume {} was not created", wanted.name),
+        )?;
     }
     Ok(answering)
 }
@@ -49,7 +52,7 @@ pub async fn for_replica(
     node: NodeId,
 ) -> Result<(), HttpError> {
     let objections = cluster.objections([node].into(), Question::Room).await;
-    heed(objections, format!("volume {name} gets no new replica"))
+    heed(objections, format!("no replica was added to volume {name}"))
 }
 
 /// Waits for these nodes to make their replicas of a new volume, and fails if one can't.

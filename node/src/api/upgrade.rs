@@ -65,9 +65,11 @@ fn shown(facts: &Facts) -> Upgrade {
     let next = if catalog.level >= Level::NEWEST {
         ""
     } else if plan.waits_for.is_empty() {
-        "domain-ctl upgrade finish, once you are sure that you won't go back to the version before"
+        "domain-ctl upgrade finish, once you are sure that you won't go back to the previous \
+         version"
     } else {
-        "install this version on the nodes that are named, one after the other, and start those that do not answer"
+        "install this version on the listed nodes, one at a time, and start those that do not \
+         answer"
     };
     Upgrade {
         level: catalog.level.0,

@@ -152,7 +152,7 @@ pub fn site_loss(facts: &Facts, lost: DomainId) -> SiteLoss {
             String::new()
         };
         reasons.push(format!(
-            "no in-sync replica that answers elsewhere: {}{more}",
+            "no reachable in-sync replica elsewhere: {}{more}",
             alone.join(", ")
         ));
     }
@@ -172,7 +172,7 @@ pub fn site_loss(facts: &Facts, lost: DomainId) -> SiteLoss {
     let kvdb_goes_on = left * 2 > voters.len();
     if !kvdb_goes_on {
         reasons.push(format!(
-            "kvdb would keep {left} of {} voters: no majority to take over with",
+            "kvdb would keep {left} of {} voters: no majority for a failover",
             voters.len()
         ));
     }

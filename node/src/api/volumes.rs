@@ -113,7 +113,8 @@ fn catching_up(facts: &Facts, id: VolumeId) -> String {
         .map(|replica| facts.node_name(replica.node))
         .collect();
     format!(
-        "the machine of {} was booted anew: its replica serves again once it has caught up with another in-sync one",
+        "the machine of {} rebooted: its replica serves again once it has caught up with \
+         another in-sync one",
         names.join(", ")
     )
 }
@@ -121,12 +122,14 @@ fn catching_up(facts: &Facts, id: VolumeId) -> String {
 /// Why the in-sync set of a volume counts no more.
 fn why_unproven(facts: &Facts, id: VolumeId) -> String {
     if facts.catalog.stranded(id).is_some() {
-        return "the disks of all in-sync replicas went back in time, and acknowledged writes may be missing".to_owned();
+        return "the disks of all in-sync replicas were rolled back, and acknowledged writes may \
+            be missing"
+            .to_owned();
     }
     match facts.catalog.lineage.0.is_empty() {
-        true => "all nodes that were in sync were declared off".to_owned(),
+        true => "all in-sync nodes were marked as off".to_owned(),
         false => format!(
-            "generation {} was forced, or all nodes that were in sync were declared off",
+            "generation {} was forced, or all in-sync nodes were marked as off",
             facts.catalog.lineage
         ),
     }
@@ -138,11 +141,11 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
         return (
             ServiceState::Stopped,
             format!(
-                "nobody has said yet which replica counts: {}",
+                "no replica has been chosen yet: {}",
                 why_unproven(facts, id)
             ),
             format!(
-                "domain-ctl recover volume {} shows what there is, --from NODE names one",
+                "domain-ctl recover volume {} lists the replicas; add --from NODE to choose one",
                 record.name
             ),
         );
@@ -163,7 +166,8 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
             Some(domain) => {
                 let cure = causes::cure(facts, [primary.node]);
                 format!(
-                    "if that site is lost: domain-ctl deactivate clusterdomain {domain} --wait; else {}",
+                    "if that site is lost: domain-ctl deactivate clusterdomain {domain} --wait; \
+                     otherwise {}",
                     cure.as_deref().unwrap_or("start its node")
                 )
             }
@@ -179,7 +183,7 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
         VolumeRole::Primary => (ServiceState::Serving, said, String::new()),
         VolumeRole::Idle | VolumeRole::Secondary | VolumeRole::Opening => {
             let reason = if said.is_empty() {
-                format!("{node} makes the replicas agree before it serves")
+                format!("{node} is reconciling the replicas before it serves")
             } else {
                 said
             };
@@ -212,7 +216,7 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
         VolumeRole::Stopped => (
             ServiceState::Stopped,
             said,
-            format!("look at the log of {node}; another in-sync replica may take over"),
+            format!("check the log of {node}; another in-sync replica may take over"),
         ),
     }
 }
@@ -282,8 +286,8 @@ fn lack(
             );
             match unable {
                 Some((reason, next)) => (joined(lacks, reason), joined(next, cures)),
-                None if cures.is_empty() => (lacks, "it is brought back by itself".to_owned()),
-                None => (lacks, format!("{cures}: it is brought back by itself")),
+                None if cures.is_empty() => (lacks, "it resyncs automatically".to_owned()),
+                None => (lacks, format!("{cures}: it then resyncs automatically")),
             }
         }
         SyncStatus::SyncStatusUnknown if !facts.confirmed => (

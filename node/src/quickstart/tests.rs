@@ -12,7 +12,7 @@ fn a_volume_is_a_name_and_a_size() {
     for (text, word) in [
         ("demo", "NAME:SIZE"),
         ("Demo:1G", "volume name"),
-        ("demo:1GB", "two things"),
+        ("demo:1GB", "ambiguous"),
         ("demo:100", "4096"),
     ] {
         let error = volume(text).unwrap_err();

@@ -116,7 +116,7 @@ fn a_replica_that_finds_no_inodes_is_not_said_to_come_back_by_itself() {
     cluster.start_node(Node::B1);
     let cause = "lacks acknowledged writes; b1 can't use its replica: the file system of its data directory is out of inodes";
     let said = until_said(&cluster, Node::A1, "status", cause);
-    assert!(!said.contains("by itself"), "{said}");
+    assert!(!said.contains("resyncs automatically"), "{said}");
     mount_remount(&disk.0, MountFlags::empty(), c"nr_inodes=400").unwrap();
     cluster.until_in_sync(SOON);
 }

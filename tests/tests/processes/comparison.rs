@@ -37,7 +37,7 @@ fn a_difference_in_an_idle_volume_is_an_alarm_until_the_operator_answers() {
     cluster.stop_node(Node::A1);
     cluster.start_node(Node::A1);
 
-    let alarm = "a1 holds other data than b1 within bytes 65536 to 131071";
+    let alarm = "a1 differs from b1 within bytes 65536 to 131071";
     wait_until("the alarm", SOON, || {
         cluster
             .volume(DEMO)

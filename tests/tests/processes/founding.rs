@@ -170,7 +170,7 @@ fn two_clusters_with_one_id_are_named_and_neither_proves_anything_to_the_other()
     let why = cluster.domain_ctl_at(Node::A1, &["explain", "clusterdomain", "site-b"]);
     assert!(
         why.out
-            .contains("b1 was reached, and belongs to another cluster"),
+            .contains("b1 is reachable but belongs to another cluster"),
         "{why:?}"
     );
 
@@ -188,7 +188,7 @@ fn two_clusters_with_one_id_are_named_and_neither_proves_anything_to_the_other()
         let updates = cluster.updates()?.items;
         let done = updates
             .iter()
-            .any(|update| update.detail.contains("as an operator said"));
+            .any(|update| update.detail.contains("an operator marked"));
         done.then_some(())
     });
     // Emptied, it comes to the cluster that counts.

@@ -80,7 +80,7 @@ fn assert_volume_refused(cluster: &Cluster, limit: &str) {
     until_said(cluster, Node::B1, "status", limit);
     for node in Node::ALL {
         let said = cluster.domain_ctl_at(node, &CREATE);
-        for words in ["is not created", "node a1", limit] {
+        for words in ["was not created", "node a1", limit] {
             assert!(said.complaints.contains(words), "{said:?}");
         }
     }

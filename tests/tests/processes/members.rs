@@ -106,9 +106,9 @@ fn a_volume_that_waits_for_a_lost_node_goes_on_by_the_word_that_it_is_off() {
     let why = cluster.done(&["explain", "volume", DEMO]);
     assert!(why.contains("domain-ctl fence node b1"), "{why}");
     let said = cluster.refused(&fence[..3]);
-    assert!(said.contains("nothing proves"), "{said}");
+    assert!(said.contains("can't prove"), "{said}");
     let said = cluster.done(&fence);
-    assert!(said.contains("counts as off"), "{said}");
+    assert!(said.contains("marked as off"), "{said}");
     load.until_more(300, SOON);
     assert_eq!(in_sync(&cluster, DEMO), ["a1"]);
     // It comes back as one that was away, and counts again.

@@ -143,7 +143,7 @@ fn a_volume_grows_under_load_also_while_a_site_is_away() {
     check_at(&cluster, Node::B1, &history, SECTORS);
     assert_replicas_identical(&cluster, SECTORS);
     let said = cluster.refused(&["expand", "volume", DEMO, "--size", "16MiB"]);
-    assert!(said.contains("larger, not smaller"), "{said}");
+    assert!(said.contains("can only grow"), "{said}");
 }
 
 #[test]

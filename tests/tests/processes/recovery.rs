@@ -61,7 +61,7 @@ fn a_survivor_goes_on_alone_with_every_acknowledged_write_and_the_others_follow(
     );
     cluster.done(&[&name[..], &["b1", "--accept-data-loss"]].concat());
     let said = cluster.refused(&[&name[..], &["b1", "--accept-data-loss"]].concat());
-    assert!(said.contains("is not unproven"), "{said}");
+    assert!(said.contains("has a valid in-sync set"), "{said}");
 
     // The survivor was in sync: it holds all that was acknowledged, and takes writes.
     check_at(&cluster, Node::B1, &history, SECTORS);

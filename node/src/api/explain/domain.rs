@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 
 /// Ways to protect volumes that are shown of a domain: there may be one for each volume.
 const PROTECTING_MAX: usize = 5;
-const WHICH_LACK: &str = "shows which volumes lack a replica; domain-ctl explain volume NAME says why, and what brings it back";
+const WHICH_LACK: &str = "shows which volumes lack a replica; domain-ctl explain volume NAME \
+    shows why, and how to fix it";
 
 /// Explains the state of a cluster domain.
 pub fn domain(facts: &Facts, id: DomainId, record: &DomainRecord) -> Explanation {
@@ -47,7 +48,8 @@ fn says(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String]) -
     let elsewhere = elsewhere.filter(|(node, _)| facts.kvdb.of_other_cluster.contains(&node.0));
     said.extend(elsewhere.map(|(_, node)| {
         format!(
-            "{} was reached, and belongs to another cluster with the same id: neither hears the other; decide which one counts",
+            "{} is reachable but belongs to another cluster with the same id. The clusters \
+             ignore each other: decide which one to keep",
             node.name
         )
     }));
@@ -67,7 +69,7 @@ fn says(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String]) -
         said.extend(loss.reasons);
     }
     if !facts.confirmed {
-        said.push("no majority of kvdb's voters answers: this may be old".to_owned());
+        said.push("no majority of kvdb's voters answers: this may be stale".to_owned());
     }
     said
 }
@@ -76,14 +78,15 @@ fn rule(shown: &ClusterDomain) -> &'static str {
     match shown.state {
         DomainState::Active => "",
         DomainState::Deactivating => {
-            "it serves nothing already (I8); the deactivation is successful once it is proven that no node of it can serve: each said \
-             so, or its time is over"
+            "it already serves nothing (I8); the deactivation succeeds once it is proven that \
+             none of its nodes can serve: each has confirmed it, or its lease has expired"
         }
         DomainState::Inactive => {
             "its nodes serve nothing, join no in-sync set and have no vote in kvdb until it is activated (I8)"
         }
         DomainState::Activating => {
-            "its nodes serve nothing before they have caught up with kvdb (I8); its replicas count once they are in sync (I6)"
+            "its nodes serve nothing until they have caught up with kvdb (I8); its replicas \
+             protect data only once they are in sync (I6)"
         }
     }
 }
@@ -96,7 +99,7 @@ fn remedies(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String
                 .unwrap_or_else(|| format!("start {}", all_of(silent))),
             match (shown.state, shown.role) {
                 (DomainState::Active, DomainRole::Data) => {
-                    "its replicas are brought back by themselves"
+                    "its replicas resync automatically"
                 }
                 (DomainState::Active, DomainRole::Witness) => {
                     "it votes again, so that kvdb keeps its majority when a site is lost; it holds no replicas"
@@ -104,7 +107,7 @@ fn remedies(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String
                 (DomainState::Deactivating | DomainState::Inactive, _) => {
                     "it learns that its domain is inactive, and serves nothing"
                 }
-                (DomainState::Activating, _) => "the activation goes on",
+                (DomainState::Activating, _) => "the activation continues",
             },
         ));
     }
@@ -117,16 +120,18 @@ fn remedies(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String
         _ if !facts.confirmed => {}
         (DomainState::Inactive, _) => remedies.push(remedy(
             activate(&shown.name),
-            "its nodes vote again, and its replicas are brought back: what changed meanwhile is copied",
+            "its nodes vote again, and its replicas resync: only what changed is copied",
         )),
         (DomainState::Deactivating, _) if domains::has_failed(facts, id) => remedies.extend([
             remedy(
                 deactivate(&shown.name),
-                "tries once more to prove that none of its nodes can serve; until then it counts as deactivated, and is not proven to be",
+                "tries again to prove that none of its nodes can serve; until then it is \
+                 treated as deactivated, without proof",
             ),
             remedy(
                 activate(&shown.name),
-                "takes it back: its nodes catch up, vote and serve again, and its replicas are brought back",
+                "undoes the deactivation: its nodes catch up, vote and serve again, and its \
+                 replicas resync",
             ),
         ]),
         (DomainState::Active, DomainRole::Data) => {
@@ -187,8 +192,8 @@ fn protecting_volume(
     if facts.catalog.is_unproven(volume) {
         return vec![remedy(
             "domain-ctl recover volume --all --from NODE",
-            "names the replicas on that node as those that count, of all volumes of which nobody has said it yet; \
-             domain-ctl recover volume NAME shows before what each replica holds",
+            "keeps that node's replica of every volume that still needs a choice; run \
+             domain-ctl recover volume NAME first to see what each replica holds",
         )];
     }
     let elsewhere = record.replicas.iter().copied();
@@ -200,17 +205,20 @@ fn protecting_volume(
             if !facts.in_active_domain(node) {
                 remedy(
                     activate(&domain),
-                    "its replicas are brought back: then both sites have every acknowledged write",
+                    "its replicas resync, after which both sites have every acknowledged write",
                 )
             } else if !facts.answers(node) {
                 remedy(
                     causes::cure_or_start(facts, node),
-                    "its replicas are brought back: then both sites have every acknowledged write",
+                    "its replicas resync, after which both sites have every acknowledged write",
                 )
             } else if replicas::kept_out(facts, record, node).is_some() {
                 remedy(
                     "domain-ctl get links",
-                    format!("shows the link for which the replicas on {there} are kept out; they come back once it was good for long enough"),
+                    format!(
+                        "shows the link that keeps the replicas on {there} out; they rejoin \
+                        once it has been good for long enough"
+                    ),
                 )
             } else {
                 remedy("domain-ctl get volumes", WHICH_LACK)
@@ -237,7 +245,7 @@ fn without(facts: &Facts, id: DomainId, shown: &ClusterDomain) -> Remedy {
             "would be refused now: see --dry-run for which volumes would lose writes".to_owned()
         }
         Ok(_) => {
-            "it is fenced (a lease at most), then the other site serves every acknowledged write"
+            "it is fenced (within one lease), then the other site serves every acknowledged write"
                 .to_owned()
         }
     };

@@ -62,7 +62,7 @@ impl Story<'_> {
         ));
         if !self.is_unproven() {
             facts.push(format!(
-                "its in-sync set, as kvdb has it: {} (epoch {})",
+                "its in-sync set in kvdb: {} (epoch {})",
                 all_of(&shown.in_sync),
                 shown.epoch
             ));
@@ -77,7 +77,8 @@ impl Story<'_> {
         facts.extend(differences::findings(self.facts, self.id, self.record));
         if !self.facts.confirmed {
             facts.push(format!(
-                "no majority of kvdb's voters answers ({}): this may be old, and nothing can be committed",
+                "no majority of kvdb's voters answers ({}): this may be stale, and nothing can \
+                 be committed",
                 self.votes()
             ));
         }
@@ -102,7 +103,10 @@ impl Story<'_> {
                 };
                 let to = self.facts.node_name(NodeId(grant.to));
                 match grant.ends_in_ms {
-                    0 => format!("{from} to {to} is over: {to} answers nothing until it has the next one, or a set that does without"),
+                    0 => format!(
+                        "{from} to {to} has expired: {to} holds all I/O until it gets \
+                        a new grant, or an in-sync set that does not need it"
+                    ),
                     left => format!(
                         "{from} to {to} runs out in {:.1} s: until then no other primary serves",
                         left as f64 / 1e3
@@ -116,7 +120,7 @@ impl Story<'_> {
         let shown = self.shown;
         let primary = shown.primary.as_deref().unwrap_or("its primary");
         match shown.service {
-            ServiceState::Idle => "nobody has it open, so it has no primary".to_owned(),
+            ServiceState::Idle => "no client has it open, so it has no primary".to_owned(),
             ServiceState::Serving => format!("{primary} orders and answers its I/O"),
             ServiceState::Opening => {
                 format!("{primary} is about to serve it: {}", shown.reason)
@@ -136,28 +140,33 @@ impl Story<'_> {
             }
             ServiceState::Serving => String::new(),
             ServiceState::Opening => {
-                "a new primary serves once every grant of the epoch before is over and all members hold the same blocks (I3, I5)".to_owned()
+                "a new primary serves once all grants of the previous epoch have expired and \
+                 all members hold the same blocks (I3, I5)".to_owned()
             }
             ServiceState::Frozen if suspend => {
-                "a write is answered once every member of the in-sync set holds it (I1); under the policy `suspend` a member that is \
-                 lost stays in the set until it is back or its domain is deactivated"
+                "a write is acknowledged once every member of the in-sync set holds it (I1); \
+                 under the policy `suspend`, a lost member stays in the set until it returns or \
+                 its domain is deactivated"
                     .to_owned()
             }
             ServiceState::Frozen => {
-                "a write is answered once every member of the in-sync set holds it (I1); a member leaves the set by a commit of kvdb \
-                 only (I2)"
+                "a write is acknowledged once every member of the in-sync set holds it (I1); \
+                 only a kvdb commit removes a member from the set (I2)"
                     .to_owned()
             }
             ServiceState::Stopped if self.is_unproven() => {
-                "where a generation was forced, its survivor may not have heard of the last changes of the set; where all its members were \
-                 declared off or went back in time, nobody is left to ask: so an operator has to say which replica counts"
+                "an operator must choose which replica to keep when the in-sync set can't be \
+                 trusted. After a forced recovery, the survivor may have missed the set's last \
+                 changes. If all members were marked as off or rolled back, none can vouch for \
+                 the data"
                     .to_owned()
             }
             ServiceState::Stopped => {
                 "a replica that can't vouch for its data serves nothing (I10)".to_owned()
             }
             ServiceState::Unknown => {
-                "nobody takes over from a primary across sites by itself: it may serve where nobody sees it (promise 2)".to_owned()
+                "a replica never takes over from a primary at another site on its own: that \
+                 primary may be cut off but still serving (promise 2)".to_owned()
             }
         }
     }
@@ -175,7 +184,8 @@ impl Story<'_> {
         let holders = self.shown.replicas.iter().map(|replica| {
             remedy(
                 format!("domain-ctl recover volume {name} --from {}", replica.node),
-                "this replica alone counts from then on: what only others hold is given up, and they are copied over",
+                "keeps this replica and overwrites the others: writes that only they hold are \
+                 lost",
             )
         });
         std::iter::once(show).chain(holders).collect()
@@ -226,7 +236,7 @@ impl Story<'_> {
             remedies.push(remedy(
                 causes::cure(self.facts, silent.iter().copied())
                     .unwrap_or_else(|| format!("start {}", all_of(&names))),
-                "I/O goes on by itself once it answers; nothing is lost",
+                "I/O resumes automatically once it answers; nothing is lost",
             ));
         }
         if !self.facts.confirmed {
@@ -253,15 +263,17 @@ impl Story<'_> {
         });
         let consequence = match goes_on {
             true => {
-                "its replica leaves the set, and the others go on; the rest of its domain serves as before"
+                "its replica leaves the set and the others continue; the rest of its domain \
+                 keeps serving"
             }
             false => {
-                "nobody else is in sync: you may then name an older replica, and what only this one holds is given up"
+                "no other replica is in sync, so you can then choose an older one, losing the \
+                 writes that only this one holds"
             }
         };
         remedy(
             format!("domain-ctl fence node {name} --i-know-it-is-off"),
-            format!("only if it is off, which nothing but you can know: {consequence}"),
+            format!("only if you are sure that it is off: {consequence}"),
         )
     }
 
@@ -282,11 +294,13 @@ impl Story<'_> {
             .collect();
         let consequence = if elsewhere.is_empty() {
             format!(
-                "is refused for this volume: no in-sync replica outside {name} answers, so its latest writes would be given up"
+                "is refused for this volume: no in-sync replica outside {name} answers, so its \
+                 latest writes would be lost"
             )
         } else {
             format!(
-                "{name} is fenced (a lease at most), then {} serves every acknowledged write; {name} serves nothing until it is activated",
+                "{name} is fenced (within one lease), then {} serves every acknowledged write; \
+                 {name} serves nothing until it is activated",
                 all_of(&elsewhere)
             )
         };
@@ -309,23 +323,26 @@ impl Story<'_> {
             if !self.facts.in_active_domain(*node) {
                 remedies.push(remedy(
                     activate(&replica.domain),
-                    format!(
-                        "{} is brought back: what changed meanwhile is copied",
-                        replica.node
-                    ),
+                    format!("{} resyncs: only what changed is copied", replica.node),
                 ));
             } else if !self.facts.answers(*node) {
                 remedies.push(remedy(
                     causes::cure_or_start(self.facts, *node),
-                    "it is brought back by itself: what changed meanwhile is copied",
+                    "it resyncs automatically: only what changed is copied",
                 ));
             } else if let Some(fault) = &replica.disk.fault {
                 remedies.push(remedy(
-                    format!("see to the disk of {}", replica.node),
+                    format!("check the disk of {}", replica.node),
                     match fault.kind {
-                        FaultKind::Full => "its replica is brought back by itself once there is space",
-                        FaultKind::Failing => "its replica is brought back once its node was started again on a disk that works",
-                        FaultKind::Lost => "its replica is compared whole, and brought back by itself",
+                        FaultKind::Full => "its replica resyncs automatically once there is space",
+                        FaultKind::Failing => {
+                            "its replica resyncs once its node restarts with \
+                            a working disk"
+                        }
+                        FaultKind::Lost => {
+                            "its replica is compared in full and resyncs \
+                            automatically"
+                        }
                     },
                 ));
             } else if let Some((reason, next)) = causes::of_replica(self.facts, *node, self.id) {
@@ -334,7 +351,8 @@ impl Story<'_> {
                 remedies.push(remedy(
                     "domain-ctl get links",
                     format!(
-                        "shows the link for which the replica on {} is kept out: it is brought back by itself once the link was good for long enough",
+                        "shows the link that keeps the replica on {} out; it resyncs \
+                         automatically once the link has been good for long enough",
                         replica.node
                     ),
                 ));
@@ -366,7 +384,8 @@ fn bad_blocks(replica: &Replica) -> Option<String> {
     let disk = &replica.disk;
     (disk.checksum_errors + disk.bad_blocks > 0).then(|| {
         format!(
-            "{} found {} bad blocks since it was started: {} were repaired from a peer, {} are still bad, and are never returned",
+            "{} found {} bad blocks since it started: {} were repaired from a peer, {} are \
+             still bad and are never returned to clients",
             replica.node, disk.checksum_errors, disk.repaired_blocks, disk.bad_blocks
         )
     })
@@ -377,7 +396,7 @@ fn overwritten(node: &str, what: Overwritten) -> String {
     let alone = match what.acknowledged_writes {
         0 => String::new(),
         some => format!(
-            "{some} of them it had acknowledged alone, and their loss was accepted by an operator's word; "
+            "it had acknowledged {some} of them alone, and an operator accepted their loss; "
         ),
     };
     let bytes =
@@ -397,7 +416,7 @@ fn lacking(replica: &Replica) -> String {
             total_bytes,
             ..
         } => format!(
-            "is being brought back, {} of {} done",
+            "is resyncing, {} of {} done",
             size::format(*done_bytes),
             size::format(*total_bytes)
         ),
@@ -406,7 +425,7 @@ fn lacking(replica: &Replica) -> String {
             ..
         } => format!("lacks up to {}", size::format(*bytes)),
         ReplicaState::NotInSync { .. } => "lacks acknowledged writes".to_owned(),
-        ReplicaState::Unknown => "is in a state that nobody who answers knows".to_owned(),
+        ReplicaState::Unknown => "is in an unknown state".to_owned(),
     };
     let reason = if replica.reason.is_empty() {
         String::new()

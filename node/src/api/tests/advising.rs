@@ -31,7 +31,7 @@ async fn a_domain_whose_loss_would_cost_writes_says_what_prevents_that() {
     let shown = explained(&memory, "clusterdomains/site-a").await;
     assert!(texts(&shown["facts"]).contains(&at_risk), "{shown}");
     let how = consequence(&shown, "domain-ctl get volumes");
-    assert!(how.contains("what brings it back"), "{how}");
+    assert!(how.contains("how to fix it"), "{how}");
     memory.silence(2);
     let shown = explained(&memory, "clusterdomains/site-a").await;
     let how = consequence(&shown, "start b1");
@@ -94,7 +94,7 @@ async fn a_deactivation_that_failed_can_be_tried_again_or_taken_back() {
     let answer = apply(&mut memory.catalog.lock(), 200, failed);
     assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
     let shown = explained(&memory, "clusterdomains/site-a").await;
-    for (verb, words) in [("deactivate", "once more"), ("activate", "takes it back")] {
+    for (verb, words) in [("deactivate", "tries again"), ("activate", "undoes")] {
         let command = format!("domain-ctl {verb} clusterdomain site-a --wait");
         assert!(consequence(&shown, &command).contains(words), "{shown}");
     }
@@ -146,7 +146,7 @@ async fn a_witness_that_is_started_votes_and_brings_no_replicas_back() {
     let shown = explained(&memory, "clusterdomains/witness").await;
     let how = consequence(&shown, "start w1");
     assert!(
-        how.contains("votes again") && !how.contains("brought back"),
+        how.contains("votes again") && !how.contains("resync"),
         "{how}"
     );
     let shown = explained(&memory, "clusterdomains/site-a").await;
@@ -173,7 +173,7 @@ async fn a_volume_of_which_nobody_knows_the_replica_that_counts_is_not_in_sync()
         volume["reason"]
             .as_str()
             .unwrap()
-            .contains("which replica counts")
+            .contains("no replica has been chosen")
     );
     assert!(
         volume["next"]
@@ -193,7 +193,7 @@ async fn a_volume_of_which_nobody_knows_the_replica_that_counts_is_not_in_sync()
     );
     let shown = explained(&memory, "clusterdomains/site-a").await;
     let how = consequence(&shown, "domain-ctl recover volume --all --from NODE");
-    assert!(how.contains("that count"), "{how}");
+    assert!(how.contains("needs a choice"), "{how}");
 }
 
 #[tokio::test]
@@ -217,7 +217,7 @@ async fn what_many_volumes_share_is_said_once_with_the_first_of_them() {
     );
     let next = shared[0]["next"].as_str().unwrap();
     assert!(
-        next.starts_with("domain-ctl recover volume NAME shows"),
+        next.starts_with("domain-ctl recover volume NAME lists"),
         "{next}"
     );
 }

@@ -135,7 +135,7 @@ async fn a_frozen_volume_says_for_whom_it_waits_and_what_each_way_out_costs() {
         "{frozen}"
     );
     assert!(
-        facts[3].starts_with("kvdb's grant to a1 is over"),
+        facts[3].starts_with("kvdb's grant to a1 has expired"),
         "{frozen}"
     );
     assert!(frozen["rule"].as_str().unwrap().contains("I2"), "{frozen}");
@@ -169,7 +169,7 @@ async fn a_replica_that_came_back_with_writes_of_its_own_says_that_they_were_ove
     );
     told(3);
     let explained_now = explained(&memory, "volumes/demo").await;
-    let alone = "3 of them it had acknowledged alone";
+    let alone = "it had acknowledged 3 of them alone";
     let facts = texts(&explained_now["facts"]);
     assert!(
         facts.iter().any(|fact| fact.contains(alone)),
@@ -216,7 +216,7 @@ async fn a_domain_says_what_its_loss_would_mean_and_what_changes_its_state() {
     );
     let volume = explained(&memory, "volumes/demo").await;
     let back = "domain-ctl activate clusterdomain site-a --wait";
-    assert!(consequence(&volume, back).contains("a1 is brought back"));
+    assert!(consequence(&volume, back).contains("a1 resyncs"));
 
     let (_, events) = get(&memory, "/v1/events").await;
     let last = events["items"].as_array().unwrap().last().unwrap();

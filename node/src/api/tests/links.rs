@@ -68,7 +68,7 @@ async fn no_volume_is_created_over_a_link_that_is_too_slow_where_that_is_the_act
     *memory.link_action.lock() = LinkAction::RefuseNew;
     let (status, refused) = create(21, "more").await;
     assert_eq!(status, StatusCode::CONFLICT, "{refused}");
-    assert_eq!(refused["error"], json!("volume more is not created"));
+    assert_eq!(refused["error"], json!("volume more was not created"));
     let reason = refused["reason"].as_str().unwrap();
     assert!(
         reason.contains("b1 and a1") && reason.contains("refuse-new"),
@@ -79,7 +79,7 @@ async fn no_volume_is_created_over_a_link_that_is_too_slow_where_that_is_the_act
     assert_eq!(create(20, "over").await.0, StatusCode::CREATED);
     let (_, taken) = create(22, "demo").await;
     assert!(taken["error"].as_str().unwrap().contains("demo"), "{taken}");
-    assert_ne!(taken["error"], json!("volume demo is not created"));
+    assert_ne!(taken["error"], json!("volume demo was not created"));
     let good = LinkRuntime {
         state: LinkState::Good,
         ..link_to(1, 900)
@@ -128,8 +128,8 @@ async fn a_replica_that_is_out_for_its_link_says_why_and_when_it_comes_back() {
     let reason = shown["replicas"][1]["reason"].as_str().unwrap();
     assert_eq!(
         reason,
-        "it is out of the set for the link to a1, at 14:02:11 UTC: the median round trip of the last 30 s is 14.2 ms, over max_rtt_ms = 10; \
-         replicas behind it come back when it was good for 5:00 min (it is not good now)"
+        "it is out of the set because of the link to a1, at 14:02:11 UTC: the median round trip of the last 30 s is 14.2 ms, over max_rtt_ms = 10; \
+         replicas behind it rejoin once it has been good for 5:00 min (it is not good now)"
     );
     assert!(
         shown["reason"]

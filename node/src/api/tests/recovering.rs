@@ -129,7 +129,7 @@ async fn a_replica_is_named_only_where_none_counts_and_where_it_says_that_it_is_
         refused["reason"]
             .as_str()
             .unwrap()
-            .contains("says nothing of it"),
+            .contains("does not report it"),
         "{refused}"
     );
     let (status, refused) = post(&memory, path, &id(74), json!({"from": "w1"})).await;

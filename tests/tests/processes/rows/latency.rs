@@ -119,7 +119,7 @@ fn row_09_no_volume_is_created_over_a_slow_link_and_those_that_are_there_go_on()
     let create = ["create", "volume", "more", "--size", "16MiB"];
     let refused = cluster.refused(&create);
     assert!(
-        refused.contains("volume more is not created") && refused.contains("max_rtt_ms"),
+        refused.contains("volume more was not created") && refused.contains("max_rtt_ms"),
         "{refused}"
     );
     load.until_more(50, SOON);

@@ -155,7 +155,7 @@ fn row_24_both_sites_reverted_beside_a_living_witness_wait_for_an_operator() {
     assert!(Session::open(&cluster.nbd(A1), DEMO).is_err());
     let name = ["recover", "volume", DEMO, "--from", "b1"];
     let said = cluster.refused(&name);
-    assert!(said.contains("went back in time"), "{said}");
+    assert!(said.contains("were rolled back"), "{said}");
     cluster.done(&[&name[..], &["--accept-data-loss"]].concat());
     cluster.until_in_sync(SOON);
     assert_eq!(read(&cluster, A1), 1);
