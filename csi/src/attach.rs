@@ -173,7 +173,7 @@ impl Attachments {
             if self.serves(volume, wanted.since_ms)? {
                 return Ok((device, true));
             }
-            warn!(volume, "this attachment is over: attaching anew");
+            warn!(volume, "this attachment has ended: reattaching");
             self.detach(volume)?;
         }
         let block_bytes = self.wait_until_served(wanted)?;
@@ -258,7 +258,7 @@ impl Attachments {
                 // A launcher may end well as soon as it has launched.
                 Ok(Some(status)) if !status.success() || self.launcher.is_empty() => {
                     return Err(AttachError::System(format!(
-                        "the process that attaches {volume} ended ({status}); its log says why"
+                        "the process that attaches {volume} ended ({status}); see its log"
                     )));
                 }
                 Ok(_) => {}
@@ -269,7 +269,7 @@ impl Attachments {
                 let _ = child.kill();
                 let _ = child.wait();
                 return Err(AttachError::System(format!(
-                    "the process that attaches {volume} did not begin within {PROCESS_LIMIT:?}"
+                    "the process that attaches {volume} did not start within {PROCESS_LIMIT:?}"
                 )));
             }
             thread::sleep(PAUSE);
@@ -311,7 +311,7 @@ impl Attachments {
                 Err(error) if self.lives(volume).unwrap_or(true) => {
                     return Err(system("the device", &error));
                 }
-                Err(error) => warn!(volume, %error, "what was not written is lost"),
+                Err(error) => warn!(volume, %error, "unwritten data is lost"),
                 Ok(()) => {}
             }
         }
@@ -363,7 +363,7 @@ impl Attachments {
                 }
                 Err(error) => {
                     return Err(AttachError::System(format!(
-                        "the process that attaches {volume} does not end: {error}"
+                        "the process that attaches {volume} did not exit: {error}"
                     )));
                 }
             }

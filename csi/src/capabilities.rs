@@ -77,7 +77,7 @@ pub fn read(capability: Option<&VolumeCapability>) -> Result<Access, Unfit> {
         Mode::SingleNodeReaderOnly => (true, false),
         Mode::MultiNodeReaderOnly | Mode::MultiNodeSingleWriter | Mode::MultiNodeMultiWriter => {
             return Err(Unfit::Unsupported(format!(
-                "access mode {} is not possible: a volume is used at one node at a time; use a SINGLE_NODE_* mode (ReadWriteOnce or ReadWriteOncePod)",
+                "access mode {} is not supported: a volume can be used on one node at a time; use a SINGLE_NODE_* mode (ReadWriteOnce or ReadWriteOncePod)",
                 mode.as_str_name()
             )));
         }
@@ -85,7 +85,7 @@ pub fn read(capability: Option<&VolumeCapability>) -> Result<Access, Unfit> {
     let used_as = match &capability.access_type {
         None => {
             return Err(malformed(
-                "volume_capability.access_type is missing: write block or mount",
+                "volume_capability.access_type is missing: specify block or mount",
             ));
         }
         Some(AccessType::Block(_)) => Use::Block,
@@ -128,7 +128,9 @@ fn file_system(mount: &MountVolume) -> Result<FileSystem, Unfit> {
     let group = match mount.volume_mount_group.as_str() {
         "" => None,
         text => Some(text.parse().map_err(|_| {
-            Unfit::Malformed(format!("volume_mount_group {text:?} is no group's number"))
+            Unfit::Malformed(format!(
+                "volume_mount_group {text:?} is not a numeric group id"
+            ))
         })?),
     };
     Ok(FileSystem {

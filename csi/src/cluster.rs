@@ -223,7 +223,7 @@ fn trouble(error: ClientError, unavailable: fn(String) -> String) -> Trouble {
                 ));
             }
             Cause::Foreign(status) => format!(
-                "{address}: HTTP status {}; is an isthmusd's admin API there?",
+                "{address}: HTTP status {}; is this the address of an isthmusd admin API?",
                 status.as_u16()
             ),
             Cause::NoAnswer(_) | Cause::Unable(_) => miss.to_string(),
@@ -247,14 +247,14 @@ fn refused(refusal: &Refusal) -> Trouble {
 fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Trouble> {
     serde_json::from_value(value).map_err(|error| {
         Trouble::Outdated(format!(
-            "the cluster's answer is not what this isthmus-csi understands ({error}); are both of one version?"
+            "can't parse the cluster's response ({error}); check that isthmus-csi and isthmusd are the same version"
         ))
     })
 }
 
 fn nobody(why: String) -> String {
     format!(
-        "no node of the cluster could do it: {why}; start a node, or name the nodes' admin API addresses with --api"
+        "no node of the cluster could handle the request: {why}; start a node, or give the nodes' admin API addresses with --api"
     )
 }
 

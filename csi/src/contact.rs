@@ -47,7 +47,7 @@ impl Contact {
         let trouble = self.check(cluster).err()?;
         let silence = self.reached.lock().as_ref()?.elapsed();
         (silence >= self.limit).then(|| {
-            anyhow::anyhow!("this controller ends so that another one takes over, after {} s without the cluster: {trouble}", silence.as_secs())
+            anyhow::anyhow!("this controller is exiting so that another can take over, after {} s without the cluster: {trouble}", silence.as_secs())
         })
     }
 }

@@ -109,7 +109,7 @@ fn plugin_capabilities() -> GetPluginCapabilitiesResponse {
 fn probe(driver: &Driver) -> Result<ProbeResponse, Status> {
     if driver.node && !Path::new("/dev/fuse").exists() && kernel::find().is_err() {
         return Err(Status::failed_precondition(
-            "this node has neither the kernel's NBD client nor /dev/fuse, and so can't attach volumes; load one of the kernel's modules nbd and fuse (modprobe nbd)",
+            "this node has neither the kernel's NBD client nor /dev/fuse, and so can't attach volumes; load the nbd or fuse kernel module (modprobe nbd)",
         ));
     }
     let answers = if let Some(contact) = &driver.contact {

@@ -28,7 +28,7 @@ use tracing_subscriber::EnvFilter;
 #[derive(Debug, Parser)]
 #[command(name = "isthmus-csi", version, propagate_version = true)]
 struct Arguments {
-    /// How log lines are written (to standard error; RUST_LOG selects which)
+    /// Log format (logs go to standard error; filter them with RUST_LOG)
     #[arg(long, global = true, value_enum, default_value_t)]
     log_format: LogFormat,
     #[command(subcommand)]
@@ -37,21 +37,21 @@ struct Arguments {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum LogFormat {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// One JSON object a line
+    /// One JSON object per line
     Json,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Serve the orchestrator
+    /// Run the driver
     #[command(
         after_help = "Example:\n  isthmus-csi run --endpoint unix:///run/csi/csi.sock --api http://127.0.0.1:9440 --node"
     )]
     Run(server::Options),
-    /// Keep one volume attached to this machine; the driver starts it by itself
+    /// Keep one volume attached to this machine; started automatically by the driver
     #[command(hide = true)]
     Attach(attach::process::Options),
 }

@@ -50,7 +50,7 @@ fn parse_all(text: &[u8]) -> io::Result<Vec<Mount>> {
         .map(|line| {
             let unknown = || {
                 let line = String::from_utf8_lossy(line);
-                io::Error::other(format!("this line makes no sense: {line}"))
+                io::Error::other(format!("can't parse this line: {line}"))
             };
             parse(line).ok_or_else(unknown)
         })

@@ -83,7 +83,7 @@ impl Machine {
     fn claim<'a>(&'a self, volume: &'a str) -> Result<Claim<'a>, Status> {
         if !self.busy.lock().insert(volume.to_owned()) {
             return Err(Status::aborted(format!(
-                "another call for volume {volume} is under way"
+                "another call for volume {volume} is in progress"
             )));
         }
         Ok(Claim {
@@ -151,7 +151,7 @@ fn path(field: &str, text: &str) -> Result<PathBuf, Status> {
     let path = Path::new(needed(field, text)?);
     if !path.is_absolute() {
         return Err(Status::invalid_argument(format!(
-            "{field} {text:?} is no absolute path"
+            "{field} {text:?} is not an absolute path"
         )));
     }
     Ok(path.to_owned())

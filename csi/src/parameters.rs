@@ -102,12 +102,12 @@ impl Parameters {
             _ if key.starts_with(FOR_PEOPLE) => {}
             "blockSize" | "replicasPerDomain" | FS_TYPE => {
                 return Err(format!(
-                    "parameter {key} is fixed when a volume is made: it belongs to the StorageClass, and can't be changed"
+                    "parameter {key} is fixed when a volume is created: it belongs to the StorageClass, and can't be changed"
                 ));
             }
             _ => {
                 return Err(format!(
-                    "parameter {key:?} is unknown; there are onPeerLoss, durability, preferredDomain, blockSize, replicasPerDomain, fsType"
+                    "parameter {key:?} is unknown; valid parameters are onPeerLoss, durability, preferredDomain, blockSize, replicasPerDomain, fsType"
                 ));
             }
         }
@@ -144,7 +144,7 @@ pub fn file_system(value: &str) -> Result<String, String> {
 }
 
 fn wrong(key: &str, value: &str, right: &str) -> String {
-    format!("parameter {key} is {value:?}; write {right}")
+    format!("parameter {key} is {value:?}; expected {right}")
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ pub fn attempt(program: &str, arguments: &[&str]) -> Result<Ended, Status> {
             // It may not hear it while the kernel has it; nobody waits for that.
             let _ = child.kill();
             return Err(Status::deadline_exceeded(format!(
-                "{program} did not end within {LIMIT:?}"
+                "{program} did not finish within {LIMIT:?}"
             )));
         }
         thread::sleep(PAUSE);

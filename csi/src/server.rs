@@ -43,7 +43,7 @@ pub struct Options {
     /// The socket: a path, or unix:///PATH
     #[arg(long, env = "CSI_ENDPOINT", value_name = "SOCKET")]
     endpoint: String,
-    /// Admin API addresses of the cluster's nodes, tried in this order; the first is the one of this machine's isthmusd
+    /// Admin API addresses of the cluster's nodes, tried in this order; list this machine's isthmusd first
     #[arg(
         long,
         env = "ISTHMUS_API",
@@ -51,7 +51,7 @@ pub struct Options {
         default_value = "http://127.0.0.1:9440"
     )]
     api: Vec<String>,
-    /// The driver's name; the key of topology is topology.NAME/domain
+    /// The driver's name; the topology key is topology.NAME/domain
     #[arg(long, default_value = "csi.isthmus.dev", value_parser = driver_name)]
     driver_name: String,
     /// Serve the controller's calls (without --controller and --node: both)
@@ -60,7 +60,7 @@ pub struct Options {
     /// Serve the node's calls (without --controller and --node: both)
     #[arg(long)]
     node: bool,
-    /// Exit when the cluster's majority has been lost for so long, so that another controller takes over; not ready without one
+    /// Exit after this long without a cluster majority, so that another controller can take over; report not ready meanwhile
     #[arg(
         long,
         value_name = "SECONDS",
@@ -68,19 +68,19 @@ pub struct Options {
         conflicts_with = "node"
     )]
     give_up_after: Option<NonZeroU64>,
-    /// The name of this machine's isthmusd in the cluster; asked of the first --api address otherwise
+    /// The name of this machine's isthmusd in the cluster; defaults to the node at the first --api address
     #[arg(long, value_name = "NAME")]
     node_name: Option<String>,
     /// Holds a folder for each volume attached to this machine
     #[arg(long, value_name = "FOLDER", default_value = "/run/isthmus-csi")]
     attach_dir: PathBuf,
-    /// Words before the command that keeps a volume attached, so that it outlives this one's container ({volume} is replaced)
+    /// Prefix for the command that keeps a volume attached, so that it outlives the driver's container ({volume} is replaced)
     #[arg(long, value_name = "WORDS", default_value = "")]
     attach_launcher: String,
-    /// The program that keeps a volume attached, where the launcher looks for it; this one otherwise
+    /// Path of the program that keeps a volume attached, as the launcher sees it; defaults to this program
     #[arg(long, value_name = "PATH")]
     attach_program: Option<PathBuf>,
-    /// Where Prometheus finds the metrics, e.g. 127.0.0.1:9444
+    /// Address to serve Prometheus metrics on, e.g. 127.0.0.1:9444
     #[arg(long, value_name = "ADDRESS")]
     metrics_listen: Option<SocketAddr>,
 }
@@ -99,7 +99,10 @@ fn driver_name(text: &str) -> Result<String, String> {
     if sound {
         return Ok(text.to_owned());
     }
-    Err("write a domain name of 1 to 54 of a-z 0-9 . -, such as csi.isthmus.dev".to_owned())
+    Err(
+        "use a domain name of 1 to 54 characters from a-z 0-9 . -, such as csi.isthmus.dev"
+            .to_owned(),
+    )
 }
 
 /// Serves until SIGTERM or SIGINT.
@@ -184,7 +187,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
             }
         }
     }
-    info!("ended; volumes stay attached");
+    info!("stopped; volumes stay attached");
     Ok(())
 }
 
@@ -206,10 +209,10 @@ async fn contact_lost(driver: &Arc<Driver>) -> anyhow::Error {
 
 fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
     fs::create_dir_all(&options.attach_dir)
-        .with_context(|| format!("{} can't be made", options.attach_dir.display()))?;
+        .with_context(|| format!("{} can't be created", options.attach_dir.display()))?;
     let program = match &options.attach_program {
         Some(program) => program.clone(),
-        None => std::env::current_exe().context("this program's path is not known")?,
+        None => std::env::current_exe().context("can't find this program's path")?,
     };
     match attach::kernel::find() {
         Ok(()) => info!("volumes are attached by the kernel's NBD client"),
@@ -219,7 +222,7 @@ fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
     }
     if !filesystem::can_grow_ext4() {
         warn!(
-            "this process lacks CAP_SYS_RESOURCE: ext4 grows only when it is staged, and where no file system is named, xfs is made"
+            "this process lacks CAP_SYS_RESOURCE: ext4 grows only when it is staged, and the default file system is xfs"
         );
     }
     let attachments = Attachments {
@@ -245,7 +248,7 @@ fn socket_path(endpoint: &str) -> anyhow::Result<PathBuf> {
         .or_else(|| endpoint.strip_prefix("unix:"))
         .unwrap_or(endpoint);
     if !Path::new(path).is_absolute() {
-        bail!("--endpoint {endpoint}: write the absolute path of a socket, or unix:///PATH");
+        bail!("--endpoint {endpoint}: use the absolute path of a socket, or unix:///PATH");
     }
     Ok(PathBuf::from(path))
 }
@@ -255,13 +258,13 @@ fn listen(path: &Path) -> anyhow::Result<UnixListener> {
     match fs::symlink_metadata(path) {
         Ok(metadata) if metadata.file_type().is_socket() => {
             if UnixStream::connect(path).is_ok() {
-                bail!("another process serves {} already", path.display());
+                bail!("another process is already serving {}", path.display());
             }
             fs::remove_file(path).with_context(|| format!("{}", path.display()))?;
         }
-        Ok(_) => bail!("{} is there, and is no socket", path.display()),
+        Ok(_) => bail!("{} exists and is not a socket", path.display()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error).with_context(|| format!("{}", path.display())),
     }
-    UnixListener::bind(path).with_context(|| format!("{} can't be listened at", path.display()))
+    UnixListener::bind(path).with_context(|| format!("can't listen on {}", path.display()))
 }

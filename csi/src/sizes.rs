@@ -67,7 +67,7 @@ impl Range {
             .find(|bytes| *bytes > 0 && *bytes <= BYTES_MAX && self.holds(*bytes))
             .ok_or_else(|| {
                 Status::out_of_range(format!(
-                    "no volume has a size in this range: sizes are multiples of {STEP_BYTES} bytes, up to 256 TiB"
+                    "no valid volume size is in this range: sizes are multiples of {STEP_BYTES} bytes, up to 256 TiB"
                 ))
             })
     }

@@ -306,7 +306,7 @@ fn what_it_can_not_begin_with_is_refused_with_a_reason() {
     let path = |path: &PathBuf| path.to_str().unwrap().to_owned();
     let file = path(&file);
     assert!(refused(&["run", "--endpoint", "csi.sock"]).contains("absolute path"));
-    assert!(refused(&["run", "--controller", "--endpoint", &file]).contains("no socket"));
+    assert!(refused(&["run", "--controller", "--endpoint", &file]).contains("not a socket"));
     let api = [
         "run",
         "--endpoint",

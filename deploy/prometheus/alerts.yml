@@ -15,7 +15,7 @@ groups:
         expr: max by (volume, node) (isthmus_volume_frozen_seconds) > 10
         labels: {severity: critical}
         annotations:
-          summary: "I/O of {{ $labels.volume }} waits"
+          summary: "I/O on {{ $labels.volume }} is stalled"
           description: "Requests to {{ $labels.volume }} on {{ $labels.node }} have not been answered for {{ $value | humanizeDuration }}."
           runbook: docs/runbook.md#isthmusvolumefrozen
       - alert: IsthmusVolumeUnprotected
@@ -23,8 +23,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.volume }} lacks a replica"
-          description: "The in-sync set of {{ $labels.volume }} has lacked a site for {{ $value | humanizeDuration }}. What is written now is at one site."
+          summary: "{{ $labels.volume }} is missing a replica"
+          description: "The in-sync set of {{ $labels.volume }} has lacked a site for {{ $value | humanizeDuration }}. New writes are stored at only one site."
           runbook: docs/runbook.md#isthmusvolumeunprotected
       - alert: IsthmusVolumeAtRisk
         expr: max by (volume) (isthmus_volume_at_risk_bytes) > 10737418240
@@ -32,15 +32,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.volume }}: {{ $value | humanize1024 }}B would be lost with one site"
-          description: "So much of {{ $labels.volume }} has changed since the other site's replica left the in-sync set."
+          description: "This much of {{ $labels.volume }} has changed since the other site's replica left the in-sync set."
           runbook: docs/runbook.md#isthmusvolumeatrisk
       - alert: IsthmusResyncStands
         expr: isthmus_volume_resync_left_bytes > 0 and delta(isthmus_volume_resync_left_bytes[10m]) >= 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.volume }} is not brought back at {{ $labels.replica }}"
-          description: "{{ $value | humanize1024 }}B are left, and it has not become less for ten minutes."
+          summary: "Resync of {{ $labels.volume }} to {{ $labels.replica }} has stalled"
+          description: "{{ $value | humanize1024 }}B remain, with no progress for ten minutes."
           runbook: docs/runbook.md#isthmusresyncstands
       - alert: IsthmusVolumeSlow
         expr: isthmus:volume_write_seconds:p99 > 0.1
@@ -55,22 +55,22 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Requests to {{ $labels.volume }} are answered with errors"
-          description: "{{ $value }} a second on {{ $labels.node }}."
+          summary: "Requests to {{ $labels.volume }} are failing"
+          description: "{{ $value }} errors per second on {{ $labels.node }}."
           runbook: docs/runbook.md#isthmusrequestsfail
       - alert: IsthmusReplicaFault
         expr: isthmus_volume_fault > 0
         labels: {severity: critical}
         annotations:
-          summary: "The replica of {{ $labels.volume }} on {{ $labels.node }} can't take part"
-          description: "Its disk does not let it, or something stopped it; domain-ctl describe volume says which."
+          summary: "The replica of {{ $labels.volume }} on {{ $labels.node }} is unavailable"
+          description: "It has a disk problem or has stopped. Run domain-ctl describe volume for the cause."
           runbook: docs/runbook.md#isthmusreplicafault
       - alert: IsthmusChecksumErrors
         expr: increase(isthmus_volume_checksum_errors_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Bad blocks were found in {{ $labels.volume }} on {{ $labels.node }}"
-          description: "{{ $value }} in the last hour. They are repaired from the other site; a disk that goes on like this should be replaced."
+          description: "{{ $value }} in the last hour. They are repaired from the other site. If this continues, replace the disk."
           runbook: docs/runbook.md#isthmuschecksumerrors
       - alert: IsthmusBadBlocksStay
         expr: isthmus_volume_bad_blocks > 0
@@ -78,7 +78,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} bad blocks of {{ $labels.volume }} on {{ $labels.node }} are not repaired"
-          description: "No in-sync replica has given a good copy. Reads of these blocks fail."
+          description: "No in-sync replica has supplied a good copy. Reads of these blocks fail."
           runbook: docs/runbook.md#isthmusbadblocksstay
       - alert: IsthmusReplicasDiffer
         expr: isthmus_volume_differing_bytes > 0
@@ -86,21 +86,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The replica of {{ $labels.volume }} on {{ $labels.node }} differs from another in-sync one"
-          description: "Nothing proves which is right; domain-ctl explain volume shows the ranges and the commands to answer."
+          description: "Isthmus can't tell which is correct. Run domain-ctl explain volume for the ranges and the repair commands."
           runbook: docs/runbook.md#isthmusreplicasdiffer
       - alert: IsthmusDifferenceFound
         expr: increase(isthmus_volume_differing_blocks_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Blocks of {{ $labels.volume }} on {{ $labels.node }} differed from another in-sync replica"
-          description: "No write explains it. Even if they are mended, the cause is not."
+          description: "No write explains it. Investigate the cause even if the blocks were repaired."
           runbook: docs/runbook.md#isthmusdifferencefound
       - alert: IsthmusEpochsChangeOften
         expr: sum by (volume, node) (increase(isthmus_volume_epoch_changes_total{reason=~"shrink|growth|takeover"}[10m])) > 6
         labels: {severity: warning}
         annotations:
-          summary: "Replicas of {{ $labels.volume }} come and go"
-          description: "{{ $value }} changes of the in-sync set in ten minutes: a link or a node that flaps."
+          summary: "Replicas of {{ $labels.volume }} keep leaving and rejoining"
+          description: "{{ $value }} changes of the in-sync set in ten minutes. A link or a node is flapping."
           runbook: docs/runbook.md#isthmusepochschangeoften
 
   - name: isthmus-nodes
@@ -114,8 +114,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ or $labels.peer $labels.instance }} does not answer"
-          description: "No other node gets an answer of it, or it can't be scraped."
+          summary: "{{ or $labels.peer $labels.instance }} is not responding"
+          description: "No other node can reach it, or it can't be scraped."
           runbook: docs/runbook.md#isthmusnodedown
       - alert: IsthmusStoreNearlyFull
         expr: isthmus_store_free_bytes / isthmus_store_size_bytes < 0.1
@@ -123,7 +123,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.node }} is nearly full"
-          description: "{{ $value | humanizePercentage }} are free. A full replica leaves the in-sync set; full on both sides, writes fail."
+          description: "{{ $value | humanizePercentage }} is free. A full replica leaves the in-sync set. If both sites are full, writes fail."
           runbook: docs/runbook.md#isthmusstorenearlyfull
       - alert: IsthmusShortOfSpace
         expr: isthmus_volume_short_of_space > 0
@@ -140,7 +140,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} does not reach {{ $labels.peer }}"
+          summary: "{{ $labels.node }} can't reach {{ $labels.peer }}"
           description: "Its probes are not answered."
           runbook: docs/runbook.md#isthmuslinkdown
       - alert: IsthmusLatencyExceeded
@@ -154,16 +154,16 @@ groups:
         expr: isthmus_link_replicas_kept_out > 0
         labels: {severity: warning}
         annotations:
-          summary: "Replicas at {{ $labels.peer }} are out of the sets of {{ $labels.node }} for their link"
-          description: "The link is, or was until a moment ago, slower than max_rtt_ms: one site alone has what is written."
+          summary: "A slow link keeps replicas on {{ $labels.peer }} out of the in-sync sets of {{ $labels.node }}"
+          description: "The link is, or recently was, slower than max_rtt_ms. New writes are stored at only one site."
           runbook: docs/runbook.md#isthmusreplicaskeptout
       - alert: IsthmusLinkLossy
         expr: rate(isthmus_link_probes_lost_total[5m]) > 0.02 or rate(isthmus_link_retransmits_total[5m]) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The link from {{ $labels.node }} to {{ $labels.peer }} loses packets"
-          description: "Writes wait for what is sent again."
+          summary: "The link from {{ $labels.node }} to {{ $labels.peer }} is losing packets"
+          description: "Retransmissions are delaying writes."
           runbook: docs/runbook.md#isthmuslinklossy
 
   - name: isthmus-kvdb
@@ -173,8 +173,8 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} knows no leader of kvdb"
-          description: "Nothing can be committed there: the next loss of a replica freezes its volumes."
+          summary: "{{ $labels.node }} sees no kvdb leader"
+          description: "The node can't commit changes. Losing a replica now would freeze its volumes."
           runbook: docs/runbook.md#isthmuskvdbwithoutleader
       - alert: IsthmusKvdbStopped
         expr: isthmus_kvdb_stopped == 1
@@ -182,14 +182,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "kvdb has stopped on {{ $labels.node }}"
-          description: "The node does not vote, and hears of no decisions, until its disk works again."
+          description: "The node can't vote or receive updates until its disk works again."
           runbook: docs/runbook.md#isthmuskvdbstopped
       - alert: IsthmusKvdbElections
         expr: increase(isthmus_kvdb_elections_total[15m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "kvdb elects leaders again and again"
-          description: "{{ $value }} elections in 15 minutes, as {{ $labels.node }} saw them."
+          summary: "kvdb keeps electing new leaders"
+          description: "{{ $value }} elections in 15 minutes, as seen by {{ $labels.node }}."
           runbook: docs/runbook.md#isthmuskvdbelections
       - alert: IsthmusKvdbSlow
         expr: histogram_quantile(0.99, sum by (node, le) (rate(isthmus_kvdb_commit_seconds_bucket[10m]))) > 0.5 or rate(isthmus_kvdb_commits_failed_total[5m]) > 0.1
@@ -197,5 +197,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "kvdb commits slowly, or not at all, for {{ $labels.node }}"
-          description: "Failovers and the loss of a replica take as much longer."
+          description: "This delays failovers and the handling of lost replicas."
           runbook: docs/runbook.md#isthmuskvdbslow

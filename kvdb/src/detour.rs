@@ -122,7 +122,7 @@ fn decoded(peer: NodeId, answer: io::Result<Bytes>) -> Option<Catalog> {
     match Catalog::decode(&answer) {
         Ok(catalog) => Some(catalog),
         Err(error) => {
-            tracing::warn!(%peer, %error, "a peer's catalog makes no sense");
+            tracing::warn!(%peer, %error, "a peer sent an invalid catalog");
             None
         }
     }

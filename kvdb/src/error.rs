@@ -9,7 +9,7 @@ pub enum KvdbError {
     /// No majority answered in time. A command may have been committed all the same, or may still be: ask again with the same
     /// request, which is applied once.
     #[error(
-        "kvdb: no answer from a majority within {within:?} ({last}); check that two of three voters run and reach each other"
+        "kvdb: no answer from a majority within {within:?} ({last}); check that two of three voters are running and can reach each other"
     )]
     Unavailable {
         /// How long it was tried.

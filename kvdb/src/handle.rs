@@ -127,7 +127,7 @@ impl<R: Runtime> Kvdb<R> {
     /// Ends kvdb on this node; returns when its disk is given up.
     pub async fn stop(&self) {
         if let Err(error) = self.shared.raft.shutdown().await {
-            tracing::warn!(%error, "Raft's task did not end well");
+            tracing::warn!(%error, "the Raft task failed");
         }
         self.shared.storage.stop().await;
     }

@@ -42,7 +42,7 @@ impl<R: Runtime> Kvdb<R> {
         tracing::info!(?step, "kvdb's membership follows the catalog");
         let taken = runtime::timeout::<R, _>(STEP_WITHIN, self.shared.take_step(step));
         if taken.await.is_err() {
-            tracing::warn!("a change of kvdb's members takes long; it is tried again");
+            tracing::warn!("a kvdb membership change is taking too long; retrying");
         }
     }
 }
@@ -86,6 +86,6 @@ impl<R: Runtime> Shared<R> {
 
 fn report<E: std::fmt::Display>(what: &str, result: Result<(), E>) {
     if let Err(error) = result {
-        tracing::warn!(%error, "kvdb could not {what}; it is tried again");
+        tracing::warn!(%error, "kvdb could not {what}; retrying");
     }
 }

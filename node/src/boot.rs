@@ -20,7 +20,7 @@ pub fn boot_id() -> std::io::Result<BootId> {
     match said.as_deref().and_then(parsed) {
         Some(boot) => Ok(boot),
         None => {
-            tracing::warn!(file = %file.display(), "holds no boot id: this start counts as one after a loss of power");
+            tracing::warn!(file = %file.display(), "holds no boot id: treating this start as one after a power loss");
             let half = || random::number().map(u128::from);
             Ok(BootId(half()? << 64 | half()?))
         }

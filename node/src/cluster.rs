@@ -27,7 +27,7 @@ const OBSERVE_WITHIN: Duration = Duration::from_millis(500);
 const OBSERVE_PER_REPLICA: Duration = Duration::from_micros(100);
 
 /// Why a node does not answer that belongs to another cluster.
-const OF_OTHER_CLUSTER: &str = "it belongs to another cluster with the same id: decide which one counts, stop the nodes of the other one, and empty their data directories";
+const OF_OTHER_CLUSTER: &str = "it belongs to another cluster with the same id: decide which one to keep, stop the other one's nodes, and empty their data directories";
 
 /// The cluster as this node reaches it.
 pub struct Cluster {
@@ -76,10 +76,10 @@ async fn ask_page(
         .call(peer, SERVICE_RUNTIME, page.encode(), within)
         .await;
     let answer = answer.map_err(|error| error.to_string())?;
-    let runtime: NodeRuntime = serde_json::from_slice(&answer)
-        .map_err(|error| format!("its answer makes no sense: {error}"))?;
+    let runtime: NodeRuntime =
+        serde_json::from_slice(&answer).map_err(|error| format!("invalid response: {error}"))?;
     if runtime.node != peer.0 {
-        return Err(format!("it says that it is node n{}", runtime.node));
+        return Err(format!("it identifies itself as node n{}", runtime.node));
     }
     Ok(runtime)
 }

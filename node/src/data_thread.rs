@@ -47,7 +47,7 @@ impl DataThread {
         // Fails when it has ended already.
         let _ = self.stop.send(());
         if self.thread.join().is_err() {
-            tracing::error!("the data path's thread ended badly");
+            tracing::error!("the data path thread failed");
         }
     }
 }

@@ -29,7 +29,7 @@ pub fn certificate(node: &str, validity: Validity, now_ms: u64) -> Option<NodePr
         )
     } else if now < validity.begin_seconds {
         let reason = format!(
-            "its clock says {}, and its certificate begins at {}",
+            "its clock says {}, but its certificate is not valid until {}",
             date(now),
             date(validity.begin_seconds)
         );
@@ -51,16 +51,14 @@ pub fn obstacle(node: &str, obstacle: Obstacle, address: SocketAddr) -> NodeProb
         ),
         Obstacle::Stranger => (
             Kind::Stranger,
-            format!("what answers at {address} has the certificate of another node or authority"),
+            format!("the process at {address} has the certificate of another node or authority"),
             format!(
                 "check the address and the certificate of {node}; if it was replaced: domain-ctl remove node {node}"
             ),
         ),
         Obstacle::Version => (
             Kind::Version,
-            format!(
-                "it runs at {address}, but speaks another version of the protocol between nodes"
-            ),
+            format!("it runs at {address}, but speaks another version of the peer protocol"),
             format!("run the same version of isthmusd on {node} as on the others"),
         ),
     };
@@ -71,7 +69,7 @@ pub fn obstacle(node: &str, obstacle: Obstacle, address: SocketAddr) -> NodeProb
 pub fn moved(node: &str, agreed: &str, own: &str) -> Option<NodeProblem> {
     (agreed != own).then(|| {
         let reason = format!("it has moved from {agreed} to {own}, and could not tell the cluster yet");
-        let next = format!("if other nodes have moved too, write their new peer_address into the file of {node} and restart it; else start them");
+        let next = format!("if other nodes have moved too, put their new peer_address in the file of {node} and restart it; otherwise start them");
         problem(node, Kind::Moved, reason, next)
     })
 }
@@ -146,8 +144,7 @@ pub fn threads(node: &str) -> NodeProblem {
 
 /// A new replica could not be made, although no limit was near.
 pub fn unmade(node: &str, reason: String) -> NodeProblem {
-    let next =
-        format!("see to the disk of {node}, which tries again by itself, or delete the volume");
+    let next = format!("check the disk of {node} (it retries automatically), or delete the volume");
     problem(node, Kind::Other, reason, next)
 }
 
@@ -155,7 +152,7 @@ pub fn unmade(node: &str, reason: String) -> NodeProblem {
 pub fn kvdb_stopped(node: &str, why: &str) -> NodeProblem {
     let reason = format!("its kvdb has stopped and does not vote: {why}");
     let next = format!(
-        "see to the disk and the limits of {node}: its kvdb has stopped, and starts again by itself once it can write"
+        "check the disk and the limits of {node}: its kvdb has stopped, and restarts automatically once it can write"
     );
     problem(node, Kind::KvdbStopped, reason, next)
 }
@@ -164,7 +161,7 @@ pub fn kvdb_stopped(node: &str, why: &str) -> NodeProblem {
 pub fn kvdb_snapshot(node: &str, why: &str) -> NodeProblem {
     let reason = format!("its kvdb can't write a snapshot: {why}");
     let next = format!(
-        "see to the disk and the limits of {node} before kvdb's log is full; it tries again by itself"
+        "check the disk and the limits of {node} before kvdb's log is full; it retries automatically"
     );
     problem(node, Kind::KvdbSnapshot, reason, next)
 }

@@ -39,7 +39,7 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         return Err(Refusal {
             kind: RefusalKind::Unknown,
             message: format!(
-                "this node does not know what ?{unknown} behind a volume's name means: open {volume_name}, or {volume_name}?{SHARED} if its clients are made for using one disk together"
+                "unknown option ?{unknown} after the volume name: open {volume_name}, or {volume_name}?{SHARED} if its clients are designed to share a disk"
             ),
         });
     }
@@ -111,8 +111,8 @@ mod tests {
         assert_eq!(shares("db?shared"), Ok((VolumeId(7), true)));
         for (name, said) in [
             ("db?", "open db, or db?shared"),
-            ("db?shraed", "?shraed behind a volume's name"),
-            ("db?shared?shared", "?shared?shared behind"),
+            ("db?shraed", "?shraed after the volume name"),
+            ("db?shared?shared", "?shared?shared after"),
             ("other?shared", "no volume other "),
             ("other", "no volume other "),
         ] {

@@ -87,9 +87,9 @@ impl Generation {
             self.begin(Change::Follow(theirs));
         } else if is_known {
         } else if self.lineage.descends_from(&theirs) {
-            tracing::info!(%peer, ours = %self.lineage, %theirs, "a node of an earlier generation was told of this one");
+            tracing::info!(%peer, ours = %self.lineage, %theirs, "notified a node from an earlier generation of the current one");
         } else {
-            tracing::error!(%peer, ours = %self.lineage, %theirs, "STRANGER: this node and the other one belong to generations that were forced apart from each other: decide which one counts, and empty the data directories of the other one's nodes");
+            tracing::error!(%peer, ours = %self.lineage, %theirs, "STRANGER: this node and its peer belong to generations that were forced separately: decide which one to keep, and empty the data directories of the other one's nodes");
         }
     }
 
@@ -169,7 +169,7 @@ pub fn apply(folder: &Path, store: &mut Store, change: Change) -> anyhow::Result
             let made = made.context("no new generation was made")?;
             anyhow::ensure!(
                 made == lineage,
-                "another generation was made than was asked for"
+                "the generation that was created is not the one requested"
             );
             store.set_lineage(folder, lineage, true)
         }
@@ -208,7 +208,7 @@ pub fn start_anew() -> anyhow::Error {
         .arg0(name)
         .args(arguments)
         .exec();
-    anyhow::Error::new(error).context("can't start anew: start the node again")
+    anyhow::Error::new(error).context("can't restart automatically: start the node again")
 }
 
 #[cfg(test)]

@@ -262,7 +262,7 @@ impl Links {
             match state {
                 LinkState::Good => tracing::info!(%peer, "the link to a peer is good"),
                 LinkState::Down | LinkState::LatencyExceeded | LinkState::Unknown => {
-                    tracing::warn!(%peer, ?state, reason, "the link to a peer is not as it should be");
+                    tracing::warn!(%peer, ?state, reason, "the link to a peer is unhealthy");
                 }
             }
         }
@@ -321,7 +321,7 @@ impl Links {
                     at_ms: now_ms,
                     state: figures.state,
                     reason: format!(
-                        "good for {hold_down_seconds} s: replicas behind it may come back"
+                        "good for {hold_down_seconds} s: replicas behind it may rejoin"
                     ),
                 });
             }

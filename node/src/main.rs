@@ -57,7 +57,7 @@ use std::process::ExitCode;
 #[derive(Debug, Parser)]
 #[command(name = "isthmusd", version, propagate_version = true)]
 struct Arguments {
-    /// How log lines are written (to standard error; RUST_LOG selects which)
+    /// Log format (logs go to standard error; filter them with RUST_LOG)
     #[arg(long, global = true, value_enum, default_value_t)]
     log_format: LogFormat,
     #[command(subcommand)]
@@ -68,43 +68,43 @@ struct Arguments {
 enum Command {
     /// Run a node
     #[command(
-        after_help = "Examples:\n  isthmusd run --config /etc/isthmus/a1.toml\n  isthmusd run --config /etc/isthmus/a1.toml --form-without w1\nSIGTERM and SIGINT stop it in order. What is wrong with the file, isthmusd config check says before."
+        after_help = "Examples:\n  isthmusd run --config /etc/isthmus/a1.toml\n  isthmusd run --config /etc/isthmus/a1.toml --form-without w1\nSIGTERM and SIGINT stop it cleanly. To validate the file first, run isthmusd config check."
     )]
     Run {
         /// The node's configuration file
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Form a new cluster although this node does not answer; may be repeated. Without effect where there is a cluster
+        /// Form a new cluster without waiting for this node; may be repeated. Ignored if a cluster already exists
         #[arg(long, value_name = "NODE")]
         form_without: Vec<String>,
     },
-    /// Run a whole cluster on this machine, to try it: two data nodes and a witness
+    /// Run a trial cluster on this machine: two data nodes and a witness
     Quickstart(quickstart::Options),
-    /// List what a node tells Prometheus (this is docs/metrics.md)
+    /// List the Prometheus metrics (same as docs/metrics.md)
     #[command(after_help = "Example:\n  isthmusd metrics | grep resync")]
     Metrics,
-    /// Look at configuration files
+    /// Check and create configuration files, and renew certificates
     Config {
         #[command(subcommand)]
         command: ConfigCommand,
     },
-    /// Write what a shell needs to complete this program's command lines
+    /// Print a shell completion script
     #[command(
         after_help = "Example:\n  isthmusd completion bash > /etc/bash_completion.d/isthmusd"
     )]
     Completion {
-        /// Which shell
+        /// The shell to generate it for
         #[arg(value_enum)]
         shell: isthmus_manual::Shell,
     },
-    /// Write the manual page of this program, or of one of its commands, in roff
+    /// Print the manual page for this program or one of its commands, in roff
     #[command(
         after_help = "Examples:\n  isthmusd manual config new-node | man -l -\n  isthmusd manual --all /usr/share/man/man1"
     )]
     Manual {
-        /// The words of a command
+        /// The command, e.g. config check
         command: Vec<String>,
-        /// Write all pages into this folder, which is made where it is missing
+        /// Write all pages to this directory, creating it if needed
         #[arg(long, value_name = "FOLDER", conflicts_with = "command")]
         all: Option<PathBuf>,
     },
@@ -112,20 +112,20 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Say everything that is wrong with a configuration file, one line each; fail when something is
+    /// Report every problem in a configuration file, one per line; fail if there are errors
     #[command(after_help = "Example:\n  isthmusd config check /etc/isthmus/a1.toml")]
     Check {
         /// The file
         file: PathBuf,
     },
-    /// List all keys with type, default and meaning (this is docs/configuration.md)
+    /// List all keys with type, default and meaning (same as docs/configuration.md)
     #[command(after_help = "Example:\n  isthmusd config reference | less")]
     Reference,
-    /// Write the configuration file and the certificate of a node that comes to the cluster
+    /// Create the configuration file and certificate for a new node
     NewNode(new_node::NewNode),
-    /// Replace a node's certificate by one that is valid for ten years; its key stays
+    /// Renew a node's certificate for ten years, keeping its key
     #[command(
-        after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is beside the authority's certificate. Then restart the node."
+        after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate. Then restart the node."
     )]
     Renew {
         /// The node's configuration file

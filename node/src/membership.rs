@@ -137,9 +137,9 @@ async fn say_where(kvdb: &Kvdb, config: &Config, node: NodeId) -> anyhow::Result
         record,
         is_diskless: false,
     });
-    let answer = propose_any(kvdb, config, "say where this node is", command).await?;
+    let answer = propose_any(kvdb, config, "update this node's addresses", command).await?;
     if let Answer::Refused(refusal) = answer {
-        tracing::warn!(%refusal, "the cluster does not take over what this node's file says of it");
+        tracing::warn!(%refusal, "the cluster did not accept this node's details from its configuration file");
     }
     Ok(())
 }
@@ -172,7 +172,7 @@ async fn forget_others(kvdb: &Kvdb, config: &Config, store: &Store) {
         }
     }
     if let Err(error) = generation::remove_others(&config.data_dir, &store.lineage) {
-        tracing::warn!(%error, "what is left of earlier generations could not be removed");
+        tracing::warn!(%error, "could not remove files left by earlier generations");
     }
 }
 
@@ -223,7 +223,7 @@ async fn retried<F: Future<Output = Result<Answer, KvdbError>>>(
             Err(KvdbError::Stopped(why)) => anyhow::bail!("kvdb has stopped: {why}"),
             Err(error) if !said => {
                 said = true;
-                tracing::warn!(%error, what, "not yet possible; it is tried again");
+                tracing::warn!(%error, what, "not yet possible; retrying");
             }
             Err(_) => {}
         }

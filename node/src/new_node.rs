@@ -19,19 +19,19 @@ const NBD_PORT: u16 = 10809;
 /// What the node is to be.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example:\n  isthmusd config new-node --like a1.toml --name a2 --id 4 --domain site-a --peer 10.1.0.12:9540\nThen, on its machine, with the files that this names: isthmusd run --config a2.toml\nIt adds itself to the cluster; the other nodes need no change and no restart."
+    after_help = "Example:\n  isthmusd config new-node --like a1.toml --name a2 --id 4 --domain site-a --peer 10.1.0.12:9540\nCopy the listed files to the new machine, then run: isthmusd run --config a2.toml\nThe node joins automatically. The other nodes need no change or restart."
 )]
 pub struct NewNode {
-    /// The file of a node of the cluster: the new one is written beside it
+    /// An existing node's configuration file; the new file is written next to it
     #[arg(long, value_name = "FILE")]
     like: PathBuf,
     /// The node's name
     #[arg(long)]
     name: String,
-    /// Its number, which no other node has or had: domain-ctl get nodes shows those that are there
+    /// An id that no node has ever used; domain-ctl get nodes shows the current ones
     #[arg(long)]
     id: u32,
-    /// The cluster domain where it stands
+    /// The cluster domain it belongs to
     #[arg(long)]
     domain: String,
     /// Where the other nodes reach it
@@ -40,13 +40,13 @@ pub struct NewNode {
     /// Where its admin API listens: a loopback address
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:9440")]
     api: SocketAddr,
-    /// Where clients reach its NBD server; by default port 10809 where the other nodes reach it, and none on a witness
+    /// Its NBD address; defaults to port 10809 on the peer address, or none on a witness
     #[arg(long, value_name = "ADDRESS:PORT")]
     nbd: Option<SocketAddr>,
-    /// It holds no replicas, and forwards its clients
+    /// Hold no replicas and forward clients to the primary
     #[arg(long)]
     diskless: bool,
-    /// A node that is lost for good, and whose address it may have: the new file leaves it out
+    /// A permanently lost node to leave out of the new file, so that its address can be reused
     #[arg(long, value_name = "NODE")]
     replaces: Option<String>,
 }
@@ -74,7 +74,7 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
         .and_then(|mut out| out.write_all(text.as_bytes()))
         .with_context(|| format!("can't write {}", file.display()))?;
     say(&format!(
-        "{}\n{}\n{}\nTake these and {} to the machine of {}, and start it there: isthmusd run --config {}.toml\nIt adds itself to the cluster: domain-ctl get nodes\n",
+        "{}\n{}\n{}\nCopy these files and {} to the machine of {}, and start it there: isthmusd run --config {}.toml\nIt joins the cluster automatically. Check with: domain-ctl get nodes\n",
         file.display(),
         files.certificate.display(),
         files.key.display(),
@@ -91,7 +91,7 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
 pub fn issuer(authority: &Path, cluster: u64) -> anyhow::Result<Authority> {
     Authority::load(authority.parent().unwrap_or(Path::new("")), cluster).with_context(|| {
         format!(
-            "can't issue a certificate: run this where the key of the cluster's authority is, ca-key.pem beside {}",
+            "can't issue a certificate: the key of the cluster's authority, ca-key.pem, must be next to {}",
             authority.display()
         )
     })
@@ -143,11 +143,11 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
 fn make_room(members: &mut Vec<Member>, wanted: &NewNode) -> Result<(), String> {
     if let Some(name) = &wanted.replaces {
         let place = members.iter().position(|member| member.name == *name);
-        let place = place.ok_or_else(|| format!("--replaces: {name:?} is no [[member]] of {}: correct the name, or leave the flag out", wanted.like.display()))?;
+        let place = place.ok_or_else(|| format!("--replaces: {name:?} is not a [[member]] in {}: correct the name, or leave the flag out", wanted.like.display()))?;
         let old = members.remove(place);
         if old.id == wanted.id || old.name == wanted.name {
             return Err(format!(
-                "the new node can't have the name or the id of {name}: choose ones that no node had"
+                "the new node can't have the name or the id of {name}: choose a name and an id that have never been used"
             ));
         }
     }

@@ -82,7 +82,7 @@ where
         page.first = VolumeId(last.saturating_add(1));
         let mut next = ask(page).await?;
         if (&next.incarnation, next.starts) != (&all.incarnation, all.starts) {
-            return Err("it was started anew while it answered".to_owned());
+            return Err("it restarted while responding".to_owned());
         }
         next.volumes.retain(|replica| replica.volume > last);
         got = next.volumes.len();

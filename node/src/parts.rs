@@ -15,7 +15,8 @@ pub fn end_at_a_panic() {
     std::panic::set_hook(Box::new(move |panic| {
         print(panic);
         // Not by the log: the panic may have come from there, with its lock held.
-        let line = b"error: a part of the node has failed, so the node ends; start it again\n";
+        let line =
+            b"error: a part of the node has failed, so the node is exiting; start it again\n";
         let _ = std::io::Write::write_all(&mut std::io::stderr(), line);
         std::process::abort();
     }));
@@ -40,7 +41,7 @@ impl Parts {
             return std::future::pending().await;
         };
         let what = ended.unwrap_or_else(|error| error.to_string());
-        anyhow::anyhow!("{what}, so the node ends; start it again")
+        anyhow::anyhow!("{what}, so the node is exiting; start it again")
     }
 }
 

@@ -36,7 +36,7 @@ fn unusable(data_dir: &Path) -> Option<String> {
         return None;
     };
     Some(format!(
-        "data_dir: {} can't be used: {} {why}: choose another place, or correct that",
+        "data_dir: {} can't be used: {} {why}: choose another directory, or fix this one",
         data_dir.display(),
         nearest.display()
     ))

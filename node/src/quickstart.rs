@@ -32,13 +32,13 @@ const READY_WITHIN: Duration = Duration::from_secs(60);
 /// The command line of quickstart.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  isthmusd quickstart\n  isthmusd quickstart --data-dir /tmp/isthmus --volume vm1:10GiB --volume vm2:512MiB\nCtrl-C stops all nodes; the same command goes on with the same data."
+    after_help = "Examples:\n  isthmusd quickstart\n  isthmusd quickstart --data-dir /tmp/isthmus --volume vm1:10GiB --volume vm2:512MiB\nCtrl-C stops all nodes; run the same command to resume with the same data."
 )]
 pub struct Options {
     /// Where the nodes keep their data and files
     #[arg(long, default_value = "./isthmus-data")]
     data_dir: PathBuf,
-    /// A volume to create where it is missing, e.g. demo:1GiB; may be repeated
+    /// Create this volume if it does not exist, e.g. demo:1GiB; may be repeated
     #[arg(long = "volume", value_name = "NAME:SIZE", value_parser = volume, default_value = "demo:1GiB")]
     volumes: Vec<Volume>,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub struct Volume {
 fn volume(text: &str) -> Result<Volume, String> {
     let (name, size) = text
         .split_once(':')
-        .ok_or_else(|| format!("'{text}' is no volume: write NAME:SIZE, e.g. demo:1GiB"))?;
+        .ok_or_else(|| format!("'{text}' is not a valid volume: use NAME:SIZE, e.g. demo:1GiB"))?;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let well_formed = name.bytes().next().is_some_and(plain)
         && name.len() <= 63
@@ -64,12 +64,14 @@ fn volume(text: &str) -> Result<Volume, String> {
             .all(|byte| plain(byte) || b"._-".contains(&byte));
     if !well_formed {
         return Err(format!(
-            "'{name}' is no volume name: write 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit"
+            "'{name}' is not a valid volume name: use 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit"
         ));
     }
     let bytes = size::parse(size)?;
     if !bytes.is_multiple_of(4096) {
-        return Err(format!("the size of {name} is no multiple of 4096 bytes"));
+        return Err(format!(
+            "the size of {name} is not a multiple of 4096 bytes"
+        ));
     }
     Ok(Volume {
         name: name.to_owned(),
@@ -133,7 +135,7 @@ async fn live(
         tokio::select! {
             ended = children.ended(), if children.any() => {
                 let (why, again) = (children::ended_text(&options.data_dir, &ended), again(&options.data_dir, &ended.name));
-                tell(&format!("{why}\nit is not restarted; start it with: {again}\n"));
+                tell(&format!("{why}\nit will not be restarted; start it with: {again}\n"));
             }
             _ = terminate.recv() => break,
             _ = interrupt.recv() => break,

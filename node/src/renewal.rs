@@ -18,10 +18,10 @@ pub fn renew(file: &Path) -> anyhow::Result<()> {
     let certificate = files.certificate.display();
     new_node::issuer(&files.authority, config.cluster.id.0)?
         .renew(&files, config.node_id())
-        .with_context(|| format!("can't renew {certificate}, which stays as it is"))?;
+        .with_context(|| format!("can't renew {certificate}, which is unchanged"))?;
     let end = timestamp::to_the_second(Validity::read(&files)?.end_seconds * 1000);
     say(&format!(
-        "{certificate} is valid until {end}\nTake it to the machine of {}, and restart the node\n",
+        "{certificate} is valid until {end}\nCopy it to the machine of {}, and restart the node\n",
         config.node
     ))
 }

@@ -83,7 +83,7 @@ impl OpenDirectory {
         disk.keep_many_in("volumes");
         let completions = disk.do_without_threads();
         if let Err(error) = &completions {
-            tracing::info!(%error, "no io_uring here: durable writes go by threads, which takes more time and CPU");
+            tracing::info!(%error, "no io_uring here: durable writes use threads, which is slower and takes more CPU");
         }
         Ok(OpenDirectory {
             disk,
@@ -257,7 +257,7 @@ impl DataPath for Replicas {
             if let Some(living) = living
                 && let Err(error) = living.await
             {
-                tracing::error!(%error, "the host's loop ended badly");
+                tracing::error!(%error, "the host loop failed");
             }
         })
     }

@@ -112,7 +112,7 @@ impl Lookout {
             let name = || catalog.node_name(self.store.node);
             anyhow::ensure!(
                 stamping.try_join_next().is_none(),
-                "the data directory of node {} was removed while it ran: nothing that it writes would last. Put the directory back, or make an empty one, and start the node again",
+                "the data directory of node {} was removed while it ran: new writes would be lost. Put the directory back, or create an empty one, and start the node again",
                 name()
             );
             let alarm = *self.alarms.0.borrow();
@@ -127,11 +127,11 @@ impl Lookout {
                 }
                 Some(Alarm::WentBack(finding)) => {
                     let found = catalog.describe_finding(self.store.node, finding);
-                    tracing::warn!("{found}; the node starts anew, as a new replica");
+                    tracing::warn!("{found}; the node restarts as a new replica");
                     return Ok(Sequel::Renewed(self.renewal(finding)));
                 }
                 Some(Alarm::RunsTwice(peer)) => anyhow::bail!(
-                    "node {} runs already: {} is in touch with another process of it, so one of the two is a clone. Stop one of them; to add a node, use: isthmusd config new-node",
+                    "node {} is already running: {} is connected to another instance of it, so one of the two is a clone. Stop one of them; to add a node, use: isthmusd config new-node",
                     name(),
                     catalog.node_name(peer)
                 ),
@@ -143,7 +143,7 @@ impl Lookout {
                 }
                 None => anyhow::ensure!(
                     self.accepted.is_none() || !catalog.nodes.contains_key(&self.store.node),
-                    "the cluster has accepted a later start of node {}: this process is a clone, or its machine was reverted. If the node runs nowhere else, start it again",
+                    "the cluster has accepted a later start of node {}: this process is a clone, or its machine was reverted. If the node is not running anywhere else, start it again",
                     name()
                 ),
             }
@@ -169,15 +169,16 @@ impl Lookout {
 /// What to say of a data node that has committed what kvdb's leader lacks.
 pub fn outvoted(name: &str) -> String {
     format!(
-        "{name} knows decisions that most of kvdb's voters lack: their disks went back in time. {name} takes no part, and keeps its data. To go on from its data, stop the \
-         other nodes and ask {name}: domain-ctl kvdb recover --force-new-cluster --dry-run; to give its data up, empty its data directory"
+        "{name} knows decisions that most of kvdb's voters lack: their disks went back in time. {name} stays out of the cluster and keeps its data. To \
+         continue from its data, stop the other nodes and run this against {name}: domain-ctl kvdb recover --force-new-cluster --dry-run; to discard its \
+         data, empty its data directory"
     )
 }
 
 /// When the copy was taken from which a store has returned, for people.
 pub fn age_of_copy(renewal: &Renewal) -> String {
     match renewal.copied_ms {
-        0 => "when the copy was taken is not known".to_owned(),
+        0 => "the age of the copy is unknown".to_owned(),
         ms => format!(
             "the copy was taken about {}",
             isthmus_api::timestamp::to_the_second(ms)

@@ -77,7 +77,7 @@ fn run_alone(config: &Config, plan: Plan) -> anyhow::Result<()> {
             drop(runtime);
             tracing::info!(
                 node = config.node,
-                "node starts anew: its disk takes writes again"
+                "node restarting: its disk accepts writes again"
             );
             Err(generation::start_anew())
         }
@@ -91,7 +91,7 @@ fn run_alone(config: &Config, plan: Plan) -> anyhow::Result<()> {
         End::Changes(mut store, change) => {
             drop(runtime);
             generation::apply(&config.data_dir, &mut store, change)?;
-            tracing::info!(node = config.node, generation = %store.lineage, "node starts anew in another generation");
+            tracing::info!(node = config.node, generation = %store.lineage, "node restarting in another generation");
             Err(generation::start_anew())
         }
     }
@@ -318,7 +318,7 @@ async fn start_kvdb(config: &Config, store: &mut Store, outlet: &Outlet) -> anyh
     settings.folder = store.kvdb_folder();
     (settings.heartbeat, settings.election_timeout) = config.kvdb_pace();
     if !store.formatted {
-        format(&config.data_dir, &settings.folder).context("can't make kvdb's store")?;
+        format(&config.data_dir, &settings.folder).context("can't create kvdb's store")?;
         store.set_formatted(&config.data_dir)?;
     }
     // kvdb polls its disk from its own thread; nobody has to be woken.

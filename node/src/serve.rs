@@ -43,7 +43,7 @@ pub trait DataPath: Send + Sync + 'static {
     fn session_down(&self, _peer: NodeId, _session: SessionId) {}
     /// A frame came; its content is the peer's word.
     fn frame(&self, peer: NodeId, _session: SessionId, lane: Lane, _frame: Bytes) {
-        tracing::debug!(%peer, ?lane, "a frame for a replica came, this node has none");
+        tracing::debug!(%peer, ?lane, "received a frame for a replica, but this node holds none");
     }
     /// The peer has opened a tunnel: what comes through it is the peer's word. Called as the three above.
     fn tunnel(&self, peer: NodeId, tunnel: Tunnel) {

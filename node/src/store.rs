@@ -228,7 +228,7 @@ fn count_start(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Stor
     let store = current.next_life()?;
     file.write_all_at(&encode(&store), store.place())
         .and_then(|()| file.sync_data())
-        .with_context(|| format!("can't count this start in {}", path.display()))?;
+        .with_context(|| format!("can't record this start in {}", path.display()))?;
     Ok(store)
 }
 
@@ -242,7 +242,7 @@ fn create(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Store> {
     for name in ["journal", "raft", "volumes"] {
         if folder.join(name).exists() {
             bail!(
-                "{} has data ({name}) but no file 'store': it is not (or no more) a node's data directory; choose another one",
+                "{} has data ({name}) but no file 'store': it is not (or no longer) a node's data directory; choose another one",
                 folder.display()
             );
         }

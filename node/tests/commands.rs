@@ -70,7 +70,7 @@ fn what_a_node_would_fail_with_at_once_is_found_by_the_check_of_its_file() {
     assert!(sound.status.success(), "{sound:?}");
     for (from, to, words) in [
         ("tls/a1.pem", "tls/b1.pem", "b1.pem: is not the certificate"),
-        ("a1-key.pem", "b1-key.pem", "b1-key.pem: does not fit"),
+        ("a1-key.pem", "b1-key.pem", "b1-key.pem: does not match"),
         ("tls/ca.pem", "file", "file: holds no certificate"),
         (
             "tls/ca.pem",
@@ -82,7 +82,7 @@ fn what_a_node_would_fail_with_at_once_is_found_by_the_check_of_its_file() {
             "other/ca.pem",
             "was not issued by the authority",
         ),
-        ("\"data\"\n\n", "\"\"\n\n", "data_dir: it is empty"),
+        ("\"data\"\n\n", "\"\"\n\n", "data_dir: the path is empty"),
         ("\"data\"\n\n", "\"file/data\"\n\n", "file is no folder"),
         (
             "127.0.0.1:3\"\n\n[tls]",

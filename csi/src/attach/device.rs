@@ -87,7 +87,7 @@ impl Device {
         self.attribute(name).ok_or_else(|| {
             let device = self.path();
             io::Error::other(format!(
-                "the kernel does not say '{name}' of {}",
+                "the kernel does not report '{name}' of {}",
                 device.display()
             ))
         })

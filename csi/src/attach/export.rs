@@ -102,8 +102,12 @@ fn zero(requests: Requests, offset: u64, left: u64, reply: ReplyEmpty) {
 
 impl Filesystem for ExportFolder {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        let refused =
-            |wanted: &str| warn!(wanted, "the kernel's FUSE does not have it: I/O is slower");
+        let refused = |wanted: &str| {
+            warn!(
+                wanted,
+                "the kernel's FUSE lacks this feature: I/O will be slower"
+            )
+        };
         if config.set_max_write(REQUEST_BYTES_MAX).is_err() {
             refused("requests of 1 MiB");
         }

@@ -121,7 +121,7 @@ impl NbdDevice {
             device.cut()?;
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                "the kernel's NBD client does not keep what a device is for: it needs Linux 5.14",
+                "the kernel's NBD client does not record which volume a device belongs to: it needs Linux 5.14",
             ));
         }
         Ok(device)
@@ -154,7 +154,7 @@ impl NbdDevice {
         let device = Device::Nbd(self);
         if let Err(error) = device.open().and_then(|device| device.sync_all()) {
             // Its users were told by their own syncs; holding on to the device would not bring it back.
-            warn!(device = %device.path().display(), %error, "what was not made durable is lost");
+            warn!(device = %device.path().display(), %error, "unflushed writes are lost");
         }
         self.cut()?;
         let end = Instant::now() + FREE_LIMIT;
@@ -226,7 +226,7 @@ impl Client {
                 return match code {
                     Some(0) => Ok(answer),
                     Some(code) => Err(io::Error::from_raw_os_error(-code)),
-                    None => Err(io::Error::other("the kernel's answer makes no sense")),
+                    None => Err(io::Error::other("invalid response from the kernel")),
                 };
             }
         }

@@ -241,7 +241,7 @@ impl LoopDevice {
         let device = Device::Loop(self).open()?;
         if let Err(error) = device.sync_all() {
             // Its users were told by their own syncs; holding on to the device would not bring it back.
-            warn!(device = %self.path().display(), %error, "what was not made durable is lost");
+            warn!(device = %self.path().display(), %error, "unflushed writes are lost");
         }
         // SAFETY: LOOP_CLR_FD takes nothing.
         let freed = unsafe { ioctl::ioctl(&device, NoArg::<LOOP_CLR_FD>::new()) };

@@ -107,14 +107,14 @@ fn connect(address: &str) -> io::Result<TcpStream> {
 fn greet(stream: &mut TcpStream) -> io::Result<()> {
     let (first, second, flags) = (u64(stream)?, u64(stream)?, u16(stream)?);
     if (first, second) != (NBDMAGIC, IHAVEOPT) || flags & FIXED_NEWSTYLE == 0 {
-        return Err(nonsense("no NBD server of the fixed newstyle is there"));
+        return Err(nonsense("the server does not speak fixed newstyle NBD"));
     }
     let ours = u32::from(FIXED_NEWSTYLE | (flags & NO_ZEROES));
     stream.write_all(&ours.to_be_bytes())
 }
 
 fn ask_to_go(stream: &mut TcpStream, name: &str) -> io::Result<()> {
-    let name_bytes = u32::try_from(name.len()).map_err(|_| nonsense("a name too long"))?;
+    let name_bytes = u32::try_from(name.len()).map_err(|_| nonsense("the name is too long"))?;
     let mut message = Vec::new();
     message.extend_from_slice(&IHAVEOPT.to_be_bytes());
     message.extend_from_slice(&OPTION_GO.to_be_bytes());
@@ -154,7 +154,8 @@ fn hear(stream: &mut TcpStream) -> Result<Export, OpenError> {
             _ => {}
         }
     }
-    let (bytes, flags) = size.ok_or_else(|| nonsense("the export's size was not said"))?;
+    let (bytes, flags) =
+        size.ok_or_else(|| nonsense("the server did not report the export's size"))?;
     Ok(Export {
         bytes,
         block_bytes,

@@ -56,9 +56,9 @@ pub fn run(options: Options) -> anyhow::Result<()> {
         .create(true)
         .truncate(false)
         .open(&options.lock)
-        .with_context(|| format!("{} can't be made", options.lock.display()))?;
+        .with_context(|| format!("{} can't be created", options.lock.display()))?;
     rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive)
-        .with_context(|| format!("volume {} is attached already", options.volume))?;
+        .with_context(|| format!("volume {} is already attached", options.volume))?;
     lock.set_len(0)?;
     lock.write_all(options.published_since.to_string().as_bytes())?;
     survive_lack_of_memory();
@@ -133,10 +133,10 @@ fn serve_by_fuse(
 /// The kernel may need this process to free memory, so it must not wait for memory that only it can free, nor be killed for it.
 fn survive_lack_of_memory() {
     if let Err(error) = rustix::process::configure_io_flusher_behavior(true) {
-        warn!(%error, "no IO flusher: under lack of memory this attachment may hang");
+        warn!(%error, "no IO flusher: this attachment may hang if memory runs low");
     }
     if let Err(error) = fs::write("/proc/self/oom_score_adj", "-1000") {
-        warn!(%error, "this process may be killed for lack of memory");
+        warn!(%error, "this process may be killed if memory runs out");
     }
 }
 
@@ -152,7 +152,7 @@ fn dial(options: &Options, cluster: &Cluster) -> Dialed {
             Err(error) => Dialed::NotNow(error.to_string()),
         },
         Ok(false) => Dialed::Never(format!(
-            "volume {} was unpublished from node {} meanwhile",
+            "volume {} was unpublished from node {} in the meantime",
             options.volume, options.node
         )),
         Err(trouble) => Dialed::NotNow(trouble.to_string()),

@@ -203,7 +203,7 @@ fn live(shared: &Arc<Shared>, mut stream: TcpStream, mut dial: Dial) {
         let answered = match use_up(shared, &stream) {
             (End::Stopped, _) => return,
             (End::Lost, answered) => {
-                warn!("the connection to the local node is lost: I/O waits for the next one");
+                warn!("lost the connection to the local node: I/O waits until it reconnects");
                 answered
             }
             (End::Left, answered) => answered,
@@ -217,7 +217,7 @@ fn live(shared: &Arc<Shared>, mut stream: TcpStream, mut dial: Dial) {
             match dial() {
                 Dialed::Open(stream, export) => break (stream, export),
                 Dialed::Never(why) => {
-                    error!(reason = %why, "this attachment is over: all I/O fails");
+                    error!(reason = %why, "this attachment has ended: all I/O will fail");
                     give_up(shared);
                     return;
                 }
@@ -233,7 +233,7 @@ fn live(shared: &Arc<Shared>, mut stream: TcpStream, mut dial: Dial) {
             }
             back_off = (back_off * 2).min(BACK_OFF_MAX);
         };
-        info!(bytes = export.bytes, "connected again: I/O goes on");
+        info!(bytes = export.bytes, "reconnected: I/O resumes");
         begin_anew(shared, export);
         back_off = (back_off * 2).min(BACK_OFF_MAX);
     }
@@ -369,7 +369,7 @@ fn receive_all(shared: &Shared, stream: TcpStream) -> bool {
         match receive(shared, &mut input, cookie, error) {
             Ok(good) => answered |= good,
             Err(error) => {
-                warn!(%error, "a reply makes no sense");
+                warn!(%error, "invalid NBD reply");
                 break;
             }
         }
@@ -383,7 +383,7 @@ fn receive_all(shared: &Shared, stream: TcpStream) -> bool {
 
 /// Takes one reply; whether its request is done.
 fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> io::Result<bool> {
-    let unknown = || io::Error::new(io::ErrorKind::InvalidData, "a reply to no request");
+    let unknown = || io::Error::new(io::ErrorKind::InvalidData, "a reply matches no request");
     let length = {
         let mut state = shared.state.lock();
         if !state.sent.contains(&cookie) {

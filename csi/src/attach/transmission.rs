@@ -49,7 +49,7 @@ fn take(
     let offset = u64::from(word(&header, 16)) << 32 | u64::from(word(&header, 20));
     let has_payload = matches!(command, command::READ | command::WRITE);
     if magic != REQUEST_MAGIC || has_payload && length > PAYLOAD_BYTES_MAX {
-        return Err(io::Error::other("no request of NBD"));
+        return Err(io::Error::other("not an NBD request"));
     }
     let action = match command {
         command::DISCONNECT => return Ok(false),

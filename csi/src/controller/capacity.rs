@@ -32,7 +32,7 @@ pub fn capacity(
     for (domain, free) in &nodes {
         let free = room(free, replicas).ok_or_else(|| {
             Status::unavailable(format!(
-                "too few nodes of domain {domain} say how much space they have; see domain-ctl get nodes"
+                "too few nodes of domain {domain} report their free space; see domain-ctl get nodes"
             ))
         })?;
         least = Some(least.map_or(free, |least: u64| least.min(free)));

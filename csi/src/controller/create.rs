@@ -27,7 +27,7 @@ pub fn create(
     let range = Range::read(request.capacity_range.as_ref())?;
     if request.volume_content_source.is_some() {
         return Err(Status::invalid_argument(
-            "volume_content_source is not possible: this driver has no snapshots and no clones",
+            "volume_content_source is not supported: this driver has no snapshots or clones",
         ));
     }
     if let Some(wanted) = &request.accessibility_requirements {
@@ -73,7 +73,7 @@ fn make(
     match (driver.cluster.volume(name), refused) {
         (Err(Trouble::Unknown(_)), Some(refused)) => Err(status(refused)),
         (Err(Trouble::Unknown(_)), None) => Err(Status::unavailable(format!(
-            "volume {name} was made, but no node that answers knows it yet; try again"
+            "volume {name} was created, but no reachable node knows about it yet; try again"
         ))),
         (result, _) => result.map_err(status),
     }
@@ -83,7 +83,7 @@ fn make(
 fn check_same(volume: &Volume, parameters: &Parameters, range: Range) -> Result<(), Status> {
     let other = |what: &str| {
         Err(Status::already_exists(format!(
-            "volume {} is there with another {what}",
+            "volume {} already exists with a different {what}",
             volume.name
         )))
     };

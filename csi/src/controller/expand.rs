@@ -25,7 +25,7 @@ pub fn expand(
     let bytes = if range.is_reached_by(volume.bytes) {
         if !range.holds(volume.bytes) {
             return Err(Status::out_of_range(format!(
-                "volume {} has {} bytes already, and volumes do not shrink",
+                "volume {} already has {} bytes, and volumes can't shrink",
                 volume.name, volume.bytes
             )));
         }

@@ -19,7 +19,7 @@ pub fn list(driver: &Driver, request: &ListVolumesRequest) -> Result<ListVolumes
     let after = match request.starting_token.as_str() {
         "" => "",
         token => token.strip_prefix(TOKEN).ok_or_else(|| {
-            Status::aborted("starting_token is none of this driver's; begin without one")
+            Status::aborted("starting_token was not issued by this driver; retry without it")
         })?,
     };
     let mut volumes = driver.cluster.volumes().map_err(status)?;

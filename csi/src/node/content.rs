@@ -69,7 +69,7 @@ pub fn look(
         (Some(0), Some(kind), _) => Ok(Content::Other(kind.to_owned())),
         (Some(0), None, _) => {
             let table = value("PTTYPE").map(|kind| format!("a partition table ({kind})"));
-            let unnamed = || "something that blkid does not name".to_owned();
+            let unnamed = || "data that blkid can't identify".to_owned();
             Ok(Content::Other(table.unwrap_or_else(unnamed)))
         }
         (Some(AMBIVALENT), ..) => Ok(Content::Other(signatures(device))),
@@ -84,7 +84,7 @@ fn signatures(device: &str) -> String {
     let found = programs::run("wipefs", &words).unwrap_or_default();
     let found: Vec<&str> = found.split_whitespace().collect();
     match found.as_slice() {
-        [] => "more than one thing (wipefs lists them)".to_owned(),
+        [] => "more than one signature (wipefs lists them)".to_owned(),
         several => several.join(" and "),
     }
 }
@@ -101,14 +101,14 @@ fn is_xfs_in_progress(device: &str) -> Result<bool, Status> {
 fn read(device: &str, bytes: u64, allocation: Option<Allocation>) -> Result<Content, Status> {
     if bytes == 0 {
         return Err(Status::internal(format!(
-            "{device} has no size yet, so nothing can be said of what is on it; nothing was changed"
+            "{device} has no size yet, so its contents can't be checked; nothing was changed"
         )));
     }
     let file = open_alone(device)?;
     // What an earlier user of the device left in the kernel's memory is not allocated yet.
     file.sync_all().map_err(|error| {
         Status::internal(format!(
-            "{device} does not take what was written to it: {error}; nothing was changed"
+            "{device} failed to flush earlier writes: {error}; nothing was changed"
         ))
     })?;
     let Some(at) = first_byte(device, &file, bytes, allocation)? else {
@@ -128,7 +128,7 @@ pub fn open_alone(device: &str) -> Result<File, Status> {
         .open(device);
     opened.map_err(|error| match Errno::from_io_error(&error) {
         Some(Errno::BUSY) => Status::aborted(format!(
-            "{device} is in use on this node (by a mount, or a program that an earlier call started): it is looked at again once that has ended"
+            "{device} is in use on this node (by a mount, or a program that an earlier call started): it will be checked again once it is free"
         )),
         _ => Status::internal(format!(
             "{device} can't be opened: {error}; nothing was changed"
@@ -180,7 +180,7 @@ pub fn run_at(allocation: &mut Option<Allocation>, at: u64, bytes: u64) -> Run {
             ..run
         },
         Err(error) => {
-            info!(at, %error, "what is allocated is not told: all of it is read");
+            info!(at, %error, "block allocation is unavailable: reading the whole volume");
             *allocation = None;
             to_the_end
         }
@@ -189,7 +189,7 @@ pub fn run_at(allocation: &mut Option<Allocation>, at: u64, bytes: u64) -> Run {
 
 fn unreadable(device: &str, at: u64, error: &io::Error) -> Status {
     Status::internal(format!(
-        "{device} can't be read at byte {at} ({error}), so there may be a file system that can't be seen: none was made, and nothing was changed; domain-ctl explain volume says what is wrong with the volume's replicas"
+        "{device} can't be read at byte {at} ({error}), so it may hold a file system. It was not formatted, and nothing was changed; domain-ctl explain volume shows what is wrong with the volume's replicas"
     ))
 }
 

@@ -41,7 +41,7 @@ pub fn mount(
     let named = wanted.fs_type.as_deref().or(default);
     let fs_type = ready(medium, named, read_only)?;
     fs::create_dir_all(at)
-        .map_err(|error| Status::internal(format!("{} can't be made: {error}", at.display())))?;
+        .map_err(|error| Status::internal(format!("{} can't be created: {error}", at.display())))?;
     let mut options = wanted.flags.clone();
     if read_only {
         options.push("ro".to_owned());
@@ -67,7 +67,7 @@ fn ready(medium: &Medium<'_>, named: Option<&str>, read_only: bool) -> Result<St
     }
     match medium.look()? {
         Content::Empty(_) if read_only => Err(Status::failed_precondition(
-            "the volume is empty, and nothing may be written to it; use it for writing first",
+            "the volume is empty and read-only, so it can't be formatted; mount it read-write first",
         )),
         Content::Empty(empty) => {
             let fs_type = match named {
@@ -97,18 +97,18 @@ fn left_as_it_is(volume: &str, content: &Content, named: Option<&str>) -> Status
     let or_anew = "if nothing on it is needed, delete the volume and claim a new one";
     Status::failed_precondition(match content {
         Content::FileSystem(found) | Content::Other(found) => format!(
-            "{found} is on the volume, and {wanted} is wanted: it is left as it is; ask for what is there, or use another volume"
+            "{found} is on the volume, but {wanted} was requested. Nothing was changed; request the existing type, or use another volume"
         ),
         Content::Unfinished(found) => format!(
-            "volume {volume} has an {found} whose making was never finished: it is left as it is; {or_anew}"
+            "volume {volume} has an {found} that mkfs never finished. Nothing was changed; {or_anew}"
         ),
         Content::Unknown { at, trace } => {
             let trace = trace.as_ref().map_or_else(
-                || "no file system that can be recognized".to_owned(),
-                |trace| format!("what is left of an {trace}"),
+                || "no recognizable file system".to_owned(),
+                |trace| format!("the remains of an {trace}"),
             );
             format!(
-                "volume {volume} is not empty (byte {at} is the first that is not zero), and has {trace}: it is left as it is; if it is a damaged file system, repair it (see docs/runbook.md); {or_anew}"
+                "volume {volume} is not empty (byte {at} is the first that is not zero), and has {trace}. Nothing was changed. If it is a damaged file system, repair it (see docs/runbook.md); {or_anew}"
             )
         }
         Content::Empty(_) => format!("volume {volume} is empty"),
@@ -123,7 +123,7 @@ fn check_ext4(device: &str) -> Result<(), Status> {
             info!(
                 device,
                 said = ended.out.trim(),
-                "the file system was corrected"
+                "the file system was repaired"
             );
             Ok(())
         }
@@ -132,7 +132,7 @@ fn check_ext4(device: &str) -> Result<(), Status> {
             ended.told("e2fsck")
         ))),
         _ => Err(Status::internal(format!(
-            "whether the file system is sound can't be said: {}",
+            "can't check the file system: {}",
             ended.told("e2fsck")
         ))),
     }
@@ -147,7 +147,7 @@ fn ext4_fills(device: &str, bytes: u64) -> Result<bool, Status> {
     };
     let (Some(blocks), Some(block_bytes)) = (number("Block count:"), number("Block size:")) else {
         return Err(Status::internal(
-            "dumpe2fs does not say how large the file system is",
+            "dumpe2fs did not report the file system's size",
         ));
     };
     let has = blocks.saturating_mul(block_bytes);
@@ -161,7 +161,7 @@ fn fill_ext4(device: &str, bytes: u64) -> Result<(), Status> {
     }
     info!(
         device,
-        bytes, "the device has grown: the file system follows"
+        bytes, "the device has grown: resizing the file system"
     );
     let checked = programs::attempt("e2fsck", &["-f", "-p", device])?;
     if checked.code.is_none_or(|code| code >= UNCORRECTED) {
@@ -207,14 +207,14 @@ pub fn grow(fs_type: &str, device: &str, bytes: u64, at: &Path) -> Result<(), St
         "ext4" if ext4_fills(device, bytes)? => {}
         "ext4" if !can_grow_ext4() => {
             return Err(Status::failed_precondition(
-                "this process lacks CAP_SYS_RESOURCE, without which the kernel does not let ext4 grow while it is mounted; it grows when the volume is staged next, or give the driver that capability",
+                "this process lacks CAP_SYS_RESOURCE, which is required to grow a mounted ext4; stage the volume again to grow it, or give the driver that capability",
             ));
         }
         "ext4" => _ = programs::run("resize2fs", &[device])?,
         "xfs" => _ = programs::run("xfs_growfs", &[at])?,
         other => {
             return Err(Status::internal(format!(
-                "{other} is mounted at {at}: only ext4 and xfs can be made larger"
+                "{other} is mounted at {at}: only ext4 and xfs can be expanded"
             )));
         }
     }
@@ -239,7 +239,7 @@ pub fn give_to_group(at: &Path, group: u32) -> Result<(), Status> {
     };
     give().map_err(|error| {
         Status::internal(format!(
-            "{} can't be given to group {group}: {error}",
+            "{} can't be assigned to group {group}: {error}",
             at.display()
         ))
     })

@@ -82,7 +82,7 @@ impl Note {
 
     fn failed(&self, error: &io::Error) -> Status {
         Status::internal(format!(
-            "{}, the note of a mkfs that has begun: {error}",
+            "{}, the marker for a mkfs in progress: {error}",
             self.path.display()
         ))
     }
@@ -117,7 +117,7 @@ impl Medium<'_> {
         let opened = Allocation::open(self.nbd, self.volume);
         opened
             .inspect_err(|error| {
-                info!(volume = self.volume, %error, "what is allocated is not told: all of it is read");
+                info!(volume = self.volume, %error, "block allocation is unavailable: reading the whole volume");
             })
             .ok()
     }
@@ -132,7 +132,7 @@ impl Medium<'_> {
         let (volume, device) = (self.volume, self.node());
         info!(
             volume,
-            device, fs_type, "the volume is empty: a file system is made"
+            device, fs_type, "the volume is empty: creating a file system"
         );
         self.note.write()?;
         // Neither is told to overwrite what it finds.
@@ -146,7 +146,7 @@ impl Medium<'_> {
                 warn!(
                     volume,
                     reason = why.message(),
-                    "what mkfs left stays for now"
+                    "could not yet clean up after mkfs"
                 );
             }
             return Err(error);
@@ -162,11 +162,11 @@ impl Medium<'_> {
         if let Content::Unknown { .. } | Content::Unfinished(_) = self.look()? {
             info!(
                 volume = self.volume,
-                "a mkfs was ended halfway: what it left is made zeroes"
+                "mkfs was interrupted: zeroing what it wrote"
             );
             self.zero().map_err(|error| {
                 Status::internal(format!(
-                    "what an unfinished mkfs left on {} can't be made zeroes: {error}",
+                    "can't zero what an unfinished mkfs left on {}: {error}",
                     self.node()
                 ))
             })?;
@@ -216,7 +216,7 @@ pub fn clean_before_leaving(machine: &Machine, volume: &str, device: Device) {
         warn!(
             volume,
             reason = error.message(),
-            "what an unfinished mkfs left stays on the volume"
+            "data from an unfinished mkfs remains on the volume"
         );
     }
 }

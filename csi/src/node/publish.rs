@@ -41,7 +41,7 @@ pub fn publish(
     // A repeated call adds no user: the other mounts are then what the orchestrator has made of this target.
     if access.single_target && !is_shown && !others.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "volume {id} may have one user only, and is published at {}",
+            "volume {id} allows only one user, and is published at {}",
             others[0].display()
         )));
     }
@@ -82,7 +82,7 @@ fn show_folder(
 ) -> Result<(), Status> {
     let failed = |error: io::Error| {
         Status::internal(format!(
-            "{} can't be shown at {}: {error}",
+            "{} can't be bind-mounted at {}: {error}",
             staging.display(),
             target.display()
         ))

@@ -70,7 +70,7 @@ pub fn stage(
     if shown.is_err() && !was_there {
         // As before: who asks again begins anew, and who does not leaves nothing behind.
         if let Err(error) = machine.attachments.detach(id) {
-            warn!(volume = id, ?error, "what was attached in vain stays");
+            warn!(volume = id, ?error, "could not detach after staging failed");
         }
     }
     shown.map(|()| NodeStageVolumeResponse {})
@@ -89,7 +89,7 @@ fn check_not_over(machine: &Machine, id: &str, since_ms: u64) -> Result<(), Stat
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "an earlier attachment of volume {id} to this node is over, and still mounted at {}; unpublish and unstage it first",
+        "an earlier attachment of volume {id} to this node has ended but is still mounted at {}; unpublish and unstage it first",
         listed(&users)
     )))
 }
@@ -159,7 +159,7 @@ pub fn show_device(device: Device, at: &Path) -> Result<(), Status> {
         .and_then(|_| Ok(rustix::mount::mount_bind(device.path(), at)?));
     shown.map_err(|error| {
         Status::internal(format!(
-            "{} can't be shown at {}: {error}",
+            "{} can't be bind-mounted at {}: {error}",
             device.path().display(),
             at.display()
         ))
@@ -256,7 +256,7 @@ pub fn users(device: Device) -> Result<Vec<PathBuf>, Status> {
 pub fn hide(at: &Path) -> Result<(), Status> {
     mounts::unmount(at).map_err(|error| {
         Status::internal(format!(
-            "{} can't be unmounted: {error}; end what uses it",
+            "{} can't be unmounted: {error}; stop whatever is using it",
             at.display()
         ))
     })

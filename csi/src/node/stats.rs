@@ -81,7 +81,7 @@ fn condition(machine: &Machine, id: &str) -> VolumeCondition {
         Ok(true) => {}
         Ok(false) => {
             return abnormal(
-                "the process that attaches the volume to this node has ended; restart what uses it"
+                "the process that attaches the volume to this node has ended; restart the workload"
                     .to_owned(),
             );
         }

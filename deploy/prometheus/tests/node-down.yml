@@ -15,6 +15,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: storage, instance: a1}
             exp_annotations:
-              summary: a1 does not answer
-              description: No other node gets an answer of it, or it can't be scraped.
+              summary: a1 is not responding
+              description: No other node can reach it, or it can't be scraped.
               runbook: docs/runbook.md#isthmusnodedown

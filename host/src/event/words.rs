@@ -17,14 +17,14 @@ impl Event {
             Event::Demoted => "primary no more".into(),
             Event::SetChanged { left, came, protected } => set_changed(&names(left), &names(came), *protected),
             Event::TooSlow { node, probation } => format!(
-                "too slow: nobody waits for the replica on {} (its disk, its process or the link to it takes too long); it is in the set again once it has kept pace for {} s",
+                "too slow: writes no longer wait for the replica on {} (its disk, its process or the link to it is lagging); it rejoins the in-sync set once it has kept pace for {} s",
                 name(node), probation.as_secs().max(1)
             ),
             Event::Frozen { why, .. } => format!("FROZEN: requests wait: {}", why.words(|node| name(&node))),
-            Event::Thawed { waited } => format!("answers again, after {} ms", waited.as_millis()),
+            Event::Thawed { waited } => format!("I/O resumed after {} ms", waited.as_millis()),
             Event::ResyncBegun { source, bytes } => format!("resync from {}: {bytes} bytes to compare", name(source)),
             Event::Overwritten { primary, acknowledged, in_doubt } => format!(
-                "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {}: its content takes their place",
+                "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {}: they are replaced with the primary's data",
                 name(primary)
             ),
             Event::Compared { differing_bytes } => format!(
@@ -35,19 +35,19 @@ impl Event {
                 names(others)
             ),
             Event::DifferentFromSource { place, source } => format!(
-                "DIFFERENT: {place} differed from the replica on {0} after a resync from there, and no write explains it; they are mended from {0}; keep the logs of both nodes",
+                "DIFFERENT: {place} differed from the replica on {0} after a resync from there, and no write explains it; they are being repaired from {0}; keep the logs of both nodes",
                 name(source)
             ),
             Event::MendedByRuling { place, source } => format!(
-                "mended: {place}, from the replica on {}, by an operator's word",
+                "mended: {place}, from the replica on {}, as an operator requested",
                 name(source)
             ),
-            Event::EqualAgain => "equal again: all that differed is the same on all in-sync replicas".into(),
+            Event::EqualAgain => "equal again: all in-sync replicas now match".into(),
             Event::BadBlocks { count, first } => format!(
-                "bad blocks: {count} don't match their checksums or can't be read, from block {first} on"
+                "bad blocks: {count} don't match their checksums or can't be read, starting at block {first}"
             ),
             Event::Repaired { count, first, source } => format!(
-                "repaired: {count} blocks from block {first} on, from the replica on {}",
+                "repaired: {count} blocks starting at block {first}, from the replica on {}",
                 name(source)
             ),
             Event::RepairedByComparison { place, source } => format!(
@@ -55,20 +55,20 @@ impl Event {
                 name(source)
             ),
             Event::NoSpace { wanted_mib, error } => format!(
-                "no space: {wanted_mib} MiB can't be reserved for writes under way and to come: {error}"
+                "no space: {wanted_mib} MiB can't be reserved for current and future writes: {error}"
             ),
-            Event::SpaceBack => "space is back: writes are taken again".into(),
-            Event::CheckpointFailed { error } => format!("checkpoint failed, will be tried again: {error}"),
+            Event::SpaceBack => "space is back: accepting writes again".into(),
+            Event::CheckpointFailed { error } => format!("checkpoint failed, will retry: {error}"),
             Event::Unable { reason } => format!("UNABLE: {reason}"),
-            Event::Able => "ABLE: the disk lets this replica take part again".into(),
-            Event::RecordsGivenUp => "its records are given up, so that the journal can recycle: it will be compared whole".into(),
-            Event::RecordsOfClosedGivenUp => "its records are given up, so that the journal can recycle: once it can be opened, it will be compared whole".into(),
+            Event::Able => "ABLE: the disk has recovered and this replica is available again".into(),
+            Event::RecordsGivenUp => "its records were dropped to free journal space: the whole replica will be compared".into(),
+            Event::RecordsOfClosedGivenUp => "its records were dropped to free journal space: the whole replica will be compared once it can be opened".into(),
             Event::JournalLost { error } => format!("JOURNAL LOST: {error}"),
             Event::Stopped { reason } => format!("STOPPED: {}", reason.words(|node| name(&node))),
             Event::NotMade { reason } => format!(
-                "the replica could not be made, will be tried again: {reason}"
+                "could not create the replica, will retry: {reason}"
             ),
-            Event::MadeAnew { reason } => format!("the replica is made anew: {reason}"),
+            Event::MadeAnew { reason } => format!("recreating the replica: {reason}"),
             Event::NotRemoved { error } => format!("its files could not be removed: {error}"),
         }
     }
@@ -77,12 +77,12 @@ impl Event {
 fn set_changed(left: &str, came: &str, protected: bool) -> String {
     let protected = match protected {
         true => "each site holds every acknowledged write",
-        false => "UNPROTECTED: not each site holds every acknowledged write now",
+        false => "UNPROTECTED: a site may be missing acknowledged writes",
     };
     match (left, came) {
         (left, "") => format!("left the in-sync set: {left}; {protected}"),
         ("", came) => format!("in sync again: {came}; {protected}"),
-        (left, came) => format!("in sync now: {came}, not any more: {left}; {protected}"),
+        (left, came) => format!("in sync now: {came}, no longer in sync: {left}; {protected}"),
     }
 }
 

@@ -231,7 +231,7 @@ impl<D: Disk, R> Host<D, R> {
         };
         for (peer, lane, frame) in kept.frames {
             if let Err(error) = self.on_frame(now, peer, volume, lane, &frame, outputs) {
-                tracing::warn!(%peer, %volume, %error, "a frame makes no sense and is passed over");
+                tracing::warn!(%peer, %volume, %error, "ignoring an invalid frame");
             }
         }
         for (came_to, reply) in kept.clients {

@@ -27,8 +27,8 @@ impl<R> Replica<R> {
             Effect::Deliver { op } => self.deliver(context, op),
             Effect::Fail { op, why } => {
                 let error = match why {
-                    NotServed::NotPrimary => ClientError::NotServed("this replica is not primary any more: the volume is served elsewhere, or by nobody".into()),
-                    NotServed::Unable(reason) => ClientError::NotServed(format!("this node can't serve the volume: {reason}; connect again, at another node that holds it")),
+                    NotServed::NotPrimary => ClientError::NotServed("this replica is not primary any more: the volume is served elsewhere, or not at all".into()),
+                    NotServed::Unable(reason) => ClientError::NotServed(format!("this node can't serve the volume: {reason}; reconnect to another node that holds it")),
                     NotServed::Damaged => ClientError::NotServed("this replica has stopped: see its status".into()),
                 };
                 self.fail_operation(context, op, &error);

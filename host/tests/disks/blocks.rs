@@ -187,7 +187,7 @@ fn the_scrub_finds_and_repairs_on_both_sides() {
     });
     assert!(world.has_event(
         1,
-        "repaired: 1 blocks from block 6 on, from the replica on node-1"
+        "repaired: 1 blocks starting at block 6, from the replica on node-1"
     ));
     for node in 0..2 {
         assert_eq!(world.status(node, 1).bad_blocks, 0);

@@ -34,7 +34,7 @@ fn a_replica_that_could_not_be_read_at_the_start_holds_up_no_other_and_is_made_a
     world.start(1);
     takes_many_writes(&mut world);
     world.run_until("it is back", |world| world.is_in_set(2, 1));
-    assert!(world.has_event(1, "made anew"));
+    assert!(world.has_event(1, "recreating the replica"));
     world.attach(1, 2);
     assert!(world.holds(1, 2, 0, 20, 7));
 }
@@ -65,7 +65,7 @@ fn a_replica_of_another_version_gives_its_records_up_once_the_set_is_without_it(
     spoil_state(&mut world, 1, 2);
     world.start(1);
     takes_many_writes(&mut world);
-    assert!(!world.is_in_set(2, 1) && world.has_event(1, "its records are given up"));
+    assert!(!world.is_in_set(2, 1) && world.has_event(1, "its records were dropped"));
     assert!(world.disk(1).open("volumes/2/lost").is_ok());
 }
 

@@ -251,7 +251,7 @@ fn what_a_resync_has_yet_to_copy_is_not_counted_as_bad() {
     world.set_scrub(1, FAST);
     world.run_for(SECOND / 2);
     assert_eq!(world.status(1, 1).checksum_errors, 1);
-    assert!(world.has_event(1, "from block 200 on"));
+    assert!(world.has_event(1, "starting at block 200"));
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn a_freeze_and_what_ends_it_are_counted() {
     for said in [
         "FROZEN: requests wait: waiting for the replica on node-2",
         "left the in-sync set: node-2; UNPROTECTED",
-        "answers again, after ",
+        "I/O resumed after ",
     ] {
         let lines = world
             .events

@@ -152,7 +152,7 @@ fn a_joiner_gives_a_record_without_space_up_once_the_volume_fits() {
     world.run_until("it is full", |world| world.status(1, 1).fault.is_some());
     world.questions_stand_still = false;
     world.run_for(Duration::from_secs(3));
-    let has_given_up = |world: &mut World| world.has_event(1, "its records are given up");
+    let has_given_up = |world: &mut World| world.has_event(1, "its records were dropped");
     assert!(!has_given_up(&mut world));
     trim(&mut world, 2..60);
     world.run_until("it gives up", has_given_up);

@@ -48,7 +48,7 @@ fn a_client_of_a_volume_that_the_node_has_no_news_of_is_told_so() {
     world.start(0);
     let refused = world.try_attach(0, 1).unwrap_err().to_string();
     assert!(
-        refused.contains("kvdb has not told this node of"),
+        refused.contains("kvdb has not told this node about"),
         "{refused}"
     );
     world.hear();

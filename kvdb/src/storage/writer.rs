@@ -370,7 +370,7 @@ impl<R: Runtime> Writer<R> {
         if self.failed.is_none()
             && let Err(error) = step(self)
         {
-            tracing::error!(%error, "kvdb's journal failed; this node leaves kvdb until its disk takes writes again");
+            tracing::error!(%error, "kvdb's journal failed; this node leaves kvdb until its disk accepts writes again");
             self.failed = Some(error.to_string());
         }
     }
@@ -379,7 +379,7 @@ impl<R: Runtime> Writer<R> {
 fn full() -> io::Error {
     io::Error::new(
         io::ErrorKind::StorageFull,
-        "kvdb's journal is full: no snapshot could be written for long",
+        "kvdb's journal is full: no snapshot could be written for too long",
     )
 }
 
@@ -388,7 +388,7 @@ fn recovered(replay: &Replay, snapshot: Option<StoredSnapshot>) -> Result<Recove
     let retained = replay.current();
     let damaged = |what: &str| {
         KvdbError::Store(format!(
-            "{what}; empty this node's data directory, so that it comes back as a new member"
+            "{what}; empty this node's data directory, so that it rejoins as a new member"
         ))
     };
     if !retained.is_whole() {
@@ -422,7 +422,7 @@ fn recovered(replay: &Replay, snapshot: Option<StoredSnapshot>) -> Result<Recove
         && covered.is_none_or(|covered| covered < purged.index)
     {
         return Err(damaged(
-            "the snapshot that the log goes on from is missing or damaged",
+            "the snapshot that precedes the log is missing or damaged",
         ));
     }
     let mut entries = Vec::with_capacity(retained.entries.len());

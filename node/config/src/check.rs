@@ -85,14 +85,14 @@ impl Config {
         let mut domains = self.domains.iter();
         let Some(domain) = domains.find(|domain| domain.name == member.domain) else {
             problems.push(format!(
-                "{key}.domain: {:?} is no [[domain]] of this file: add it or correct the name",
+                "{key}.domain: {:?} is not a [[domain]] in this file: add it or correct the name",
                 member.domain
             ));
             return;
         };
         if domain.role == Role::Witness && member.role == Some(MemberRole::Diskless) {
             problems.push(format!(
-                "{key}.role: {} is in a witness domain, where nothing is served: put it into a data domain",
+                "{key}.role: {} is in a witness domain, which serves no volumes: move it to a data domain",
                 member.name
             ));
         }
@@ -104,19 +104,19 @@ impl Config {
         }
         if domain.role == Role::Data && member.nbd_address.is_none() {
             problems.push(format!(
-                "{key}.nbd_address: it is missing: clients reach the volumes there"
+                "{key}.nbd_address: required: set the address that NBD clients connect to"
             ));
         }
     }
 
     fn check_own(&self, problems: &mut Problems) {
         if self.data_dir.as_os_str().is_empty() {
-            problems.push("data_dir: it is empty: write the folder for the node's data".to_owned());
+            problems.push("data_dir: the path is empty: set the node's data directory".to_owned());
         }
         self.check_ports(problems);
         if !self.listen.api.ip().is_loopback() {
             problems.push(format!(
-                "listen.api: {} is not a loopback address, and the API has no TLS yet: write 127.0.0.1:{}",
+                "listen.api: {} is not a loopback address, and the API has no TLS yet: use 127.0.0.1:{}",
                 self.listen.api,
                 self.listen.api.port()
             ));
@@ -129,14 +129,15 @@ impl Config {
         }
         let Some(own) = self.members.iter().find(|member| member.name == self.node) else {
             problems.push(format!(
-                "node: {:?} is no [[member]] of this file: add it or correct the name",
+                "node: {:?} is not a [[member]] in this file: add it or correct the name",
                 self.node
             ));
             return;
         };
         match (self.listen.nbd, own.nbd_address) {
             (None, Some(_)) => problems.push(
-                "listen.nbd: it is missing: this node's [[member]] has an nbd_address".to_owned(),
+                "listen.nbd: required, because this node's [[member]] has an nbd_address"
+                    .to_owned(),
             ),
             (Some(_), None) => {
                 problems.push("listen.nbd: a witness serves no volumes: remove it".to_owned());
@@ -159,7 +160,7 @@ impl Config {
         for (index, (key, address)) in places.iter().enumerate() {
             if address.port() == 0 {
                 problems.push(format!(
-                    "{key}: {address} has no port: others look for the node at a fixed one"
+                    "{key}: {address} has no port: set a fixed port so that others can connect"
                 ));
             }
             let before = places[..index].iter();
@@ -242,29 +243,27 @@ fn name(key: &str, name: &str, problems: &mut Problems) {
             .all(|byte| plain(byte) || b"._-".contains(&byte));
     if !well_formed {
         problems.push(format!(
-            "{key}: {name:?} is no name: write 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit"
+            "{key}: {name:?} is not a valid name: use 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit"
         ));
     }
 }
 
 fn id(key: &str, id: u32, problems: &mut Problems) {
     if id == 0 {
-        problems.push(format!("{key}: ids begin with 1"));
+        problems.push(format!("{key}: ids start at 1"));
     }
 }
 
 fn unique(key: &str, is_new: bool, value: &str, problems: &mut Problems) {
     if !is_new {
-        problems.push(format!(
-            "{key}: {value:?} is used twice: each needs its own"
-        ));
+        problems.push(format!("{key}: {value:?} is used twice: it must be unique"));
     }
 }
 
 fn at_most(key: &str, count: usize, max: usize, problems: &mut Problems) {
     if count > max {
         problems.push(format!(
-            "{key}: there are {count}, at most {max} are possible"
+            "{key}: found {count}, but at most {max} are allowed"
         ));
     }
 }
@@ -272,7 +271,7 @@ fn at_most(key: &str, count: usize, max: usize, problems: &mut Problems) {
 fn bounds(key: &str, value: u64, min: u64, max: u64, problems: &mut Problems) {
     if !(min..=max).contains(&value) {
         problems.push(format!(
-            "{key}: {value} is out of bounds: write {min} to {max}"
+            "{key}: {value} is out of range: use {min} to {max}"
         ));
     }
 }

@@ -87,7 +87,7 @@ fn wrong_keys(table: &Table) -> Vec<String> {
                 };
                 if !right {
                     problems.push(format!(
-                        "{}: {} is wrong here: write {}",
+                        "{}: {} is invalid: expected {}",
                         key.name,
                         value.type_str(),
                         key.kind
@@ -101,7 +101,7 @@ fn wrong_keys(table: &Table) -> Vec<String> {
         match table.get(&section.name) {
             None if section.required => {
                 problems.push(format!(
-                    "{}: it is missing: add a table [{}]",
+                    "{}: required: add a table [{}]",
                     section.name, section.name
                 ));
             }
@@ -115,7 +115,7 @@ fn wrong_keys(table: &Table) -> Vec<String> {
                     match found {
                         Value::Table(found) => wrong_in(section, &place, found, &mut problems),
                         other => problems.push(format!(
-                            "{place}: {} is wrong here: write a table",
+                            "{place}: {} is invalid: expected a table",
                             other.type_str()
                         )),
                     }
@@ -128,7 +128,7 @@ fn wrong_keys(table: &Table) -> Vec<String> {
                     format!("[{}]", section.name)
                 };
                 problems.push(format!(
-                    "{}: {} is wrong here: write tables with the heading {heading}",
+                    "{}: {} is invalid: expected tables with the heading {heading}",
                     section.name,
                     other.type_str()
                 ));
@@ -156,13 +156,11 @@ fn wrong_in(section: &Section, place: &str, found: &Table, problems: &mut Vec<St
 }
 
 fn unknown(key: &str) -> String {
-    format!(
-        "{key:?}: there is no such key: correct or remove it (isthmusd config reference lists them)"
-    )
+    format!("{key:?}: unknown key: correct or remove it (isthmusd config reference lists all keys)")
 }
 
 fn missing(key: &str, kind: &str) -> String {
-    format!("{key}: it is missing: write {kind}")
+    format!("{key}: required: expected {kind}")
 }
 
 /// What is wrong with a value, by the type of its section alone.

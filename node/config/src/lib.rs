@@ -26,12 +26,12 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// The node's name: one of the members'.
+    /// This node's name. Must match a `[[member]]`.
     pub node: String,
-    /// Where its data are; relative to the file.
+    /// The data directory, relative to this file.
     pub data_dir: PathBuf,
-    /// Whether the node may form a cluster of its own, where the file names no other one with a store. Of several nodes, the data node with the lowest id
-    /// forms the cluster, once all others answer and belong to none; what is written here is of no account then, and may be the same on all.
+    /// Allows a single-node cluster if the file lists no other data or witness node. Otherwise it is ignored and may be the same on all nodes: the
+    /// data node with the lowest id forms the cluster once all the others respond and none belongs to a cluster.
     #[serde(default)]
     pub bootstrap: bool,
     /// The cluster.
@@ -66,13 +66,13 @@ pub struct Config {
     pub members: Vec<Member>,
 }
 
-/// Which cluster.
+/// The cluster's identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// Its name, for people.
+    /// Display name.
     pub name: String,
-    /// Its random id, never 0.
+    /// A random id, never 0.
     pub id: ClusterId,
 }
 
@@ -89,8 +89,9 @@ impl TryFrom<String> for ClusterId {
             .then(|| u64::from_str_radix(&text, 16).ok())
             .flatten()
             .filter(|id| *id != 0);
-        id.map(ClusterId)
-            .ok_or_else(|| format!("'{text}' is no cluster id: write 16 hex digits, not all 0"))
+        id.map(ClusterId).ok_or_else(|| {
+            format!("'{text}' is not a valid cluster id: use 16 hex digits, not all 0")
+        })
     }
 }
 
@@ -110,7 +111,7 @@ impl fmt::Display for ClusterId {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Listen {
-    /// For other nodes: QUIC over UDP, and TLS over TCP, both at this number.
+    /// For other nodes. QUIC (UDP) and TLS (TCP) both use this port.
     pub peer: SocketAddr,
     /// For the admin API (plain HTTP): a loopback address.
     pub api: SocketAddr,
@@ -134,18 +135,19 @@ pub struct Tls {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Link {
-    /// What carries mirrored writes and resync of the links that this node dials: the node with the lower id dials, the other takes either.
+    /// Transport for mirrored writes and resync on the links that this node dials. The node with the lower id dials; the other accepts either
+    /// transport.
     pub bulk: Bulk,
-    /// The longest round trip to another data domain that is as it should be, in milliseconds: 1 to 1,000. A link whose median is over it for
-    /// `window_seconds` is in state `LatencyExceeded`.
+    /// Maximum acceptable round trip to another data domain, in milliseconds: 1 to 1,000. If the median over `window_seconds` is higher, the link's
+    /// state is `LatencyExceeded`.
     pub max_rtt_ms: u64,
-    /// Over how many seconds the median is taken for that: 5 to 600.
+    /// Window for the median round trip, in seconds: 5 to 600.
     pub window_seconds: u64,
-    /// What is done about a link in that state. `report`: it is said. `refuse-new`: no volumes are created over it, those that are there go on.
-    /// `degrade`: replicas behind it leave the in-sync sets of volumes with the policy `degrade`, and stay out until it was good for
-    /// `hold_down_seconds`. With the last two a node does not become a member for the first time over such a link. The same on all nodes.
+    /// What to do when a link is too slow. `report`: only report it. `refuse-new`: refuse to create volumes across it; existing volumes keep
+    /// working. `degrade`: replicas behind it leave the in-sync sets of volumes with the policy `degrade` until the link has been healthy for
+    /// `hold_down_seconds`. The last two also keep new nodes from joining over the link. Use the same value on all nodes.
     pub action: LatencyAction,
-    /// For how long a link has to be good again before replicas behind it come back, in seconds: 1 to 86,400.
+    /// How long a link must stay healthy before replicas behind it rejoin, in seconds: 1 to 86,400.
     pub hold_down_seconds: u64,
 }
 
@@ -185,18 +187,18 @@ pub enum Bulk {
     Quic,
 }
 
-/// How long things may take, in milliseconds. The same on all nodes.
+/// Timeouts, in milliseconds. Use the same values on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
-    /// For how long a replica promises its primary not to take a higher epoch: 500 to 60,000.
+    /// How long a replica promises its primary not to accept a higher epoch: 500 to 60,000.
     pub lease_ms: u64,
-    /// For how long a replica may be silent before its loss is acted on: 100 to 60,000.
+    /// How long a replica may be silent before it is treated as lost: 100 to 60,000.
     pub replica_timeout_ms: u64,
-    /// How often kvdb's leader says that it is there: 10 to 10,000. Three times `link.max_rtt_ms` where that is longer.
+    /// Interval between the kvdb leader's heartbeats: 10 to 10,000. Raised to three times `link.max_rtt_ms` if that is longer.
     pub heartbeat_ms: u64,
-    /// For how long after that a voter holds to kvdb's leader: at least three heartbeats, and less than half a lease. After half as much to as
-    /// much silence more it stands for election; at once when the leader's process has ended.
+    /// How long a voter keeps following kvdb's leader after a heartbeat: at least three heartbeats, and less than half a lease. The voter starts an
+    /// election after a further 50 to 100% of this time, or immediately if the leader's process has exited.
     pub election_timeout_ms: u64,
 }
 
@@ -218,16 +220,16 @@ impl Timing {
     }
 }
 
-/// What is done when a site is lost. The same on all nodes.
+/// What happens when a site is lost. Use the same values on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Failover {
     /// Who deactivates a lost data domain.
     pub policy: FailoverPolicy,
-    /// `automatic`: for how long no voter has heard any node of the domain, in milliseconds: 3,000 to 3,600,000.
+    /// With `automatic`, how long no voter must have heard from any node of the domain, in milliseconds: 3,000 to 3,600,000.
     pub after_ms: u64,
-    /// Whether a domain that the policy deactivated is activated again once enough of its nodes have answered for as long: with one replica of each
-    /// volume that has any there.
+    /// Reactivate an automatically deactivated domain once enough of its nodes have been reachable for `after_ms`. Together they must hold a
+    /// replica of every volume that has one in the domain.
     pub auto_activate: bool,
 }
 
@@ -256,9 +258,9 @@ impl Default for Failover {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Journal {
-    /// MiB of a segment: 8 to 1,024.
+    /// Segment size in MiB: 8 to 1,024.
     pub segment_mib: u32,
-    /// How many segments: 4 to 1,024.
+    /// Number of segments: 4 to 1,024.
     pub segments: u32,
 }
 
@@ -271,7 +273,7 @@ impl Default for Journal {
     }
 }
 
-/// The scrub: all blocks are read now and then, and what is bad is repaired from the peer.
+/// The scrub periodically reads all blocks and repairs bad ones from a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Scrub {
@@ -290,14 +292,13 @@ impl Default for Scrub {
     }
 }
 
-/// What is told to Prometheus. Each node tells of itself; the admin API has the same at `/metrics`.
+/// Prometheus metrics. Each node reports on itself. The admin API also serves them at `/metrics`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Metrics {
-    /// Where `GET /metrics` is answered over plain HTTP, and nothing else; nowhere but at the admin API when it is left out. Whoever reaches it
-    /// can read the names and figures of the volumes.
+    /// An extra plain HTTP listener that serves only `GET /metrics`. Anyone who can reach it can read volume names and statistics.
     pub listen: Option<SocketAddr>,
-    /// How many volumes have series of their own: 0 to 2,000. The others (those with the highest ids) are counted together as `(others)`.
+    /// How many volumes get their own series: 0 to 2,000. The rest (those with the highest ids) are aggregated as `(others)`.
     pub volumes: u32,
 }
 
@@ -324,11 +325,11 @@ pub enum Role {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Domain {
-    /// 1 and up, never used for another one.
+    /// 1 or higher. Never reuse a domain id.
     pub id: u32,
-    /// For people and flags.
+    /// The name used in commands and output.
     pub name: String,
-    /// What it is for.
+    /// A data domain holds replicas; a witness only votes.
     pub role: Role,
 }
 
@@ -344,20 +345,20 @@ pub enum MemberRole {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
-    /// 1 and up, never used for another one.
+    /// 1 or higher. Never reuse a node id.
     pub id: u32,
-    /// For people and flags.
+    /// The name used in commands and output.
     pub name: String,
     /// The name of its domain.
     pub domain: String,
-    /// Left out: what its domain is for. `diskless`: a node of a data domain that holds no replica and never votes; its NBD clients are
-    /// forwarded to the volumes' primaries.
+    /// Defaults to the domain's role. A `diskless` node belongs to a data domain, holds no replicas and never votes. It forwards its NBD clients to
+    /// each volume's primary.
     pub role: Option<MemberRole>,
     /// Where other nodes reach it.
     pub peer_address: SocketAddr,
-    /// Where its admin API is.
+    /// The address of its admin API.
     pub api_address: SocketAddr,
-    /// Where its NBD server is; none on a witness.
+    /// The address of its NBD server; none on a witness.
     pub nbd_address: Option<SocketAddr>,
 }
 

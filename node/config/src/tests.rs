@@ -107,7 +107,7 @@ fn what_is_wrong_is_refused_with_its_key_and_what_to_do() {
         (
             "node = \"a1\"",
             "node = \"b1\"",
-            &["node:", "no [[member]]"],
+            &["node:", "not a [[member]]"],
         ),
         (
             "bootstrap = true",
@@ -133,7 +133,7 @@ fn what_is_wrong_is_refused_with_its_key_and_what_to_do() {
         (
             "nbd = \"127.0.0.1:10809\"\n\n[tls]",
             "\n[tls]",
-            &["listen.nbd", "missing"],
+            &["listen.nbd", "required"],
         ),
         (
             "id = 3\nname = \"w1\"",
@@ -148,7 +148,7 @@ fn what_is_wrong_is_refused_with_its_key_and_what_to_do() {
         (
             "name = \"w1\"",
             "name = \"W1\"",
-            &["member[1].name", "no name"],
+            &["member[1].name", "not a valid name"],
         ),
         (
             "domain = \"witness\"",
@@ -158,7 +158,7 @@ fn what_is_wrong_is_refused_with_its_key_and_what_to_do() {
         (
             "domain = \"witness\"",
             "domain = \"site-a\"",
-            &["member[1].nbd_address", "missing"],
+            &["member[1].nbd_address", "required"],
         ),
         ("role = \"data\"", "role = \"witness\"", &["no data domain"]),
         (
@@ -252,12 +252,12 @@ fn every_problem_is_found_not_only_the_first() {
         .replace("[tls]", "[timing]\nlease_ms = \"long\"\nlease = 3\n[tls]");
     let problems = Config::problems_in(&text);
     for words in [
-        "\"bootsrap\": there is no such key",
+        "\"bootsrap\": unknown key",
         "listen.api: invalid type",
-        "tls.key: it is missing",
+        "tls.key: required",
         "domain[0].role: unknown variant `arbiter`",
         "timing.lease_ms: invalid type",
-        "\"timing.lease\": there is no such key",
+        "\"timing.lease\": unknown key",
     ] {
         let found = problems.iter().filter(|problem| problem.contains(words));
         assert_eq!(found.count(), 1, "{words} in {problems:#?}");
@@ -309,7 +309,7 @@ fn the_reference_has_exactly_the_keys_that_a_file_may_have() {
         "| `bulk` | `\"tls\"` or `\"quic\"` | `\"tls\"` | ",
         "| `nbd` | `\"ADDRESS:PORT\"` | none | ",
         "| `bootstrap` | `true` or `false` | `false` | ",
-        "| `node` | string | has to be there | ",
+        "| `node` | string | required | ",
     ] {
         assert!(text.contains(line), "{line} in\n{text}");
     }

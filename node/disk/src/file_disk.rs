@@ -94,7 +94,7 @@ impl FileDisk {
         let mut disk = FileDisk::without_workers(root, files, Arc::default(), waker);
         disk.staff(1)?;
         if let Err(error) = disk.staff(usize::MAX) {
-            tracing::warn!(%error, "the disk goes on with fewer threads");
+            tracing::warn!(%error, "continuing disk I/O with fewer threads");
         }
         Ok(disk)
     }
@@ -506,7 +506,7 @@ fn too_large_is_full(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::FileTooLarge => io::Error::new(
             io::ErrorKind::StorageFull,
-            "the file has the largest size that is allowed here (16 TiB on ext4, or `ulimit -f`): trim the volume, or move it to XFS",
+            "the file has reached the maximum file size (16 TiB on ext4, or `ulimit -f`): trim the volume, or move it to XFS",
         ),
         _ => error,
     }

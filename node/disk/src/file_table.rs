@@ -352,7 +352,7 @@ impl FileTable {
             self.last_syncs.push(move || {
                 if let Err(error) = file.sync() {
                     // Its owner hears of it at the next sync.
-                    tracing::error!(%error, file = %path.display(), "a sync failed: look at the disk");
+                    tracing::error!(%error, file = %path.display(), "a sync failed: check the disk");
                 }
                 drop(file);
                 waker();

@@ -19,7 +19,7 @@ pub fn make_new_files_private() {
 /// nothing: one warning tells of it.
 pub fn tighten(folder: &Path, is_ours: fn(&str) -> bool) {
     if let Err(error) = folder.canonicalize().and_then(|it| walk(&it, is_ours)) {
-        tracing::warn!(%error, folder = %folder.display(), "other users may be able to read data: give the folder and all in it to the node's user");
+        tracing::warn!(%error, folder = %folder.display(), "other users may be able to read data: make the node's user the owner of the directory and its contents");
     }
 }
 

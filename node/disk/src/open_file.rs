@@ -331,7 +331,7 @@ impl OpenFile {
     pub(crate) fn check_syncs(&self) -> io::Result<()> {
         if self.sync_failed.load(Ordering::SeqCst) {
             return Err(io::Error::other(
-                "an earlier sync of this file failed, so what it holds is not known; it takes no durable write until the node is restarted",
+                "an earlier sync of this file failed, so its contents are unknown; durable writes to it fail until the node is restarted",
             ));
         }
         Ok(())

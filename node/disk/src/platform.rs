@@ -55,7 +55,7 @@ fn of_file_system(kind: u32, blocks: u64, block_bytes: u64) -> Option<String> {
             "a file system in memory: nothing survives a reboot. Use ext4 or XFS".to_owned()
         }
         _ => format!(
-            "a file system (type {kind:#x}) that is not known to reserve space and keep what is synced. Use ext4 or XFS"
+            "a file system (type {kind:#x}) that is not known to reserve space and preserve synced data. Use ext4 or XFS"
         ),
     })
 }

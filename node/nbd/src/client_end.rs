@@ -66,7 +66,7 @@ impl TcpEnd {
     pub(crate) fn new(socket: OwnedFd) -> io::Result<TcpEnd> {
         if TcpInfo::of(&socket).is_none() {
             let why =
-                "the kernel does not say what a client has acknowledged (Linux does since 4.1)";
+                "the kernel does not report what a client has acknowledged (Linux does since 4.1)";
             return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
         sockopt::set_socket_keepalive(&socket, true)?;
@@ -86,7 +86,7 @@ impl ClientEnd for TcpEnd {
 
     fn reset(&self) {
         if let Err(error) = sockopt::set_socket_linger(&self.0, Some(Duration::ZERO)) {
-            tracing::debug!(%error, "an NBD connection ends with a good-bye");
+            tracing::debug!(%error, "closing an NBD connection gracefully");
         }
     }
 }

@@ -41,10 +41,10 @@ pub(crate) enum TransmissionEnd {
     Nonsense(&'static str),
     #[error("{0}")]
     Closed(String),
-    #[error("the socket took no more replies")]
+    #[error("the socket stopped accepting replies")]
     Unwritable,
     /// Nothing more is taken from it, and nothing sent to it.
-    #[error("the client is taken for dead: {0}")]
+    #[error("the client is presumed dead: {0}")]
     Dead(String),
     #[error("socket: {0}")]
     Socket(#[from] io::Error),
@@ -95,7 +95,7 @@ impl Connection {
 
     /// Ends the connection of a client that is dead, or can't be told from one: at once, without another reply.
     pub(crate) fn reset(&self, reason: &str) {
-        tracing::info!(connection = ?self, reason, "NBD client given up");
+        tracing::info!(connection = ?self, reason, "NBD client dropped");
         self.end(Close {
             reason: reason.to_owned(),
             is_reset: true,
@@ -144,7 +144,7 @@ impl Connection {
             },
             // A server that was dropped without being stopped is as gone as a stopped one.
             _ = server.wait_for(|stops| *stops) => TransmissionEnd::Closed("the server stops".to_owned()),
-            () = self.life().lost() => TransmissionEnd::Dead("its machine does not answer any more".to_owned()),
+            () = self.life().lost() => TransmissionEnd::Dead("its machine stopped responding".to_owned()),
         }
     }
 }

@@ -101,7 +101,7 @@ pub(crate) async fn prove(
             // Fails when the writer has ended: then so does the connection.
             let _ = answers.send(Answer::ahead());
         } else {
-            let why = "other clients came faster than this one could prove that it lives";
+            let why = "other clients connected before this one could prove it was alive";
             return Err(TransmissionEnd::Dead(why.to_owned()));
         }
     }
@@ -124,7 +124,7 @@ pub fn succeed(newcomer: Connection, others: Vec<Connection>) -> impl Future<Out
             .filter(|other| other.machine() != newcomer.machine());
         for other in elsewhere {
             if !is_reached(&other, since).await {
-                other.reset("another client came, and this one's machine does not answer");
+                other.reset("another client connected, and this one's machine does not answer");
             }
         }
     }

@@ -282,7 +282,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
             self.refuse(
                 number,
                 option_reply::ERR_INVALID,
-                "structured replies come first",
+                "negotiate structured replies first",
             );
             return Ok(());
         }

@@ -55,7 +55,7 @@ where
     if timeout(limits.drain, rest).await.is_err() {
         tracing::debug!(
             ?connection,
-            "NBD replies still missing when the connection was over"
+            "NBD replies still missing when the connection closed"
         );
     }
     end
@@ -89,8 +89,8 @@ where
     // Fails when the client is gone: then it needs no good-bye.
     let _ = write.shutdown().await;
     let reason = ended.map_or_else(
-        || "the server that it was forwarded to ended it".to_owned(),
-        |error: io::Error| format!("the way to the server that it was forwarded to: {error}"),
+        || "the upstream server closed the connection".to_owned(),
+        |error: io::Error| format!("the connection to the upstream server: {error}"),
     );
     TransmissionEnd::Closed(reason)
 }

@@ -235,7 +235,7 @@ impl Drop for Reply {
         if !self.answered {
             self.answer(Body::Error {
                 errno: Errno::Io,
-                message: Cow::Borrowed("the request was given up"),
+                message: Cow::Borrowed("the request was abandoned"),
             });
         }
     }

@@ -82,7 +82,7 @@ where
     {
         tracing::debug!(
             ?connection,
-            "NBD replies still missing when the connection was over"
+            "NBD replies still missing when the connection closed"
         );
     }
     end

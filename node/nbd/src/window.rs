@@ -148,7 +148,7 @@ impl Window {
             biased;
             moved = moving => moved,
             () = self.holds_others_up() => {
-                tracing::warn!("NBD client cut off: it stalls with memory for which other clients wait");
+                tracing::warn!("NBD client cut off: it stalled while holding memory that other clients need");
                 Err(io::ErrorKind::TimedOut.into())
             }
         }

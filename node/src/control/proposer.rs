@@ -44,21 +44,21 @@ fn log(command: &Command, why: &str, answer: Result<Answer, Unavailable>) {
     use tracing::{info, warn};
     match command {
         Command::Domain(DomainCommand::EndUpdate { update, end }) => match answer {
-            Ok(Answer::Refused(refusal)) => warn!(update, %refusal, "domain update's step refused"),
+            Ok(Answer::Refused(refusal)) => warn!(update, %refusal, "domain update step refused"),
             Ok(_) => info!(update, ?end, "domain update ends"),
-            Err(unavailable) => info!(update, %unavailable, "domain update's step is tried again"),
+            Err(unavailable) => info!(update, %unavailable, "retrying a domain update step"),
         },
         Command::Cluster(ClusterCommand::RaiseLevel { .. }) => match answer {
-            Ok(Answer::Refused(refusal)) => warn!(%refusal, "the cluster's level stays"),
-            Ok(_) => info!("the cluster's level has risen: {why}"),
-            Err(unavailable) => info!(%unavailable, "the cluster's level is looked at again"),
+            Ok(Answer::Refused(refusal)) => warn!(%refusal, "cluster level unchanged"),
+            Ok(_) => info!("cluster level raised: {why}"),
+            Err(unavailable) => info!(%unavailable, "will check the cluster level again"),
         },
         _ => match answer {
             Ok(Answer::Refused(refusal)) => {
-                warn!(?command, %refusal, "kvdb refused what its leader found")
+                warn!(?command, %refusal, "kvdb refused its leader's proposal")
             }
             Ok(_) => info!(?command, why, "done by kvdb's leader"),
-            Err(unavailable) => info!(?command, %unavailable, "not done, and looked at again"),
+            Err(unavailable) => info!(?command, %unavailable, "not committed; will check again"),
         },
     }
 }

@@ -55,7 +55,7 @@ impl Diskless {
         let address = config
             .listen
             .nbd
-            .context("listen.nbd: it is missing: clients reach the volumes there")?;
+            .context("listen.nbd: required: set the address that NBD clients connect to")?;
         let served = Arc::clone(&exports);
         let server = data
             .spawn(async move {

@@ -116,7 +116,7 @@ impl ForwardedExports {
             match self.ask(place, (volume, record), comer).await {
                 Ok(opened) => return Ok(opened),
                 Err(NotThere::Unreached(why)) => {
-                    let reason = format!("{} is not reached: {why}", catalog.node_name(place));
+                    let reason = format!("{} is unreachable: {why}", catalog.node_name(place));
                     not_there.get_or_insert(NotThere::Unreached(reason));
                 }
                 // Who serves it knows best; and nobody else is asked to take over before it is heard.
@@ -151,14 +151,14 @@ impl ForwardedExports {
         let asked = Message::Attach { volume, epoch };
         asked.write(&mut tunnel).await.map_err(unreached)?;
         let answer = timeout(ANSWER_WITHIN, Message::read(&mut tunnel)).await;
-        let answer = answer.map_err(|_| NotThere::Told("it took too long".to_owned()))?;
+        let answer = answer.map_err(|_| NotThere::Told("timed out".to_owned()))?;
         match answer.map_err(unreached)? {
             Message::Attached {
                 epoch,
                 bytes,
                 block_bytes,
             } => {
-                tracing::debug!(%volume, %epoch, %place, "a client is forwarded");
+                tracing::debug!(%volume, %epoch, %place, "forwarding a client");
                 let info = ExportInfo {
                     bytes,
                     block_bytes_min: block_bytes,
@@ -166,7 +166,7 @@ impl ForwardedExports {
                 };
                 is_sound(&info)
                     .then_some((info, tunnel))
-                    .ok_or_else(|| NotThere::Told("its answer makes no sense".to_owned()))
+                    .ok_or_else(|| NotThere::Told("invalid response".to_owned()))
             }
             Message::Refused { kind, reason } => Err(match kind {
                 RefusedKind::Told => NotThere::Told(reason),
@@ -174,7 +174,7 @@ impl ForwardedExports {
                 RefusedKind::Stopping => NotThere::Unreached(reason),
             }),
             Message::Client { .. } | Message::Attach { .. } | Message::Begin { .. } => {
-                Err(NotThere::Told("its answer makes no sense".to_owned()))
+                Err(NotThere::Told("invalid response".to_owned()))
             }
         }
     }
@@ -198,7 +198,7 @@ fn find<'a>(catalog: &'a Catalog, me: NodeId, name: &str) -> Result<Found<'a>, R
     if let Some(published) = published.filter(|now| now.node != me) {
         let (name, node) = (&found.record.name, catalog.node_name(published.node));
         return Err(policy(format!(
-            "volume {name} is published to {node}, and opened there only; `domain-ctl unpublish volume {name} --node {node}` ends that"
+            "volume {name} is published to {node}, and can only be opened there; `domain-ctl unpublish volume {name} --node {node}` releases it"
         )));
     }
     Ok(found)
@@ -214,7 +214,7 @@ fn check_gate(catalog: &Catalog, me: NodeId) -> Result<(), String> {
     match domain {
         Some(domain) if domain.state == DomainState::Active => Ok(()),
         Some(domain) => Err(format!(
-            "cluster domain {} is {:?} and serves nothing; after `domain-ctl activate clusterdomain {}` it will",
+            "cluster domain {} is {:?} and serves nothing; run `domain-ctl activate clusterdomain {}` to activate it",
             domain.name, domain.state, domain.name
         )),
         None => Err("this node has not joined the cluster yet".to_owned()),
@@ -325,7 +325,7 @@ impl Export for ForwardedExport {
     }
 
     fn submit(&self, _request: Request, reply: Reply) {
-        reply.error(Errno::Io, "the way to the primary is gone");
+        reply.error(Errno::Io, "lost the connection to the primary");
     }
 
     fn elsewhere(&self, agreement: Agreement) -> Option<Elsewhere> {

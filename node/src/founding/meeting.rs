@@ -77,7 +77,7 @@ impl Founding {
     pub fn met_elsewhere(&self, peer: NodeId) {
         if self.elsewhere.lock().insert(peer) {
             let formed = self.record.origin().map(|origin| origin.to_string());
-            tracing::error!(%peer, cluster = self.plan.file.cluster, formed, "TWO CLUSTERS WITH ONE ID: this node and the other one belong to clusters that were formed apart. Neither hears the other. Decide which one counts, stop the nodes of the other one, and empty their data directories");
+            tracing::error!(%peer, cluster = self.plan.file.cluster, formed, "TWO CLUSTERS WITH ONE ID: this node and its peer belong to clusters that were formed separately and ignore each other. Decide which one to keep, stop the other one's nodes, and empty their data directories");
         }
     }
 
@@ -114,7 +114,7 @@ impl Founding {
         let founding = Arc::clone(self);
         let noted = spawn_blocking(move || founding.record.belong(formed)).await;
         if let Ok(Err(error)) = noted {
-            tracing::warn!(%error, "which cluster this node belongs to is not noted; it is asked again after the next start");
+            tracing::warn!(%error, "could not record which cluster this node belongs to; it will ask again at its next start");
         }
     }
 
@@ -140,7 +140,7 @@ impl Founding {
                 Next::Found if self.record.found() => {
                     self.wait_for("");
                     tracing::info!(
-                        "all that are to form the cluster have promised themselves to this node: it forms it"
+                        "all founding nodes have agreed: this node is forming the cluster"
                     );
                     return Ok(true);
                 }
@@ -164,7 +164,7 @@ impl Founding {
             }
         }
         self.wait_for("");
-        tracing::info!("there is a cluster: this node goes to it and forms none");
+        tracing::info!("found an existing cluster: joining it");
         Ok(false)
     }
 
@@ -296,7 +296,7 @@ async fn ask(outlet: &Outlet, peer: NodeId, question: Bytes) -> Heard {
     }
     let runtime = outlet.call(peer, SERVICE_RUNTIME, Bytes::new(), ANSWER_WITHIN);
     let runtime = runtime.await.context("no answer").and_then(|answer| {
-        serde_json::from_slice::<NodeRuntime>(&answer).context("an answer that makes no sense")
+        serde_json::from_slice::<NodeRuntime>(&answer).context("invalid response")
     });
     match runtime {
         Ok(runtime) if runtime.kvdb.revision > 0 || !runtime.kvdb.voters.is_empty() => {

@@ -61,7 +61,7 @@ impl Plan {
             let mut others = members.iter().filter(|member| member.id != me.0);
             let Some(member) = others.find(|member| member.name == *name) else {
                 anyhow::bail!(
-                    "--form-without {name}: this file names no other node with a store that is called so: write one of its [[member]] names"
+                    "--form-without {name}: the file has no other data or witness node with that name: use one of its [[member]] names"
                 );
             };
             left_out.insert(NodeId(member.id));
@@ -110,7 +110,7 @@ impl Plan {
             Some(founder) => return Next::Wait(self.founder_says(*founder, heard.get(founder))),
             None => {
                 return Next::Wait(
-                    "a node that holds data, to form the cluster: the file names none that is not left out".to_owned(),
+                    "a data node to form the cluster: every one in the file is left out".to_owned(),
                 );
             }
         }
@@ -124,7 +124,7 @@ impl Plan {
         }
         if counted.is_empty() && left_out.is_empty() && !self.bootstrap {
             return Next::Wait(
-                "another node: the file names none. If this one is to be a cluster of its own, write bootstrap = true, and restart it".to_owned(),
+                "another node: the file names none. For a single-node cluster, set bootstrap = true and restart the node".to_owned(),
             );
         }
         let missing = counted
@@ -155,7 +155,7 @@ impl Plan {
         };
         let words: Vec<String> = origins.iter().map(of).collect();
         Some(Next::Wait(format!(
-            "one cluster: there are {} with this id: {}. Decide which one counts, stop the nodes of the other one, and empty their data directories",
+            "one cluster: there are {} with this id: {}. Decide which one to keep, stop the other one's nodes, and empty their data directories",
             origins.len(),
             words.join("; ")
         )))
@@ -169,7 +169,7 @@ impl Plan {
                 "{name}, which has not answered yet (start it, or leave it out: isthmusd run --form-without {name})"
             )),
             Some(Heard::Older) => Some(format!(
-                "{name}, whose isthmusd is of an older version: a new cluster is formed by nodes of this one, so install it there"
+                "{name}, which runs an older version of isthmusd: upgrade it to this version to form a new cluster"
             )),
             Some(Heard::Said(Said::Refuses(why))) => Some(format!("{name}: {why}")),
             Some(Heard::Said(Said::Free { promised, .. })) if *promised == Some(me) => None,
@@ -190,7 +190,7 @@ impl Plan {
                 format!("{name}, which forms the cluster: {why}")
             }
             Some(Heard::Older) => format!(
-                "{name}, which forms the cluster, and whose isthmusd is of an older version: install this one there"
+                "{name}, which forms the cluster but runs an older version of isthmusd: upgrade it to this version"
             ),
             Some(Heard::Said(_)) => format!("{name}, which forms the cluster"),
             None | Some(Heard::Silence) => format!(

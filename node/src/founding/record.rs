@@ -76,7 +76,7 @@ impl Record {
                 // It is written anew as soon as kvdb has the catalog here.
                 Err(_) if is_taken => nothing,
                 Err(error) => anyhow::bail!(
-                    "{} is damaged ({error}): it says with whom this node forms its cluster. Empty the data directory: the node belongs to none yet",
+                    "{} is damaged ({error}): it records which node is forming the cluster. Empty the data directory: the node has not joined a cluster yet",
                     path.display()
                 ),
             },

@@ -169,7 +169,7 @@ fn a_file_that_names_no_other_node_makes_a_cluster_only_if_it_says_so() {
     alone.bootstrap = false;
     waits(
         &next(&Plan::new(&alone, &[]).unwrap(), &[]),
-        "write bootstrap = true",
+        "set bootstrap = true",
     );
 }
 

@@ -81,7 +81,9 @@ impl Room for ClientRoom {
         let NodeProblem {
             node, reason, next, ..
         } = self.shortage(clients as u64)?;
-        Some(format!("node {node} takes no new client: {reason}; {next}"))
+        Some(format!(
+            "node {node} is not accepting new clients: {reason}; {next}"
+        ))
     }
 
     fn payload_bytes(&self) -> usize {

@@ -12,7 +12,7 @@ pub fn raise() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::info!(%error, "the limit of open files stays as it is");
+        tracing::info!(%error, "could not raise the limit of open files");
     }
 }
 

@@ -36,7 +36,7 @@ fn fast_enough(link: &LinkFigures, max: Duration) -> Result<(), String> {
     match link.median.filter(|_| answers >= ANSWERS_MIN) {
         None => Err("is being measured".to_owned()),
         Some(median) if median > max => Err(format!(
-            "has a median round trip of {:.1} ms, over max_rtt_ms = {}: ask who runs it, or raise [link] max_rtt_ms on the nodes",
+            "has a median round trip of {:.1} ms, over max_rtt_ms = {}: contact your network operator, or raise [link] max_rtt_ms on the nodes",
             median.as_secs_f64() * 1e3,
             max.as_millis()
         )),

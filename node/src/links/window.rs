@@ -64,7 +64,7 @@ impl Window {
         let lost = recent.filter(|(_, took)| took.is_none()).count();
         if lost == LOST_IN_A_ROW {
             let reason = format!(
-                "the last {LOST_IN_A_ROW} probes and more were not answered within a second"
+                "at least the last {LOST_IN_A_ROW} probes were not answered within a second"
             );
             return (LinkState::Down, reason);
         }

@@ -42,7 +42,7 @@ pub async fn due(own: Arc<OwnState>) {
             let own = Arc::clone(&own);
             match spawn_blocking(move || prepare(&own)).await {
                 Ok(Ok(())) => return,
-                Ok(Err(error)) => tracing::warn!(%error, "the node does not start anew yet"),
+                Ok(Err(error)) => tracing::warn!(%error, "delaying the node's restart"),
                 // The runtime ends.
                 Err(_) => {}
             }
@@ -63,7 +63,7 @@ fn prepare(own: &OwnState) -> io::Result<()> {
     let pause = match last(&note) {
         Some((ago, pause)) if ago < pause => {
             return Err(io::Error::other(format!(
-                "it did so less than {pause} s ago"
+                "it restarted less than {pause} s ago"
             )));
         }
         Some((ago, pause)) if ago < 2 * PAUSE_SECONDS_MAX => PAUSE_SECONDS_MAX.min(2 * pause),

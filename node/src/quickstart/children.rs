@@ -107,15 +107,14 @@ fn spawn(
         .append(true)
         .open(&log)
         .with_context(|| format!("can't open {}", log.display()))?;
-    let child =
-        Command::new(std::env::current_exe().context("this program's own path is not known")?)
-            .args(["--log-format", format.as_str(), "run", "--config"])
-            .arg(folder.join(format!("{name}.toml")))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .process_group(0) // Ctrl-C is for quickstart, which then stops the nodes in order.
-            .spawn()?;
+    let child = Command::new(std::env::current_exe().context("can't find this program's path")?)
+        .args(["--log-format", format.as_str(), "run", "--config"])
+        .arg(folder.join(format!("{name}.toml")))
+        .stdin(Stdio::null())
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .process_group(0) // Ctrl-C is for quickstart, which then stops the nodes in order.
+        .spawn()?;
     let id = child
         .id()
         .and_then(|id| rustix::process::Pid::from_raw(i32::try_from(id).ok()?))
@@ -148,11 +147,11 @@ fn words(status: ExitStatus) -> String {
 pub fn ended_text(folder: &Path, ended: &Ended) -> String {
     let log = folder.join(format!("{}.log", ended.name));
     let last = match last_line(&log) {
-        Some(line) => format!("; its last words: {line}"),
+        Some(line) => format!("; last log line: {line}"),
         // What it said went nowhere, as on a full disk; some of that may be free again since it ended.
         None => match free_mib(folder) {
             Some(free) if free < ENOUGH_MIB => format!(
-                "; it left no words, and its disk has {free} MiB of free space: make room under {}",
+                "; it logged nothing, and its disk has {free} MiB of free space: make room under {}",
                 folder.display()
             ),
             _ => String::new(),

@@ -196,7 +196,7 @@ impl Folder {
         };
         let authority = authority.with_context(|| {
             format!(
-                "can't make or load the certificate authority in {}",
+                "can't create or load the certificate authority in {}",
                 folder.display()
             )
         })?;
@@ -206,7 +206,7 @@ impl Folder {
                 remove(&files.key)?;
                 authority
                     .issue(&folder, name, NodeId(config.this_member().id))
-                    .with_context(|| format!("can't make the certificate of {name}"))?;
+                    .with_context(|| format!("can't create the certificate of {name}"))?;
             }
             if self.existing(name)?.as_ref() != Some(config) {
                 let text = toml::to_string(config).context("can't write a configuration")?;

@@ -90,8 +90,8 @@ pub fn check_free(configs: &[Config], data_dir: &Path) -> anyhow::Result<()> {
         for (address, what, flag, free) in fixed.into_iter().chain(nbd) {
             free.map_err(|error| {
                 anyhow::anyhow!(
-                    "{}'s {what} port {address} can't be used ({error}): an earlier quickstart's node may still run (see {}), \
-                     or choose another port with {flag}",
+                    "{}'s {what} port {address} can't be used ({error}): an earlier quickstart's node may still be running (see {}), or choose another port with \
+                     {flag}",
                     config.node,
                     data_dir.join(format!("{}.pid", config.node)).display()
                 )

@@ -43,7 +43,7 @@ fn is_ready(address: &str) -> anyhow::Result<()> {
         bail!("kvdb has no majority yet");
     }
     if status.domains.is_empty() || !status.nodes_silent.is_empty() {
-        bail!("{} do not answer yet", status.nodes_silent.join(", "));
+        bail!("no response yet from {}", status.nodes_silent.join(", "));
     }
     let all_active = status
         .domains
@@ -95,7 +95,7 @@ fn create(address: &str, volume: &Volume) -> anyhow::Result<()> {
         return Ok(());
     };
     match error.refusal() {
-        Some(refusal) => bail!("can't make volume {}: {}", volume.name, refusal.error),
+        Some(refusal) => bail!("can't create volume {}: {}", volume.name, refusal.error),
         None => Err(error.into()),
     }
 }

@@ -210,6 +210,6 @@ impl Export for VolumeExport {
 
 fn ticket_error(ticket: Ticket) {
     if let Ticket::Plain(reply) | Ticket::Status { reply, .. } = ticket {
-        reply.error(Errno::Overflow, "a request is about less than 4 GiB");
+        reply.error(Errno::Overflow, "a request must cover less than 4 GiB");
     }
 }

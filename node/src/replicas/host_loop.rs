@@ -67,7 +67,7 @@ async fn completed(completions: Option<&AsyncFd<OwnedFd>>) {
         Some(completions) => match completions.readable().await {
             // Cleared before the completions are collected: what comes meanwhile is seen again.
             Ok(mut ready) => ready.clear_ready(),
-            Err(error) => tracing::warn!(%error, "the disk's completions can't be awaited"),
+            Err(error) => tracing::warn!(%error, "can't wait for disk completions"),
         },
         None => std::future::pending().await,
     }
@@ -346,7 +346,7 @@ impl HostLoop {
             .host
             .on_frame(now, peer, volume, lane, frame, &mut self.outputs)
         {
-            tracing::warn!(%peer, %volume, %error, "a frame makes no sense and is passed over");
+            tracing::warn!(%peer, %volume, %error, "ignoring an invalid frame");
         }
     }
 

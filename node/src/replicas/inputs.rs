@@ -234,7 +234,7 @@ pub fn answer(ticket: Ticket, outcome: Outcome) {
         (Ticket::Plain(reply) | Ticket::Status { reply, .. }, outcome) => {
             reply.error(
                 Errno::Io,
-                format!("the host answered something else: {outcome:?}"),
+                format!("unexpected response from the host: {outcome:?}"),
             );
         }
         (Ticket::Attach { .. }, _) => {

@@ -80,7 +80,7 @@ impl HostLoop {
                 .and_then(|replica| replica.engine().unable_because());
             let reason = match unable {
                 Some(reason) => format!("this node can't serve the volume: {reason}"),
-                None => "this node does not serve the volume any more".to_owned(),
+                None => "this node no longer serves the volume".to_owned(),
             };
             for client in self.clients_of(*volume) {
                 client.connection.close(reason.clone());
@@ -124,7 +124,7 @@ impl HostLoop {
 
     fn unwelcome(&self, came_to: NodeId) -> String {
         let node = self.catalog.node_name(came_to);
-        format!("clients of {node} are not served any more")
+        format!("clients of {node} are no longer served")
     }
 
     /// The next round's frames and replies go where these were, unless there are some already.
@@ -162,9 +162,9 @@ impl HostLoop {
                 vec![head, body]
             };
             if let Err(error) = transport.send(to, session, lane, parts) {
-                tracing::warn!(peer = %to, %volume, %error, "a frame was not taken: the session with this peer begins anew");
+                tracing::warn!(peer = %to, %volume, %error, "could not queue a frame: restarting the session with this peer");
                 // A lane with a hole is no lane, and both ends must know of it: one that went on would wait for what never comes.
-                transport.end_session(to, session, "a frame was not taken");
+                transport.end_session(to, session, "could not queue a frame");
                 self.sessions.remove(&to);
                 let now = clock::now();
                 self.host.on_session_down(now, to, &mut self.outputs);
@@ -240,7 +240,7 @@ impl HostLoop {
                 let _ = answer.send(Err(AttachError::Client(error)));
             }
             other => {
-                tracing::error!(%volume, ?other, "an attachment was answered with something else")
+                tracing::error!(%volume, ?other, "unexpected response to an attach request")
             }
         }
     }

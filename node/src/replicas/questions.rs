@@ -39,7 +39,7 @@ impl HostLoop {
                 }
                 Ok(_) => true,
                 Err(error) => {
-                    tracing::debug!(%volume, %error, "kvdb could not be asked");
+                    tracing::debug!(%volume, %error, "could not query kvdb");
                     false
                 }
             };
@@ -51,7 +51,7 @@ impl HostLoop {
     pub(super) fn note_marks(&self, command: Command) {
         let cause = Cause {
             who: self.catalog.node_name(self.host.me().node),
-            why: "what the replicas hold was compared".to_owned(),
+            why: "compared the replicas' contents".to_owned(),
             at_ms: now_ms(),
         };
         let kvdb = self.kvdb.clone();
@@ -81,11 +81,11 @@ impl HostLoop {
         self.runtime.spawn(async move {
             match kvdb.propose(command, cause).await {
                 Ok(Answer::Refused(refusal)) => {
-                    tracing::warn!(%volume, %refusal, "what was overwritten is not in the audit trail");
+                    tracing::warn!(%volume, %refusal, "could not record the overwritten writes in the audit trail");
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    tracing::warn!(%volume, %error, "what was overwritten is not in the audit trail");
+                    tracing::warn!(%volume, %error, "could not record the overwritten writes in the audit trail");
                 }
             }
         });

@@ -63,7 +63,7 @@ impl Taker {
                 match adopted(way, peer, client, tunnel, no_room).await {
                     Ok(adopted) => adopted,
                     Err(error) => {
-                        tracing::debug!(%peer, %error, "a forwarded client did not come to be one");
+                        tracing::debug!(%peer, %error, "a forwarded client failed to attach");
                         None
                     }
                 }
@@ -150,7 +150,7 @@ async fn said(tunnel: &mut Tunnel) -> io::Result<Message> {
 }
 
 fn out_of_turn() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "a message out of turn")
+    io::Error::new(io::ErrorKind::InvalidData, "unexpected message")
 }
 
 /// Attaches the client, and gives the epoch under which it is served.
@@ -194,7 +194,7 @@ async fn attach(
         let name = record.map_or_else(|| volume.to_string(), |record| record.name.clone());
         let node = catalog.node_name(node);
         let reason = format!(
-            "volume {name} is in use by a client that came to {node}, and two that don't know of each other would destroy what is on it: end that one first. If both are made for using one disk together, open it as {name}?shared"
+            "volume {name} is in use by a client connected to {node}. Two uncoordinated clients would corrupt it, so disconnect that one first. If both are designed to share a disk, open it as {name}?shared"
         );
         return Err((RefusedKind::Told, reason));
     }

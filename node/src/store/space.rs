@@ -50,7 +50,7 @@ impl StoreSpace {
             match tokio::task::spawn_blocking(move || ask(&asked)).await {
                 Ok(Ok(space)) => *self.0.lock() = Some((space, Instant::now())),
                 Ok(Err(error)) => {
-                    tracing::debug!(%error, "the data directory's file system does not say how much room it has")
+                    tracing::debug!(%error, "can't get the free space of the data directory's file system")
                 }
                 Err(_) => return,
             }

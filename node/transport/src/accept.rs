@@ -126,7 +126,9 @@ async fn establish(
         Ok(Ok(Found::Tunnel(peer, tunnel))) => peer.gate.handler.tunnel(peer.node, tunnel),
         Ok(Ok(Found::Part)) => {}
         Ok(Err(why)) => shared.refusals.refuse(&from, &why),
-        Err(_) => shared.refusals.refuse(&from, &"no greeting in time"),
+        Err(_) => shared
+            .refusals
+            .refuse(&from, &"timed out waiting for the greeting"),
     }
 }
 
@@ -231,13 +233,16 @@ fn refusal(peer: &Peer, violation: Violation) -> String {
 fn peer_with(shared: &Shared, chain: &[CertificateDer<'_>]) -> Result<Arc<Peer>, String> {
     let mut peers = shared.known.all().into_iter();
     let peer = peers.find(|peer| is_node(chain, shared.cluster, peer.node));
-    peer.ok_or_else(|| "a certificate of no peer of this node".to_owned())
+    peer.ok_or_else(|| "the certificate does not belong to a known peer".to_owned())
 }
 
 /// Refuses sessions that this node has to dial.
 fn check_dialing(shared: &Shared, peer: &Peer) -> Result<(), String> {
     if peer.node >= shared.me {
-        return Err(format!("{} is for this node to dial", peer.node));
+        return Err(format!(
+            "this node should dial {}, not the reverse",
+            peer.node
+        ));
     }
     Ok(())
 }

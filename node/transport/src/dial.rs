@@ -57,7 +57,7 @@ pub(crate) async fn dial_forever(shared: Arc<Shared>, peer: Arc<Peer>) {
             }
             Ok(Err(error)) => tracing::debug!(peer = %peer.node, %error, "can't connect"),
             Err(_) => {
-                tracing::debug!(peer = %peer.node, address, "no session in time")
+                tracing::debug!(peer = %peer.node, address, "timed out establishing a session")
             }
         }
         if since.elapsed() > GOOD_SESSION {

@@ -43,7 +43,7 @@ pub trait Handler: Send + Sync + 'static {
     /// The peer has opened a tunnel to this node; dropped, it is refused. What comes through it is the peer's word.
     fn tunnel(&self, peer: NodeId, tunnel: Tunnel) {
         drop(tunnel);
-        tracing::debug!(%peer, "a tunnel came, nobody is there to take it");
+        tracing::debug!(%peer, "no handler for an incoming tunnel");
     }
 }
 

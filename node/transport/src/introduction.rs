@@ -57,7 +57,7 @@ pub(crate) async fn repeat(shared: Arc<Shared>, peer: Arc<Peer>) {
                 Ok(Err(error)) => {
                     tracing::debug!(peer = %peer.node, %error, "can't introduce this node")
                 }
-                Err(_) => tracing::debug!(peer = %peer.node, address, "no introduction in time"),
+                Err(_) => tracing::debug!(peer = %peer.node, address, "the introduction timed out"),
             }
         }
     }

@@ -85,7 +85,7 @@ impl Known {
         for peer in strangers {
             // Not with the lock held: a callback may ask for a session.
             if peer.forget(STRANGER_SILENT_MAX) {
-                tracing::info!(peer = %peer.node, "no member, and not there: forgotten");
+                tracing::info!(peer = %peer.node, "forgetting a peer that is neither a member nor connected");
                 self.peers.write().remove(&peer.node);
             }
         }

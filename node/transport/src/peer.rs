@@ -119,7 +119,7 @@ impl Peer {
     pub(crate) fn install(&self, session: &Arc<Session>) -> bool {
         let mut gate = self.gate.hold();
         if self.is_forgotten() {
-            session.close("the peer is no member");
+            session.close("the peer is not a member");
             return false;
         }
         let before = self.session.write().replace(Arc::clone(session));

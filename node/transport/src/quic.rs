@@ -137,7 +137,7 @@ pub(crate) fn is_of_another_version(error: &ConnectionError) -> bool {
 /// Why there is no connection, for people.
 pub(crate) fn why(error: &ConnectionError) -> String {
     if is_of_another_version(error) {
-        return "it speaks another version of the protocol between nodes: run one version of isthmusd on all of them".to_owned();
+        return "it speaks another version of the peer protocol: run the same version of isthmusd on all nodes".to_owned();
     }
     error.to_string()
 }

@@ -120,7 +120,7 @@ pub(crate) fn share(
     rustls::crypto::ring::default_provider()
         .secure_random
         .fill(&mut random)
-        .map_err(|_| io::Error::other("the system gives no random numbers"))?;
+        .map_err(|_| io::Error::other("can't get random numbers from the system"))?;
     let process = u64::from_le_bytes(random);
     let ports = Ports::open(config)?;
     let shared = Shared {

@@ -188,7 +188,7 @@ impl Transport {
     pub async fn tunnel(&self, peer: NodeId) -> io::Result<Tunnel> {
         let known = self.shared.known.get(peer);
         let known = known.ok_or_else(|| {
-            io::Error::new(io::ErrorKind::NotConnected, format!("{peer} is no peer"))
+            io::Error::new(io::ErrorKind::NotConnected, format!("{peer} is not a peer"))
         })?;
         dial::tunnel(&self.shared, &known).await
     }

@@ -53,7 +53,7 @@ pub(crate) fn identity(
         return Err(wrong(&files.certificate, why));
     }
     configurations(&credentials).map_err(|error| {
-        let why = format!("does not fit {}: {error}", files.certificate.display());
+        let why = format!("does not match {}: {error}", files.certificate.display());
         wrong(&files.key, why)
     })
 }

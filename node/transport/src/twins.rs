@@ -99,7 +99,7 @@ pub(crate) async fn tell(peer: &Peer, connection: &Connection, mut send: SendStr
         tracing::warn!(
             peer = %peer.node,
             %address,
-            "the node runs twice: its process at this address gets no session, because another one has it and answers; stop the one that is a copy"
+            "the node is running twice: refusing the process at this address, because another one is connected and responding; stop the one that is a copy"
         );
     }
 }

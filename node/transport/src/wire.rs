@@ -82,10 +82,10 @@ impl Lane {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     /// The first bytes of a connection.
-    #[error("a greeting that is none of ours")]
+    #[error("an unrecognized greeting")]
     Greeting,
     /// The header of a lane, frame or call.
-    #[error("a header that is none of ours")]
+    #[error("an unrecognized header")]
     Header,
     /// A lane that there is not.
     #[error("an unknown lane")]
@@ -106,7 +106,7 @@ pub enum Violation {
     #[error("more unfinished frames and calls than a session may have")]
     TooMuchUnfinished,
     /// The connection belongs to no session in the making.
-    #[error("a connection that belongs to no session in the making")]
+    #[error("a connection that belongs to no pending session")]
     OutOfPlace,
 }
 

@@ -108,7 +108,7 @@ fn a_volume_that_can_not_be_read_is_not_formatted() {
         assert_is_there(&driver, &used);
     }
     // The server's map was understood: a large volume need not be read whole.
-    assert!(!driver.logged().contains("is not told"));
+    assert!(!driver.logged().contains("allocation is unavailable"));
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn a_volume_that_comes_back_to_its_node_is_not_used_through_the_attachment_of_be
         Code::FailedPrecondition,
         at_a.node().node_stage_volume(used.staging()),
     );
-    assert!(said.contains("is over"), "{said}");
+    assert!(said.contains("has ended but"), "{said}");
     used.unstage(&at_a);
     wait_until("it is attached anew", SOON, || {
         let answer = at_a.run(at_a.node().node_stage_volume(used.staging()));

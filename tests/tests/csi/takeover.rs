@@ -23,7 +23,7 @@ fn a_controller_ends_without_its_node_or_a_majority_and_the_next_one_waits() {
             patience::wait_until("the controller ends", LIMIT, || driver.exit_code()),
             1
         );
-        assert!(driver.logged().contains("another one takes over"));
+        assert!(driver.logged().contains("another can take over"));
 
         driver.respawn();
         assert_eq!(

@@ -303,7 +303,7 @@ fn a_dead_attachment_is_told_and_replaced(cluster: &Cluster, driver: &Driver) {
         Code::FailedPrecondition,
         driver.node().node_stage_volume(used.staging()),
     );
-    assert!(said.contains("is over"), "{said}");
+    assert!(said.contains("has ended but"), "{said}");
     used.down(driver);
     used.up(driver);
     assert_eq!(fs::read(used.target.join("file")).unwrap(), b"content");

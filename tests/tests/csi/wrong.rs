@@ -171,7 +171,7 @@ fn what_can_not_be_told_is_not_denied(driver: &Driver, used: &Used) {
     elsewhere.staging_target_path.push_str("-2");
     let said = driver.refused(Code::Internal, driver.node().node_stage_volume(elsewhere));
     assert!(
-        said.contains("can't be said") && !said.contains("damaged"),
+        said.contains("can't check") && !said.contains("damaged"),
         "{said}"
     );
 }

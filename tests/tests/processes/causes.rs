@@ -69,7 +69,7 @@ fn nodes_that_have_all_moved_are_told_to_learn_each_others_addresses() {
         &cluster,
         Node::A1,
         "status",
-        "peer_address into the file of a1",
+        "peer_address in the file of a1",
     );
     assert!(!said.contains("--force-new-cluster"), "{said}");
     cluster.stop_node(Node::A1);

@@ -104,6 +104,6 @@ fn a_renewal_with_the_wrong_key_leaves_the_certificate_alone() {
     let cluster = Cluster::lay_out(&Options::with_volume(16 << 20));
     let tls = cluster.folder().join("tls");
     fs::copy(tls.join("a1-key.pem"), tls.join("ca-key.pem")).unwrap();
-    config(&cluster, "renew b1.toml", 1, "stays as it is");
+    config(&cluster, "renew b1.toml", 1, "is unchanged");
     config(&cluster, "check b1.toml", 0, "sound");
 }

@@ -93,8 +93,8 @@ fn a_new_witness_can_have_the_address_of_the_one_that_it_replaces() {
     );
     for (more, code, words) in [
         ("--id 5", 1, "add --replaces w1"),
-        ("--id 5 --replaces w9", 1, "is no [[member]]"),
-        ("--id 3 --replaces w1", 1, "ones that no node had"),
+        ("--id 5 --replaces w9", 1, "is not a [[member]]"),
+        ("--id 3 --replaces w1", 1, "have never been used"),
         ("--id 5 --replaces w1", 0, "w2.toml"),
     ] {
         config(&cluster, &format!("{new} {more}"), code, words);

@@ -63,7 +63,7 @@ impl Allocation {
         ]
         .concat();
         if !choose(&mut stream, OPTION_SET_META_CONTEXT, &context)? {
-            return Err(nonsense("the server does not tell what is allocated").into());
+            return Err(nonsense("the server does not report block allocation").into());
         }
         ask_to_go(&mut stream, name)?;
         let bytes = hear(&mut stream)?.bytes;
@@ -141,7 +141,7 @@ fn choose(stream: &mut TcpStream, option: u32, data: &[u8]) -> io::Result<bool> 
         match kind {
             REPLY_ACK => return Ok(more),
             _ if kind & (1 << 31) != 0 => {
-                return Err(nonsense("the server does not tell what is allocated"));
+                return Err(nonsense("the server does not report block allocation"));
             }
             _ => more = true,
         }

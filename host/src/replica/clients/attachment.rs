@@ -240,7 +240,7 @@ impl<R> Replica<R> {
             // Before the first news since the start, or for good: a generation that was forced may not have heard of the volume.
             return (waited >= PROMOTION_PATIENCE).then(|| {
                 let volume = self.volume;
-                format!("kvdb has not told this node of {volume}: a majority of its voters may be out of reach, or the survivor of a forced generation had not heard of it")
+                format!("kvdb has not told this node about {volume}: a majority of its voters may be unreachable, or the survivor of a forced generation had not heard of it")
             });
         };
         let node = |node: NodeId| {
@@ -287,13 +287,13 @@ impl<R> Replica<R> {
             .find_map(|node| domain(node).filter(|domain| domain.state != DomainState::Active));
         if let Some(mine) = inactive {
             return Some(format!(
-                "cluster domain {} is {:?} and serves nothing; after `domain-ctl activate clusterdomain {}` it will",
+                "cluster domain {} is {:?} and serves nothing; run `domain-ctl activate clusterdomain {}` to activate it",
                 mine.name, mine.state, mine.name
             ));
         }
         if catalog.is_unproven(self.volume) {
             return Some(format!(
-                "nobody has said yet which replica of {} counts, since a generation of the cluster was forced, or all that were in sync were declared off or went back in time: `domain-ctl recover volume {}`",
+                "choose which replica of {} to keep: a new generation of the cluster was forced, or all in-sync replicas were declared off or went back in time. Run `domain-ctl recover volume {}`",
                 record.name, record.name
             ));
         }
@@ -308,7 +308,7 @@ impl<R> Replica<R> {
             && published.node != came_to
         {
             return Some(format!(
-                "volume {} is published to {}, and opened there only; `domain-ctl unpublish volume {} --node {}` ends that",
+                "volume {} is published to {}, and can only be opened there; `domain-ctl unpublish volume {} --node {}` releases it",
                 record.name,
                 node(published.node),
                 record.name,
@@ -329,7 +329,7 @@ impl<R> Replica<R> {
             && waited >= RELEASE_PATIENCE
         {
             return Some(format!(
-                "the replica of {} on {} is not in sync: connect to {}, which brings this one back",
+                "the replica of {} on {} is not in sync: connect to {}, which will resync this replica",
                 record.name,
                 node(me.node),
                 record
@@ -367,7 +367,7 @@ impl<R> Replica<R> {
                 .map(|replica| node(replica.node))
                 .collect();
             return Some(format!(
-                "the replica of {} on {} is not in sync: connect to {}, which brings this one back",
+                "the replica of {} on {} is not in sync: connect to {}, which will resync this replica",
                 record.name,
                 node(me.node),
                 holders.join(" or ")
@@ -377,7 +377,7 @@ impl<R> Replica<R> {
             let others = record.in_sync.iter().filter(|replica| **replica != me);
             let others: Vec<String> = others.map(|replica| node(replica.node)).collect();
             return Some(format!(
-                "the machine of {} was booted anew, and its replica of {} may lack acknowledged writes that {} has: start that one; if its site is lost, deactivate it with --accept-data-loss",
+                "the machine of {} rebooted, and its replica of {} may lack acknowledged writes that {} has: start that node; if its site is lost, deactivate it with --accept-data-loss",
                 node(me.node),
                 record.name,
                 others.join(" or ")
@@ -385,7 +385,7 @@ impl<R> Replica<R> {
         }
         (waited >= PROMOTION_PATIENCE).then(|| match self.engine.standing(now) {
             Standing::Promoting { waits_for } => format!("volume {} is not served yet: {} waits for {waits_for}", record.name, node(me.node)),
-            _ => format!("volume {} is not served yet: kvdb has not made {} its primary; a majority of its voters may be out of reach", record.name, node(me.node)),
+            _ => format!("volume {} is not served yet: kvdb has not made {} its primary; a majority of its voters may be unreachable", record.name, node(me.node)),
         })
     }
 }

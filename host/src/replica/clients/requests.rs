@@ -287,7 +287,14 @@ impl<R> Replica<R> {
     ) {
         self.carry_out(context, effects);
         if taken.is_err() {
-            self.fail_operation(context, op, &ClientError::NotServed("this replica is not primary (any more): connect again, at the node that serves the volume".into()));
+            self.fail_operation(
+                context,
+                op,
+                &ClientError::NotServed(
+                    "this replica is not primary: reconnect to the node that serves the volume"
+                        .into(),
+                ),
+            );
         }
     }
 
@@ -379,7 +386,7 @@ impl<R> Replica<R> {
     /// This replica serves no more: what the engine has not seen yet fails, too (I9).
     pub(in crate::replica) fn fail_waiting(&mut self, context: &mut Context<'_, R>) {
         let error = ClientError::NotServed(
-            "this replica is not primary any more: the volume is served elsewhere, or by nobody"
+            "this replica is not primary any more: the volume is served elsewhere, or not at all"
                 .into(),
         );
         let merging = self.merges.abandon();

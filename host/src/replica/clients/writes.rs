@@ -48,7 +48,8 @@ impl<R> Replica<R> {
             },
             // Stepping down has ended the locks, and may have ended in the middle of this request.
             Piece::Part { .. } if !self.engine.is_serving() => {
-                let error = "this replica is not primary (any more): connect again, at the node that serves the volume";
+                let error =
+                    "this replica is not primary: reconnect to the node that serves the volume";
                 self.requests
                     .note_error(number, &ClientError::NotServed(error.into()));
             }

@@ -245,7 +245,7 @@ fn row_24_a_clone_beside_its_original_ends_and_disturbs_nobody() {
             .expect("it starts");
         let said = String::from_utf8_lossy(&ended.stderr);
         assert!(
-            said.contains(&format!("node {name} runs already")),
+            said.contains(&format!("node {name} is already running")),
             "{said}"
         );
         notice(&cluster, node, DiskNoticeKind::Clone);

@@ -8,7 +8,10 @@ fn a_node_of_another_version_is_refused_with_what_to_do() {
     let two = cluster.dialed_by(TWO, &[ONE]);
     let spoken = Bare::speak(&cluster.files(ONE), TWO, two.address(), b"isthmus/2");
     let error = spoken.err().unwrap();
-    assert!(error.contains("run one version of isthmusd"), "{error}");
+    assert!(
+        error.contains("run the same version of isthmusd"),
+        "{error}"
+    );
     two.until_refused(1);
 }
 
