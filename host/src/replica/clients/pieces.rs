@@ -42,7 +42,7 @@ pub(super) fn pieces(offset: u64, length: u64) -> Vec<Piece> {
     pieces
 }
 
-/// How many bytes of a fill are written next: one record's.
+/// How many bytes of a fill, or of a very long write, are written next: one record's.
 pub(super) fn fill_step(offset: u64, length: u64) -> u64 {
     const STEP_BYTES: u64 = RECORD_BLOCKS_MAX * BLOCK_BYTES;
     length.min(STEP_BYTES - offset % STEP_BYTES)

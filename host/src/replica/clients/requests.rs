@@ -210,6 +210,17 @@ impl<R> Replica<R> {
             ClientRequest::Status { offset, length } if length > 0 => {
                 self.begin_read(context, number, offset, length, About::Allocation);
             }
+            // Only the reserve is known to be free. With the default journal no write is that long.
+            ClientRequest::Write { offset, mut data }
+                if data.len() as u64 > context.journal_reserve / 2 =>
+            {
+                let step = data.split_to(fill_step(offset, data.len() as u64) as usize);
+                let rest = (!data.is_empty()).then(|| ClientRequest::Write {
+                    offset: offset + step.len() as u64,
+                    data,
+                });
+                self.begin_step(context, number, (offset, &step), rest);
+            }
             ClientRequest::Write { offset, data } => {
                 for piece in pieces(offset, data.len() as u64) {
                     self.begin_piece(context, number, piece, Some((offset, &data)));
@@ -221,7 +232,13 @@ impl<R> Replica<R> {
                 }
             }
             ClientRequest::Fill { offset, length } => {
-                self.begin_fill(context, number, offset, length)
+                let step = fill_step(offset, length);
+                let rest = (step < length).then(|| ClientRequest::Fill {
+                    offset: offset + step,
+                    length: length - step,
+                });
+                let zeroes = Bytes::from(vec![0; step as usize]);
+                self.begin_step(context, number, (offset, &zeroes), rest);
             }
             ClientRequest::Trim { offset, length } => {
                 let mut whole = pieces(offset, length);
@@ -248,24 +265,25 @@ impl<R> Replica<R> {
         self.part_done(context, number, None);
     }
 
-    /// Writes one step of zeroes. The rest waits for room and space as a write does, and first in line: no later change may land under it.
-    fn begin_fill(&mut self, context: &mut Context<'_, R>, number: u64, offset: u64, length: u64) {
+    /// Writes one step of a long request. The rest waits for room and space as a write does, and first in line: no later change may land under it.
+    fn begin_step(
+        &mut self,
+        context: &mut Context<'_, R>,
+        number: u64,
+        (offset, data): (u64, &Bytes),
+        rest: Option<ClientRequest>,
+    ) {
         let request = self.requests.open.get_mut(&number);
         let Some(request) = request.filter(|request| request.error.is_none()) else {
             return;
         };
-        let step = fill_step(offset, length);
-        if step < length {
-            request.waits = Some(ClientRequest::Fill {
-                offset: offset + step,
-                length: length - step,
-            });
+        if rest.is_some() {
+            request.waits = rest;
             request.parts_left += 1;
             self.requests.waiting.push_front(number);
         }
-        let zeroes = Bytes::from(vec![0; step as usize]);
-        for piece in pieces(offset, step) {
-            self.begin_piece(context, number, piece, Some((offset, &zeroes)));
+        for piece in pieces(offset, data.len() as u64) {
+            self.begin_piece(context, number, piece, Some((offset, data)));
         }
     }
 
