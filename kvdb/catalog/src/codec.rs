@@ -18,6 +18,9 @@ use crate::answer::Answer;
 use crate::command::Request;
 use crate::record::Catalog;
 use additions::Additions;
+use bincode::de::read::{Reader, SliceReader};
+use bincode::de::{Decode, Decoder, DecoderImpl};
+use bincode::serde::Compat;
 use released::Released;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -156,42 +159,27 @@ pub fn unseal<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, CodecE
         [] => Cow::Borrowed(payload),
         added => Cow::Owned([payload, added].concat()),
     };
-    let (value, read) =
+    let (value, is_all) =
         decode_payload(&payload).map_err(|error| CodecError::Payload(error.to_string()))?;
-    if read != payload.len() {
+    if !is_all {
         return Err(CodecError::Length(bytes.len()));
     }
     Ok(value)
 }
 
-/// bincode believes the length of a text and allocates it before it reads, up to a limit that is a constant: so the limit is taken
-/// by the payload's length, or a few bytes could ask for the largest payload's memory. A byte counts as eight against it, since a
-/// number is counted by its width and may have been written in one byte.
+/// The value, and whether it took all of the payload.
+///
+/// bincode believes the length of a text and allocates it before it reads, up to a limit that is a constant. So what this payload can't
+/// need of the limit is used up first. A byte counts as eight, since a number is counted by its width and may have been written in one.
 fn decode_payload<T: DeserializeOwned>(
     payload: &[u8],
-) -> Result<(T, usize), bincode::error::DecodeError> {
-    const STEPS: [usize; 6] = [
-        4 << 10,
-        32 << 10,
-        256 << 10,
-        2 << 20,
-        16 << 20,
-        PAYLOAD_BYTES_MAX,
-    ];
-    fn within<T: DeserializeOwned, const LIMIT: usize>(
-        payload: &[u8],
-    ) -> Result<(T, usize), bincode::error::DecodeError> {
-        let limits = bincode::config::standard().with_limit::<LIMIT>();
-        bincode::serde::decode_from_slice(payload, limits)
-    }
-    match payload.len() {
-        length if length <= STEPS[0] => within::<T, { STEPS[0] * 8 }>(payload),
-        length if length <= STEPS[1] => within::<T, { STEPS[1] * 8 }>(payload),
-        length if length <= STEPS[2] => within::<T, { STEPS[2] * 8 }>(payload),
-        length if length <= STEPS[3] => within::<T, { STEPS[3] * 8 }>(payload),
-        length if length <= STEPS[4] => within::<T, { STEPS[4] * 8 }>(payload),
-        _ => within::<T, { STEPS[5] * 8 }>(payload),
-    }
+) -> Result<(T, bool), bincode::error::DecodeError> {
+    const LIMIT: usize = PAYLOAD_BYTES_MAX * 8;
+    let config = bincode::config::standard().with_limit::<LIMIT>();
+    let mut decoder = DecoderImpl::new(SliceReader::new(payload), config, ());
+    decoder.claim_bytes_read(LIMIT.saturating_sub((payload.len() + 4096) * 8))?;
+    let Compat(value) = Compat::decode(&mut decoder)?;
+    Ok((value, decoder.reader().peek_read(1).is_none()))
 }
 
 fn checksum(schema: u16, kind: Kind, payload: &[u8]) -> u32 {
