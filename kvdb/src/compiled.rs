@@ -1,14 +1,35 @@
 //! Makes the compiler write down here, once, what every program that runs kvdb on tokio needs: Raft is generic over its runtime, so each crate
 //! that uses it would otherwise compile it again. (Where optimization is low, as in tests, crates share what they have instantiated.)
 
-use crate::{Detour, Kvdb};
+use crate::{Detour, Kvdb, KvdbError};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use isthmus_catalog::Request;
 use isthmus_catalog::members::Step;
+use isthmus_catalog::{Answer, Catalog, Cause, Command, Request};
 use isthmus_engine::NodeId;
+use std::sync::Arc;
 use std::time::Duration;
+
+impl Kvdb {
+    /// [`Kvdb::propose`] for a crate that is optimized, and so shares nothing.
+    #[inline(never)]
+    pub fn propose_boxed(
+        &self,
+        command: Command,
+        cause: Cause,
+    ) -> BoxFuture<'_, Result<Answer, KvdbError>> {
+        self.propose(command, cause).boxed()
+    }
+}
+
+impl Detour {
+    /// [`Detour::confirm`] for a crate that is optimized, and so shares nothing.
+    #[inline(never)]
+    pub fn confirm_boxed(&self, within: Duration) -> BoxFuture<'_, Option<Arc<Catalog>>> {
+        self.confirm(within).boxed()
+    }
+}
 
 /// What can be asked of kvdb on tokio. Nobody calls this.
 #[must_use]

@@ -1,7 +1,7 @@
 //! Which run of its machine's kernel this process lives in: what is written and not synced is gone with it.
 
-use crate::random;
 use isthmus_catalog::{BootId, LockId};
+use isthmusd_data_path::random;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 

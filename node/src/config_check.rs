@@ -1,12 +1,12 @@
 //! `isthmusd config check`: what is in a file, what is wrong with it, and what may be.
 
-use crate::clock::now_ms;
 use crate::standard_output::say;
 use crate::{diagnosis, prerequisites};
 use isthmus_api::NodeProblemKind;
 use isthmus_config::Config;
 use isthmus_disk::platform;
 use isthmus_transport::Validity;
+use isthmusd_data_path::clock::now_ms;
 use std::path::Path;
 
 /// Prints what is in a configuration file, or everything that is wrong with it.

@@ -6,15 +6,15 @@
 mod proposer;
 
 use crate::api::access::{ClusterAccess, SHOWN_WITHIN, reports};
-use crate::clock;
-use crate::clock::now_ms;
-use crate::pages::Span;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_catalog::Catalog;
 use isthmus_catalog::members::Step;
 use isthmus_control::agenda::PAUSE_MAX;
 use isthmus_control::{Agenda, Detail, Reports, Settings, Topic, Turn, View};
 use isthmus_kvdb::Kvdb;
+use isthmusd_data_path::clock;
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::pages::Span;
 use proposer::Proposer;
 use std::collections::BTreeMap;
 use std::sync::Arc;

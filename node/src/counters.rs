@@ -73,20 +73,6 @@ pub fn start(node: &str) -> anyhow::Result<PrometheusHandle> {
     Ok(handle)
 }
 
-/// Something of one of the [`event_kinds`] has happened.
-pub fn note_event(kind: &'static str) {
-    metrics::counter!(EVENTS.name, "kind" => kind).increment(1);
-}
-
-/// A command was given to kvdb, and answered or not.
-pub fn note_commit(took: Duration, answered: bool) {
-    if answered {
-        metrics::histogram!(KVDB_COMMIT_SECONDS.name).record(took.as_secs_f64());
-    } else {
-        metrics::counter!(KVDB_COMMITS_FAILED.name).increment(1);
-    }
-}
-
 /// Counts kvdb's elections, as this node sees them, until kvdb ends.
 pub async fn count_elections(kvdb: Kvdb) {
     let mut known = kvdb.metrics().term;

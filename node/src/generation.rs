@@ -7,7 +7,6 @@
 //! Each generation has a folder of its own for kvdb's part of the store. It is made whole first; what changes the generation is one
 //! write of the page that names it.
 
-use crate::random;
 use crate::store::{self, Store};
 use anyhow::Context;
 use isthmus_catalog::{
@@ -15,6 +14,7 @@ use isthmus_catalog::{
 };
 use isthmus_engine::NodeId;
 use isthmus_kvdb::KvdbError;
+use isthmusd_data_path::random;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;

@@ -13,16 +13,17 @@ mod window;
 
 pub use window::Limits;
 
-use crate::clock::now_ms;
-use crate::peers::Known;
-use crate::peers::{Outlet, SERVICE_PROBE};
-use crate::serve::DataPath;
-use crate::{counters, series};
+use crate::series;
 use bytes::Bytes;
 use fence::Fence;
 use history::History;
 use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState, SeenKind};
 use isthmus_engine::NodeId;
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::counters;
+use isthmusd_data_path::peers::Known;
+use isthmusd_data_path::peers::{Outlet, SERVICE_PROBE};
+use isthmusd_data_path::serve::DataPath;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
 //! How a node becomes a member: one node forms the cluster ([`crate::founding`] says which), those that it did not know of add themselves, each registers its start (I12).
 
-use crate::clock::now_ms;
 use crate::founding::meeting::Founding;
 use crate::generation;
 use crate::links::Links;
@@ -14,6 +13,7 @@ use isthmus_catalog::{
 use isthmus_config::{Config, Member, NodeRole, Role};
 use isthmus_engine::{DomainId, NodeId, ReplicaId};
 use isthmus_kvdb::{Admission, Kvdb, KvdbError};
+use isthmusd_data_path::clock::now_ms;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -237,7 +237,7 @@ fn members(
     BTreeMap<DomainId, DomainRecord>,
     BTreeMap<NodeId, NodeEntry>,
 ) {
-    let now_ms = crate::clock::now_ms();
+    let now_ms = isthmusd_data_path::clock::now_ms();
     let domains = config.domains.iter().map(|domain| {
         let record = DomainRecord {
             name: domain.name.clone(),

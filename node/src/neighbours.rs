@@ -2,13 +2,13 @@
 //! node comes, goes, or moves.
 
 use crate::links::Links;
-use crate::peers::Known;
-use crate::peers::Neighbour;
 use isthmus_catalog::{Catalog, DomainRole};
 use isthmus_config::{Config, Member, Role};
 use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;
 use isthmus_transport::Transport;
+use isthmusd_data_path::peers::Known;
+use isthmusd_data_path::peers::Neighbour;
 use std::sync::Arc;
 
 /// The other nodes of the cluster. Clones are the same.

@@ -1,22 +1,22 @@
 //! What this node says about itself.
 
-use crate::clock::now_ms;
 use crate::diagnosis;
 use crate::founding::meeting::Founding;
 use crate::generation::Generation;
 use crate::limits::needs::Needs;
 use crate::links::Links;
 use crate::neighbours::Neighbours;
-use crate::pages::Span;
-use crate::peers::Outlet;
-use crate::rollback::Alarms;
-use crate::serve::DataPath;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_api::{KvdbView, NodeProblem, NodeRuntime};
 use isthmus_catalog::{NodeTerms, starts_counted};
 use isthmus_kvdb::{Admission, Kvdb};
+use isthmusd_data_path::alarm::Alarms;
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::pages::Span;
+use isthmusd_data_path::peers::Outlet;
+use isthmusd_data_path::serve::DataPath;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;

@@ -2,17 +2,16 @@
 //!
 //! A process has one incarnation from its start to its end. So a store that went back takes a new one, and the node starts anew.
 
-use crate::clock::now_ms;
 use crate::store::Store;
 use crate::store::knows_this_start;
 use isthmus_catalog::{Finding, Renewal};
-use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;
+use isthmusd_data_path::alarm::{Alarm, Alarms};
+use isthmusd_data_path::clock::now_ms;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
 
 /// Holds the time at which the node last ran, in ms since 1970 (8 bytes, little-endian): a copy of the data directory is as old as that.
 const STAMP_FILE: &str = "in-use";
@@ -20,27 +19,6 @@ const STAMP_PERIOD: Duration = Duration::from_millis(500);
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
 /// What is found so soon after kvdb accepted a start is put down to the disk that the node started on. Later, its memory may have gone back, too.
 const YOUTH: Duration = Duration::from_secs(60);
-
-/// Why this process must not go on.
-#[derive(Clone, Copy, Debug)]
-pub enum Alarm {
-    /// Its store went back.
-    WentBack(Finding),
-    /// This peer is in touch with another process of this node.
-    RunsTwice(NodeId),
-}
-
-/// Where the parts of a node raise it. Clones are the same.
-#[derive(Clone, Debug, Default)]
-pub struct Alarms(watch::Sender<Option<Alarm>>);
-
-impl Alarms {
-    /// Ends this process soon.
-    pub fn raise(&self, alarm: Alarm) {
-        self.0
-            .send_modify(|raised| *raised = raised.or(Some(alarm)));
-    }
-}
 
 /// How the node goes on, in a new process.
 pub enum Sequel {
@@ -115,7 +93,7 @@ impl Lookout {
                 "the data directory of node {} was removed while it ran: new writes would be lost. Put the directory back, or create an empty one, and start the node again",
                 name()
             );
-            let alarm = *self.alarms.0.borrow();
+            let alarm = self.alarms.raised();
             match alarm.or(self.objection()().map(Alarm::WentBack)) {
                 Some(Alarm::WentBack(Finding::Outvoted)) if self.holds_replicas => {
                     if self.accepted.is_some() {

@@ -7,7 +7,6 @@ use crate::api::{routes, server};
 use crate::cluster::Cluster;
 use crate::counters;
 use crate::data_thread::DataThread;
-use crate::forwarding::Diskless;
 use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
 use crate::founding::record::Record;
@@ -21,16 +20,13 @@ use crate::metrics::{Metrics, listener};
 use crate::neighbours::Neighbours;
 use crate::own_state::OwnState;
 use crate::parts::{self, Parts, revival};
-use crate::peers::{KvdbPeers, Outlet};
-use crate::replicas::{OpenDirectory, Replicas};
-use crate::rollback::{Alarm, Alarms, Lookout, Sequel};
-use crate::serve::{DataPath, NoReplicas};
+use crate::rollback::{Lookout, Sequel};
 use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
 use crate::updates_waiting::UpdatesWaiting;
-use crate::{control, membership, prerequisites, random};
+use crate::{control, membership, prerequisites};
 use anyhow::Context;
 use isthmus_api::LinkAction;
 use isthmus_catalog::{Level, starts_counted};
@@ -41,6 +37,13 @@ use isthmus_disk::DirectoryLock;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
+use isthmusd_data_path::alarm::{Alarm, Alarms};
+use isthmusd_data_path::forwarding::Diskless;
+use isthmusd_data_path::peers::{KvdbPeers, Outlet};
+use isthmusd_data_path::process::Process;
+use isthmusd_data_path::random;
+use isthmusd_data_path::replicas::{OpenDirectory, Replicas};
+use isthmusd_data_path::serve::{DataPath, NoReplicas};
 use metrics_exporter_prometheus::PrometheusHandle;
 use rustix::process::Signal;
 use std::path::Path;
@@ -345,23 +348,18 @@ async fn start_data_path(
     alarms: &Alarms,
     data: &DataThread,
 ) -> anyhow::Result<Arc<dyn DataPath>> {
+    let process = || Process {
+        life: store.life(),
+        kvdb,
+        outlet,
+        alarms,
+        room: crate::limits::clients::room(config),
+        data: data.handle(),
+    };
     Ok(match config.role_of(config.this_member()) {
-        NodeRole::Data => Arc::new(
-            Replicas::start(
-                config,
-                directory,
-                store,
-                kvdb,
-                outlet,
-                alarms,
-                data.handle(),
-            )
-            .await?,
-        ),
+        NodeRole::Data => Arc::new(Replicas::start(config, directory, process()).await?),
         NodeRole::Witness => Arc::new(NoReplicas::new(kvdb.clone())),
-        NodeRole::Diskless => {
-            Arc::new(Diskless::start(config, store, kvdb, outlet, data.handle()).await?)
-        }
+        NodeRole::Diskless => Arc::new(Diskless::start(config, process()).await?),
     })
 }
 

@@ -1,6 +1,7 @@
 //! Every series that a node has: what the page is written by, what `docs/metrics.md` is made from, and what alerts and dashboards may name.
 
 use isthmus_host::Event;
+use isthmusd_data_path::counters;
 use std::fmt::Write as _;
 
 /// What kind of series.
@@ -41,7 +42,7 @@ pub struct Series {
 }
 
 macro_rules! series {
-    ($($constant:ident = $kind:ident $name:literal $labels:expr, $meaning:literal;)*) => {
+    ($($constant:ident = $kind:ident $name:tt $labels:expr, $meaning:literal;)*) => {
         $(
             #[doc = $meaning]
             pub const $constant: Series = Series { name: $name, kind: Kind::$kind, labels: &$labels, meaning: $meaning };
@@ -117,8 +118,8 @@ series! {
     LINK_QUEUED = Gauge "isthmus_link_queued_bytes" LINK, "Bytes waiting to be sent.";
     LINK_SESSIONS = Counter "isthmus_link_sessions_total" LINK, "Sessions established.";
 
-    KVDB_COMMIT_SECONDS = Histogram "isthmus_kvdb_commit_seconds" NODE, "Commit latency of this node's commands.";
-    KVDB_COMMITS_FAILED = Counter "isthmus_kvdb_commits_failed_total" NODE, "Commands from this node that timed out waiting for a majority.";
+    KVDB_COMMIT_SECONDS = Histogram (counters::KVDB_COMMIT_SECONDS) NODE, "Commit latency of this node's commands.";
+    KVDB_COMMITS_FAILED = Counter (counters::KVDB_COMMITS_FAILED) NODE, "Commands from this node that timed out waiting for a majority.";
     KVDB_TERM = Gauge "isthmus_kvdb_term" NODE, "Raft term known to this node.";
     KVDB_ELECTIONS = Counter "isthmus_kvdb_elections_total" NODE, "Term increases seen by this node. Sampled once a second.";
     KVDB_HAS_LEADER = Gauge "isthmus_kvdb_has_leader" NODE, "1 while this node knows a leader.";
@@ -127,7 +128,7 @@ series! {
     KVDB_VOTERS = Gauge "isthmus_kvdb_voters" NODE, "Number of voters known to this node.";
     KVDB_REVISION = Gauge "isthmus_kvdb_revision" NODE, "The catalog's revision that this node has applied.";
 
-    EVENTS = Counter "isthmus_events_total" ["node", "kind"], "Events that this node observed on other nodes and its own replicas. See the log for details.";
+    EVENTS = Counter (counters::EVENTS) ["node", "kind"], "Events that this node observed on other nodes and its own replicas. See the log for details.";
     LOG_LEFT_OUT = Counter "isthmus_log_lines_left_out_total" NODE, "Log lines suppressed as repeats.";
 }
 

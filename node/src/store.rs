@@ -10,12 +10,13 @@
 mod past;
 pub mod space;
 
-use crate::random;
 use anyhow::{Context, bail};
 use isthmus_catalog::Catalog;
 use isthmus_catalog::{Finding, Lineage, Renewal, Start, starts_counted};
 use isthmus_disk::FileDisk;
 use isthmus_engine::{Incarnation, NodeId};
+use isthmusd_data_path::process::Life;
+use isthmusd_data_path::random;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -65,6 +66,15 @@ pub struct Store {
 }
 
 impl Store {
+    /// This start of it.
+    pub fn life(&self) -> Life {
+        Life {
+            node: self.node,
+            incarnation: self.incarnation,
+            starts: self.starts,
+        }
+    }
+
     /// The incarnation by which kvdb's Raft group knows it.
     #[must_use]
     pub fn seat(&self) -> Incarnation {
@@ -347,10 +357,7 @@ pub fn open_disk(data_dir: &Path) -> anyhow::Result<FileDisk> {
 
 /// Whether kvdb has noted this start of the node.
 pub fn knows_this_start(catalog: &Catalog, store: &Store) -> bool {
-    let known = catalog.nodes.get(&store.node);
-    known.is_some_and(|node| {
-        node.incarnation == Some(store.incarnation) && node.starts == store.starts
-    })
+    store.life().is_known(catalog)
 }
 
 #[cfg(test)]

@@ -1,19 +1,19 @@
 //! Who gets what peers send.
 
 use crate::cluster::placing;
-use crate::detour;
 use crate::own_state::OwnState;
-use crate::pages::Span;
-use crate::peers::{
-    SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_FOUNDING, SERVICE_KVDB,
-    SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
-};
-use crate::rollback::Alarm;
-use crate::serve::DataPath;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;
 use isthmus_transport::{Answer, Handler, Lane, SessionId, Tunnel};
+use isthmusd_data_path::alarm::Alarm;
+use isthmusd_data_path::detour;
+use isthmusd_data_path::pages::Span;
+use isthmusd_data_path::peers::{
+    SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_FOUNDING, SERVICE_KVDB,
+    SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
+};
+use isthmusd_data_path::serve::DataPath;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 

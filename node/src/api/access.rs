@@ -1,8 +1,6 @@
 //! The seam between the admin API (and the controllers' loop) and the cluster.
 
-use crate::clock::now_ms;
 use crate::generation::Change;
-use crate::pages::Span;
 use crate::reports::{process, report};
 use isthmus_api::NodeProblem;
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
@@ -10,6 +8,8 @@ use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
 use isthmus_control::Reports;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transport::Obstacle;
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::pages::Span;
 use serde::Deserialize;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};

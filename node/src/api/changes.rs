@@ -8,7 +8,6 @@ use crate::api::reads;
 use crate::api::room;
 use crate::api::routes::Api;
 use crate::api::{input, links, survivors};
-use crate::clock::now_ms;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -23,6 +22,7 @@ use isthmus_catalog::{
     Durability, OnPeerLoss, RequestId, VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, Seq, VolumeId};
+use isthmusd_data_path::clock::now_ms;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

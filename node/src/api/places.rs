@@ -8,7 +8,6 @@ use crate::api::input;
 use crate::api::modify::{Asked, asked, shown};
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
-use crate::clock::now_ms;
 use crate::reports::can_serve;
 use axum::Json;
 use axum::body::Bytes;
@@ -21,6 +20,7 @@ use isthmus_catalog::{
     Catalog, Cause, Command, DomainState, Refusal, RequestId, VolumeCommand, VolumeRecord,
 };
 use isthmus_engine::{DomainId, NodeId, VolumeId};
+use isthmusd_data_path::clock::now_ms;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -6,8 +6,6 @@ use crate::api::facts::Facts;
 use crate::api::routes::Api;
 use crate::api::routes::CONTENT_TYPE;
 use crate::api::{domains, explain, failovers, links, nodes, seen, verdict, volumes};
-use crate::clock::now_ms;
-use crate::pages::Span;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
@@ -18,6 +16,8 @@ use isthmus_api::{
     FailoverReportList, LinkList, NodeList, NodeRuntime, Observed, Status, Volume, VolumeList,
 };
 use isthmus_catalog::Catalog;
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::pages::Span;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -8,9 +8,7 @@ use crate::api::facts::Facts;
 use crate::api::input;
 use crate::api::reads;
 use crate::api::routes::Api;
-use crate::clock::now_ms;
 use crate::generation::Change;
-use crate::random;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -23,6 +21,8 @@ use isthmus_catalog::{
     Catalog, Command, DomainRole, Lineage, Refusal, ReplicaCommand, VolumeRecord,
 };
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::random;
 use std::sync::Arc;
 
 /// GET /v1/kvdb/snapshot

@@ -1,8 +1,8 @@
 //! What is kept of a link's past: its round trips of some minutes, and its last changes. Both are bounded, and begin with the node's start.
 
 use super::window::Window;
-use crate::clock::now_ms;
 use isthmus_api::{LinkChange, RoundTrip};
+use isthmusd_data_path::clock::now_ms;
 use std::collections::VecDeque;
 use std::time::Duration;
 

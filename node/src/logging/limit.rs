@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn a_storm_of_many_kinds_takes_bounded_memory_and_few_lines() {
         let (mut limit, begin) = (Limit::default(), Instant::now());
-        let written = (0..100_000).filter(|kind| limit.admit(*kind, begin).is_some());
+        let written = (0..2 * KINDS_MAX as u64).filter(|kind| limit.admit(*kind, begin).is_some());
         assert_eq!(written.count(), KINDS_MAX + 1);
         assert_eq!(limit.kinds.len(), KINDS_MAX);
         let later = begin + PERIOD;

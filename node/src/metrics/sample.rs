@@ -1,6 +1,5 @@
 //! What is known now: asked of the host, of kvdb, of the links and of the disk.
 
-use crate::clock::now_ms;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
 use crate::store::space::Space;
@@ -9,6 +8,7 @@ use isthmus_engine::{NodeId, Standing, VolumeId};
 use isthmus_host::{Figures, VolumeFigures};
 use isthmus_kvdb::KvdbMetrics;
 use isthmus_transport::PeerStats;
+use isthmusd_data_path::clock::now_ms;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

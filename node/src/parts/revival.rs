@@ -5,8 +5,8 @@
 use crate::limits::clients;
 use crate::limits::needs::KVDB_SEGMENT_BYTES;
 use crate::own_state::OwnState;
-use crate::pages::Span;
 use isthmus_api::FaultKind;
+use isthmusd_data_path::pages::Span;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};

@@ -2,7 +2,6 @@
 //! is not empty is somebody else's. All that follows is made where it is missing, so a crash at any point is resumed.
 
 use crate::quickstart::ports::{PortOptions, Ports};
-use crate::random;
 use anyhow::{Context, bail, ensure};
 use isthmus_config::{
     Cluster, ClusterId, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Role,
@@ -11,6 +10,7 @@ use isthmus_config::{
 use isthmus_disk::{DirectoryLock, modes};
 use isthmus_engine::NodeId;
 use isthmus_transport::{Authority, CertificateFiles};
+use isthmusd_data_path::random;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};

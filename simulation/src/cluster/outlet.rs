@@ -1,4 +1,4 @@
-//! What a node does with its host's frames, and with those that its transport does not take: as `send` in `node/src/replicas/outputs.rs`.
+//! What a node does with its host's frames, and with those that its transport does not take: as `send` in `node/data-path/src/replicas/outputs.rs`.
 
 use super::Simulation;
 use super::node::{id_of, index_of};

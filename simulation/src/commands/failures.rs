@@ -72,11 +72,11 @@ pub fn explain(found: &Found, shrink_for: Duration) {
     println!("seed {} BROKE A RULE: {}", found.seed, found.rule);
     println!("transcript:    {}", file.display());
     println!(
-        "show it again: cargo run --release -p simulation -- replay {} --trace",
+        "show it again: cargo run --profile quick -p simulation -- replay {} --trace",
         file.display()
     );
     println!(
-        "the whole run: cargo run --release -p simulation -- run --seed {} --trace",
+        "the whole run: cargo run --profile quick -p simulation -- run --seed {} --trace",
         found.seed
     );
 }

@@ -67,7 +67,7 @@ pub fn turn_on(name: Option<&str>) {
 #[cfg(not(feature = "mutations"))]
 pub fn mutations(_: &Options) -> ExitCode {
     eprintln!(
-        "this build can't break rules on purpose; use: cargo run --release -p simulation --features mutations -- mutations"
+        "this build can't break rules on purpose; use: cargo run --profile quick -p simulation --features mutations -- mutations"
     );
     ExitCode::from(2)
 }

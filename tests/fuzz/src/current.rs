@@ -100,7 +100,7 @@ pub fn fail(what: &str) {
     eprintln!("input, {} bytes: {hex}", current.bytes.len());
     match written {
         Ok(()) => eprintln!(
-            "again: cargo run --release -p fuzz -- --target {} --replay {}",
+            "again: cargo run --profile quick -p fuzz -- --target {} --replay {}",
             current.target,
             path.display()
         ),

@@ -1,6 +1,6 @@
 //! Fuzzing: bytes that nobody meant, for every decoder that takes bytes from outside.
 //!
-//! `cargo run --release -p fuzz -- --cases 1000000` runs with inputs from valid ones by mutation; `tests/fuzz/run` does the same
+//! `cargo run --profile quick -p fuzz -- --cases 1000000` runs with inputs from valid ones by mutation; `tests/fuzz/run` does the same
 //! with coverage (our own crates are built with counters on their edges), and keeps what reaches new code to go on from, as AFL and
 //! libFuzzer do. Both stop at the first broken rule, keep the input in `tests/fuzz/found/`, and say how to run it again. Whatever is
 //! in that folder is run by `cargo test -p fuzz`, and a few ten thousand fresh cases with it.

@@ -1,4 +1,4 @@
-//! `cargo run --release -p fuzz -- --cases N [--target NAME] [--seed N]`, or `-- --replay FILE --target NAME`.
+//! `cargo run --profile quick -p fuzz -- --cases N [--target NAME] [--seed N]`, or `-- --replay FILE --target NAME`.
 
 use clap::Parser;
 use fuzz::random::Random;

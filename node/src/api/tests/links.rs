@@ -142,7 +142,7 @@ async fn a_replica_that_is_out_for_its_link_says_why_and_when_it_comes_back() {
         shown["next"].as_str().unwrap().contains("get links"),
         "{shown}"
     );
-    say(Some(crate::clock::now_ms()));
+    say(Some(isthmusd_data_path::clock::now_ms()));
     let (_, explained) = get(&memory, "/v1/volumes/demo/explain").await;
     let facts = explained["facts"].to_string();
     assert!(

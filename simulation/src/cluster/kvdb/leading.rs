@@ -155,7 +155,7 @@ impl Simulation {
     }
 }
 
-/// As `node/src/replicas/report.rs` tells them.
+/// As `node/data-path/src/replicas/report.rs` tells them.
 fn replicas(node: &Node, now: u64) -> BTreeMap<VolumeId, ReplicaReport> {
     let Some(host) = &node.host else {
         return BTreeMap::new();

@@ -1,5 +1,5 @@
 //! kvdb's members as they ship ([`crate::group`]). A data member lives and dies with its node; a cut between two nodes
-//! cuts its way, too; the witness has faults of its own. Questions come from the hosts as in `node/src/replicas/questions.rs`.
+//! cuts its way, too; the witness has faults of its own. Questions come from the hosts as in `node/data-path/src/replicas/questions.rs`.
 //!
 //! The group has formed, and the volumes are made, before the simulation's time begins.
 

@@ -30,7 +30,7 @@ impl HostLoop {
         let (kvdb, inputs) = (self.kvdb.clone(), self.inputs.clone());
         self.runtime.spawn(async move {
             let begun = Instant::now();
-            let answer = kvdb.propose(command, cause).await;
+            let answer = kvdb.propose_boxed(command, cause).await;
             counters::note_commit(begun.elapsed(), answer.is_ok());
             let done = match answer {
                 Ok(Answer::Refused(refusal)) => {
@@ -56,7 +56,7 @@ impl HostLoop {
         };
         let kvdb = self.kvdb.clone();
         self.runtime.spawn(async move {
-            if let Err(error) = kvdb.propose(command, cause).await {
+            if let Err(error) = kvdb.propose_boxed(command, cause).await {
                 tracing::debug!(%error, "no marks were made");
             }
         });
@@ -79,7 +79,7 @@ impl HostLoop {
         };
         let kvdb = self.kvdb.clone();
         self.runtime.spawn(async move {
-            match kvdb.propose(command, cause).await {
+            match kvdb.propose_boxed(command, cause).await {
                 Ok(Answer::Refused(refusal)) => {
                     tracing::warn!(%volume, %refusal, "could not record the overwritten writes in the audit trail");
                 }
@@ -105,7 +105,7 @@ impl HostLoop {
                 tokio::time::sleep(pause).await;
             }
             let begun = clock::now();
-            let catalog = detour.confirm(CONFIRM_WITHIN).await;
+            let catalog = detour.confirm_boxed(CONFIRM_WITHIN).await;
             inputs.send(Input::Confirmed { begun, catalog });
         });
     }

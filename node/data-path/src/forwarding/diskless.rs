@@ -3,19 +3,17 @@
 use super::exports::ForwardedExports;
 use crate::detour;
 use crate::pages::Span;
-use crate::peers::Outlet;
+use crate::process::Process;
 use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState};
-use crate::store::Store;
 use anyhow::Context;
 use bytes::Bytes;
 use isthmus_config::Config;
 use isthmus_engine::NodeId;
-use isthmus_kvdb::{Detour, Kvdb};
+use isthmus_kvdb::Detour;
 use isthmus_nbd::{Address, Limits, Server};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use tokio::runtime::Handle;
 
 /// The data path of a node that holds no replicas and forwards its clients.
 pub struct Diskless {
@@ -28,26 +26,27 @@ impl Diskless {
     ///
     /// # Errors
     /// One line for the operator.
-    pub async fn start(
-        config: &Config,
-        store: &Store,
-        kvdb: &Kvdb,
-        outlet: &Outlet,
-        data: &Handle,
-    ) -> anyhow::Result<Diskless> {
+    pub async fn start(config: &Config, process: Process<'_>) -> anyhow::Result<Diskless> {
+        let Process {
+            life,
+            kvdb,
+            outlet,
+            room,
+            data,
+            ..
+        } = process;
         let peers = config
             .members
             .iter()
             .map(|member| NodeId(member.id))
-            .filter(|peer| *peer != store.node);
+            .filter(|peer| *peer != life.node);
         let bypass = Arc::new(outlet.clone());
         let around = Detour::new(kvdb.clone(), bypass, peers.collect());
-        let exports = Arc::new(ForwardedExports::new(store.node, outlet.clone()));
+        let exports = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
         let hearing = Arc::clone(&exports);
-        detour::follow(kvdb, around, store.clone(), move |catalog| {
+        detour::follow(kvdb, around, life, move |catalog| {
             hearing.hear(catalog);
         });
-        let room = crate::limits::clients::room(config);
         let limits = Limits {
             connections: CLIENTS_MAX,
             ..Limits::default()

@@ -1,8 +1,7 @@
 //! kvdb's news, and the way around its leader ([`isthmus_kvdb::Detour`]) over this node's sessions.
 
 use crate::peers::{Outlet, SERVICE_CATALOG, SERVICE_CONFIRM};
-use crate::store::Store;
-use crate::store::knows_this_start;
+use crate::process::Life;
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
@@ -32,15 +31,15 @@ impl Bypass for Outlet {
 pub fn follow(
     kvdb: &Kvdb,
     detour: Detour,
-    store: Store,
+    life: Life,
     tell: impl Fn(Arc<Catalog>) + Send + Sync + 'static,
 ) {
     let tell = Arc::new(tell);
-    let (mut catalogs, told, started) = (kvdb.watch(), Arc::clone(&tell), store.clone());
+    let (mut catalogs, told) = (kvdb.watch(), Arc::clone(&tell));
     tokio::spawn(async move {
         loop {
             let catalog = catalogs.newest();
-            if knows_this_start(&catalog, &started) {
+            if life.is_known(&catalog) {
                 told(catalog);
             }
             if catalogs.changed().await.is_err() {
@@ -49,7 +48,7 @@ pub fn follow(
         }
     });
     tokio::spawn(detour.follow(
-        move |catalog| knows_this_start(catalog, &store),
+        move |catalog| life.is_known(catalog),
         move |catalog| tell(catalog),
     ));
 }

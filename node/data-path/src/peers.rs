@@ -21,9 +21,9 @@ pub const SERVICE_CONFIRM: u8 = 4;
 pub const SERVICE_PROBE: u8 = 5;
 /// The end of a client that the node forwards (its number, 8 bytes, little-endian). Asked only through whose tunnel a client was told of.
 pub const SERVICE_CLIENT: u8 = 6;
-/// About a new replica: JSON of [`crate::api::access::Question`]. Earlier versions answer nothing.
+/// About a new replica: JSON of the node's `api::access::Question`. Earlier versions answer nothing.
 pub const SERVICE_PLACING: u8 = 9;
-/// What a node that belongs to no cluster asks: JSON of [`crate::founding::question::Question`]. Earlier versions answer nothing.
+/// What a node that belongs to no cluster asks: JSON of its `founding::question::Question`. Earlier versions answer nothing.
 pub const SERVICE_FOUNDING: u8 = 7;
 
 /// The way out, for those who are there before the transport is. Clones are the same one.

@@ -3,13 +3,13 @@
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
 //! wants done outside), `questions` and `proposals` (kvdb), `exports` (NBD), `taking` (forwarded clients), `freezes` and `report` (what it says about itself).
 
-pub mod exports;
+mod exports;
 mod freezes;
 mod host_loop;
-pub mod inputs;
+mod inputs;
 mod outputs;
 mod proposals;
-pub mod questions;
+mod questions;
 mod report;
 mod taking;
 
@@ -17,12 +17,10 @@ use crate::clock;
 use crate::detour;
 use crate::forwarding::{Clients, ForwardedExports};
 use crate::pages::Span;
-use crate::peers::Outlet;
+use crate::process::Process;
 use crate::replicas::taking::Taker;
-use crate::rollback::Alarms;
 use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage};
-use crate::store::Store;
 use anyhow::Context;
 use bytes::Bytes;
 use exports::NodeExports;
@@ -33,7 +31,7 @@ use isthmus_disk::FileDisk;
 use isthmus_engine::{NodeId, Settings, VolumeId};
 use isthmus_host::{Host, Identity, ScrubPace};
 use isthmus_journal::Shape;
-use isthmus_kvdb::{Detour, Kvdb};
+use isthmus_kvdb::Detour;
 use isthmus_nbd::{Address, Limits, Server};
 use isthmus_transport::{Lane, SessionId, Tunnel};
 use parking_lot::Mutex;
@@ -102,12 +100,16 @@ impl Replicas {
     pub async fn start(
         config: &Config,
         directory: OpenDirectory,
-        store: &Store,
-        kvdb: &Kvdb,
-        outlet: &Outlet,
-        alarms: &Alarms,
-        data: &Handle,
+        process: Process<'_>,
     ) -> anyhow::Result<Replicas> {
+        let Process {
+            life,
+            kvdb,
+            outlet,
+            room,
+            data,
+            alarms,
+        } = process;
         let OpenDirectory {
             disk,
             completions,
@@ -115,8 +117,8 @@ impl Replicas {
             receiver,
         } = directory;
         let identity = Identity {
-            node: store.node,
-            incarnation: store.incarnation,
+            node: life.node,
+            incarnation: life.incarnation,
         };
         let settings = Settings {
             lease: config.timing.lease(),
@@ -140,7 +142,7 @@ impl Replicas {
             .members
             .iter()
             .map(|member| NodeId(member.id))
-            .filter(|peer| *peer != store.node);
+            .filter(|peer| *peer != life.node);
         let bypass = Arc::new(outlet.clone());
         let detour = Detour::new(kvdb.clone(), bypass, peers.collect());
         let host_loop = HostLoop::new(
@@ -153,19 +155,18 @@ impl Replicas {
             Handle::current(),
         );
         let living = data.spawn(host_loop.live(completions, alarms.clone()));
-        let forwarded = Arc::new(ForwardedExports::new(store.node, outlet.clone()));
+        let forwarded = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
         let clients = forwarded.clients();
         let (host, forwarding) = (inputs.clone(), Arc::clone(&forwarded));
-        detour::follow(kvdb, detour, store.clone(), move |catalog| {
+        detour::follow(kvdb, detour, life, move |catalog| {
             host.send(Input::Catalog(Arc::clone(&catalog)));
             forwarding.hear(catalog);
         });
         let server = match config.listen.nbd {
             None => None,
             Some(address) => {
-                let exports = NodeExports::new(kvdb.clone(), store.node, inputs.clone(), forwarded);
+                let exports = NodeExports::new(kvdb.clone(), life.node, inputs.clone(), forwarded);
                 let exports = Arc::new(exports);
-                let room = crate::limits::clients::room(config);
                 let limits = Limits {
                     connections: CLIENTS_MAX,
                     ..Limits::default()
@@ -180,7 +181,7 @@ impl Replicas {
         };
         let taker = server.as_ref().map(|server| {
             let (kvdb, inputs) = (kvdb.clone(), inputs.clone());
-            Taker::new(store.node, kvdb, inputs, server.adopter(), outlet.clone())
+            Taker::new(life.node, kvdb, inputs, server.adopter(), outlet.clone())
         });
         Ok(Replicas {
             inputs,

@@ -1,0 +1,180 @@
+//! `isthmusd`: one node of an Isthmus cluster, and `quickstart`, a whole one on this machine.
+//!
+//! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`switchboard`], [`own_state`], [`cluster`],
+//! [`isthmusd_data_path`] (a crate of its own), [`api`], [`control`] (what a leader does by itself), [`reports`],
+//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`new_node`], [`renewal`].
+
+#![allow(rustdoc::private_intra_doc_links)]
+
+mod api;
+mod boot;
+mod cluster;
+mod config_check;
+mod control;
+mod counters;
+mod data_thread;
+mod diagnosis;
+mod founding;
+mod generation;
+mod limits;
+mod links;
+mod logging;
+mod membership;
+mod memory;
+mod metrics;
+mod neighbours;
+mod new_node;
+mod own_state;
+mod parts;
+mod prerequisites;
+mod quickstart;
+mod renewal;
+mod reports;
+mod rollback;
+mod run;
+mod series;
+mod standard_output;
+mod store;
+mod switchboard;
+mod updates_waiting;
+
+use anyhow::Context as _;
+use clap::{CommandFactory, Parser, Subcommand};
+use logging::LogFormat;
+use standard_output::say;
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// A node of an Isthmus cluster: synchronous block storage over two sites
+#[derive(Debug, Parser)]
+#[command(name = "isthmusd", version, propagate_version = true)]
+struct Arguments {
+    /// Log format (logs go to standard error; filter them with RUST_LOG)
+    #[arg(long, global = true, value_enum, default_value_t)]
+    log_format: LogFormat,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run a node
+    #[command(
+        after_help = "Examples:\n  isthmusd run --config /etc/isthmus/a1.toml\n  isthmusd run --config /etc/isthmus/a1.toml --form-without w1\nSIGTERM and SIGINT stop it cleanly. To validate the file first, run isthmusd config check."
+    )]
+    Run {
+        /// The node's configuration file
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+        /// Form a new cluster without waiting for this node; may be repeated. Ignored if a cluster already exists
+        #[arg(long, value_name = "NODE")]
+        form_without: Vec<String>,
+    },
+    /// Run a trial cluster on this machine: two data nodes and a witness
+    Quickstart(quickstart::Options),
+    /// List the Prometheus metrics (same as docs/metrics.md)
+    #[command(after_help = "Example:\n  isthmusd metrics | grep resync")]
+    Metrics,
+    /// Check and create configuration files, and renew certificates
+    Config {
+        #[command(subcommand)]
+        command: ConfigCommand,
+    },
+    /// Print a shell completion script
+    #[command(
+        after_help = "Example:\n  isthmusd completion bash > /etc/bash_completion.d/isthmusd"
+    )]
+    Completion {
+        /// The shell to generate it for
+        #[arg(value_enum)]
+        shell: isthmus_manual::Shell,
+    },
+    /// Print the manual page for this program or one of its commands, in roff
+    #[command(
+        after_help = "Examples:\n  isthmusd manual config new-node | man -l -\n  isthmusd manual --all /usr/share/man/man1"
+    )]
+    Manual {
+        /// The command, e.g. config check
+        command: Vec<String>,
+        /// Write all pages to this directory, creating it if needed
+        #[arg(long, value_name = "FOLDER", conflicts_with = "command")]
+        all: Option<PathBuf>,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+enum ConfigCommand {
+    /// Report every problem in a configuration file, one per line; fail if there are errors
+    #[command(after_help = "Example:\n  isthmusd config check /etc/isthmus/a1.toml")]
+    Check {
+        /// The file
+        file: PathBuf,
+    },
+    /// List all keys with type, default and meaning (same as docs/configuration.md)
+    #[command(after_help = "Example:\n  isthmusd config reference | less")]
+    Reference,
+    /// Create the configuration file and certificate for a new node
+    NewNode(new_node::NewNode),
+    /// Renew a node's certificate for ten years, keeping its key
+    #[command(
+        after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate. Then restart the node."
+    )]
+    Renew {
+        /// The node's configuration file
+        file: PathBuf,
+    },
+}
+
+/// Does what the command line says.
+pub fn main() -> ExitCode {
+    match act(Arguments::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // Where even this can't be written, the exit code says it.
+            let _ = writeln!(std::io::stderr(), "error: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn act(arguments: Arguments) -> anyhow::Result<()> {
+    match arguments.command {
+        Command::Run {
+            config,
+            form_without,
+        } => {
+            let config = isthmus_config::Config::load(&config)?;
+            logging::start(arguments.log_format)?;
+            config_check::warn(&config);
+            isthmus_disk::modes::make_new_files_private();
+            run::run(config, &form_without)
+        }
+        Command::Quickstart(options) => quickstart::run(&options, arguments.log_format),
+        Command::Config {
+            command: ConfigCommand::Check { file },
+        } => config_check::check(&file),
+        Command::Config {
+            command: ConfigCommand::Renew { file },
+        } => renewal::renew(&file),
+        Command::Config {
+            command: ConfigCommand::Reference,
+        } => say(&isthmus_config::document()),
+        Command::Config {
+            command: ConfigCommand::NewNode(wanted),
+        } => new_node::write(&wanted),
+        Command::Metrics => say(&series::document()),
+        Command::Completion { shell } => {
+            say(&isthmus_manual::completion(Arguments::command(), shell))
+        }
+        Command::Manual {
+            command: _,
+            all: Some(folder),
+        } => isthmus_manual::write_all(Arguments::command(), &folder)
+            .with_context(|| format!("can't write manual pages into {}", folder.display())),
+        Command::Manual { command, all: None } => {
+            let page = isthmus_manual::page(Arguments::command(), &command);
+            say(&page.map_err(anyhow::Error::msg)?)
+        }
+    }
+}
