@@ -65,6 +65,12 @@ pub async fn join(
         });
         propose(&kvdb, &config, "be one of its nodes", command).await?;
     }
+    // Its start may have to wait until it has caught up, and it catches up only with a leader that knows where it is.
+    let has_moved = (kvdb.catalog().nodes.get(&store.node))
+        .is_some_and(|known| known.peer_address != record().peer_address);
+    if has_moved && !is_diskless && kvdb.admission() == Admission::CatchingUp {
+        say_where(&kvdb, &config, store.node).await?;
+    }
     admitted(&kvdb, &links, &store).await;
     let machine = (
         crate::boot::boot_id()?,

@@ -46,18 +46,43 @@ fn data_disks_that_are_not_mounted_are_named_by_every_node() {
     }
 }
 
+/// Gives a node another port in the file of one.
+fn tell(cluster: &Cluster, whom: Node, of: Node) {
+    let old = cluster.addresses(of).peer();
+    let new = format!("{}:9550", old.ip());
+    edit(cluster, whom, &old.to_string(), &new);
+}
+
+#[test]
+fn a_voter_that_has_moved_and_reaches_only_a_follower_comes_back() {
+    let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
+    until_said(&cluster, Node::W1, "status", "answering: a1, b1, w1");
+    for node in Node::ALL {
+        cluster.stop_node(node);
+        tell(&cluster, node, node);
+    }
+    tell(&cluster, Node::A1, Node::B1);
+    for node in Node::DATA {
+        cluster.start_node(node);
+    }
+    cluster.until_done(&["expand", "volume", "demo", "--size", "32MiB"], SOON);
+    let follower = tests::patience::wait_until("kvdb has a leader", SOON, || {
+        let leader = cluster.status()?.kvdb.leader?;
+        Node::DATA.into_iter().find(|node| node.name() != leader)
+    });
+    tell(&cluster, Node::W1, follower);
+    cluster.start_node(Node::W1);
+    until_said(
+        &cluster,
+        follower.other(),
+        "status",
+        "answering: a1, b1, w1",
+    );
+}
+
 #[test]
 fn nodes_that_have_all_moved_are_told_to_learn_each_others_addresses() {
     let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
-    let tell = |cluster: &Cluster, whom, of| {
-        let old = cluster.addresses(of).peer();
-        edit(
-            cluster,
-            whom,
-            &old.to_string(),
-            &format!("{}:9550", old.ip()),
-        );
-    };
     for node in Node::ALL {
         cluster.stop_node(node);
         tell(&cluster, node, node);
