@@ -117,12 +117,12 @@ impl Needs {
         all.into_iter().flatten().collect()
     }
 
-    /// Notes that a write has failed for the limit of file size.
+    /// Notes that a write may have failed for the limit of file size.
     pub fn note_file_size_met(&self) {
         self.met_file_size.store(true, Ordering::Relaxed);
     }
 
-    /// Whether one has, since the start.
+    /// Whether one may have, since the start.
     pub fn has_met_file_size(&self) -> bool {
         self.met_file_size.load(Ordering::Relaxed)
     }
@@ -130,6 +130,10 @@ impl Needs {
     /// Says so if the journals can't be written to their ends.
     fn file_size(&self) -> Option<NodeProblem> {
         let limit = getrlimit(Resource::Fsize).current?;
-        (limit < self.file_bytes).then(|| diagnosis::file_size(&self.node, limit, self.file_bytes))
+        (limit < self.file_bytes).then(|| {
+            // A write that fails in a worker of io_uring raises no signal here.
+            self.note_file_size_met();
+            diagnosis::file_size(&self.node, limit, self.file_bytes)
+        })
     }
 }
