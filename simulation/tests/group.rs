@@ -2,16 +2,19 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
+#[path = "../../tests/src/length.rs"]
+mod length;
+
 use isthmus_catalog as catalog;
 use isthmus_catalog::{ClusterCommand, VolumeCommand};
 use isthmus_engine::Incarnation;
+use length::short_or_long;
 use simulation::group::soak::soak;
 use simulation::group::{Group, GroupPlan, MEMBERS, Output, Version};
 use simulation::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use std::process::Command;
 use std::time::Duration;
 
-const SEEDS: std::ops::Range<u64> = 0..40;
 const SECONDS: u64 = 20;
 const CHILD: &str = "ISTHMUS_GROUP_CHILD";
 
@@ -203,9 +206,9 @@ fn create(name: &str) -> catalog::Command {
 
 #[test]
 fn seeds_of_faults_break_no_rule() {
-    println!("seeds {SEEDS:?}");
+    let seeds = short_or_long(8, 40);
     let (mut answered, mut confirmed, mut elections) = (0, 0, 0);
-    for seed in SEEDS {
+    for seed in 0..seeds {
         let summary = soak(seed, SECONDS).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
         answered += summary.answered;
         confirmed += summary.confirmed;
@@ -213,7 +216,7 @@ fn seeds_of_faults_break_no_rule() {
     }
     println!("{answered} proposals answered, {confirmed} reads, {elections} terms");
     // A run in which nothing happens proves nothing.
-    assert!(answered > 1_000 && confirmed > 1_000 && elections > 100);
+    assert!(answered > 25 * seeds && confirmed > 25 * seeds && elections > 5 * seeds / 2);
 }
 
 /// What the seeds come to, in this process.

@@ -1,7 +1,11 @@
-//! Seeds: some fresh ones, transcripts of what failed once, and the same seed twice.
+//! Seeds: some of each kind, transcripts of what failed once, and the same seed twice.
 
 #![allow(clippy::unwrap_used)]
 
+#[path = "../../tests/src/length.rs"]
+mod length;
+
+use length::short_or_long;
 use simulation::scenario::{Scenario, Style};
 use simulation::timeline::Recording;
 use simulation::{Failure, Simulation, Summary};
@@ -13,14 +17,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const FRESH: usize = 200;
-const LARGE: usize = 40;
+const PLAIN_FROM: u64 = 40_000_000;
 const LARGE_FROM: u64 = 50_000_000;
-const LATE: usize = 12;
 const LATE_FROM: u64 = 60_000_000;
-const VERSIONS: usize = 20;
 const VERSIONS_FROM: u64 = 90_000_000;
-const ROLLBACKS: usize = 20;
 const ROLLBACKS_FROM: u64 = 1_100;
 const THREADS: usize = 2;
 
@@ -51,25 +51,34 @@ fn run_all(scenarios: &[(String, Scenario)]) -> Summary {
     totals.into_inner().unwrap()
 }
 
+/// The long form takes fresh ones.
 #[test]
-fn fresh_seeds_break_no_rule() {
+fn seeds_of_plain_clusters_break_no_rule() {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let first = now.as_secs() % 1_000_000_000 * 1000;
-    println!("{FRESH} seeds from {first}");
+    let fresh = now.as_secs() % 1_000_000_000 * 1000;
+    let (first, count) = short_or_long((PLAIN_FROM, 16), (fresh, 200));
+    println!("{count} seeds from {first}");
     let scenarios = drawn(
         first..,
         |scenario| !scenario.is_large() && !has_versions(scenario),
-        FRESH,
+        count,
     );
     let totals = run_all(&scenarios);
     println!("{totals:?}");
     // A run in which nothing happens proves nothing.
+    let count = count as u64;
     assert!(
-        totals.answered > 30_000 && totals.faults > 4_000,
+        totals.answered > 150 * count && totals.faults > 20 * count,
         "{totals:?}"
     );
-    assert!(totals.opened > 600 && totals.shrunk > 30, "{totals:?}");
-    assert!(totals.grown > 120 && totals.deactivated > 50, "{totals:?}");
+    assert!(
+        totals.opened > 3 * count && totals.shrunk > count / 7,
+        "{totals:?}"
+    );
+    assert!(
+        totals.grown > count * 3 / 5 && totals.deactivated > count / 4,
+        "{totals:?}"
+    );
 }
 
 /// Two nodes in a site, or a forced generation: these are new, and rules and checkers are still found that don't fit them, so fresh ones are for
@@ -99,22 +108,25 @@ fn drawn(
 
 #[test]
 fn seeds_with_two_nodes_in_a_site_and_forced_generations_break_no_rule() {
-    let totals = run_all(&drawn(LARGE_FROM.., is_large, LARGE));
+    let totals = run_all(&drawn(LARGE_FROM.., is_large, short_or_long(4, 40)));
     println!("{totals:?}");
     assert!(totals.answered > 1_000 && totals.opened > 20, "{totals:?}");
 }
 
 #[test]
 fn seeds_with_mixed_versions_and_leases_break_no_rule() {
-    let totals = run_all(&drawn(VERSIONS_FROM.., has_versions, VERSIONS));
+    let totals = run_all(&drawn(VERSIONS_FROM.., has_versions, short_or_long(12, 20)));
     println!("{totals:?}");
-    assert!(totals.risen > 2 && totals.gone_back > 20, "{totals:?}");
+    assert!(
+        totals.risen > short_or_long(0, 2) && totals.gone_back > short_or_long(5, 20),
+        "{totals:?}"
+    );
 }
 
 /// What is late and does not fail: new, too, and fresh ones are for `search`.
 #[test]
 fn seeds_with_sick_disks_and_unsteady_links_break_no_rule() {
-    let seeds = LATE_FROM..LATE_FROM + LATE as u64;
+    let seeds = LATE_FROM..LATE_FROM + short_or_long(4, 12);
     let scenarios: Vec<(String, Scenario)> = seeds
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .collect();
@@ -128,11 +140,14 @@ fn seeds_with_disks_that_go_back_break_no_rule() {
     let scenarios: Vec<(String, Scenario)> = (ROLLBACKS_FROM..)
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .filter(|(_, scenario)| scenario.has_rollbacks() && scenario.length() < 3_000)
-        .take(ROLLBACKS)
+        .take(short_or_long(7, 20))
         .collect();
     let totals = run_all(&scenarios);
     println!("{totals:?}");
-    assert!(totals.restored > 30 && totals.renewed > 15, "{totals:?}");
+    assert!(
+        totals.restored > short_or_long(10, 30) && totals.renewed > short_or_long(5, 15),
+        "{totals:?}"
+    );
     assert!(totals.forked < 5, "{totals:?}");
 }
 
@@ -173,7 +188,7 @@ fn the_same_seed_gives_the_same_run_to_the_last_byte() {
         assert!(output.status.success(), "{output:?}");
         output.stdout
     };
-    for seed in ["7", "8", "9"] {
+    for seed in ["7", "8", "9"].into_iter().take(short_or_long(1, 3)) {
         let (first, second) = (hash(seed), hash(seed));
         assert!(first.len() > 10_000, "{} bytes", first.len());
         assert!(first == second, "seed {seed} differs between two processes");

@@ -1,6 +1,6 @@
 //! A cluster of three node processes: `a1` in `site-a`, `b1` in `site-b`, `w1` in `witness`.
 //!
-//! One cluster at a time runs on a machine (a lock sees to it): three nodes and a client are enough for it. When a test fails,
+//! Only a few run on a machine at a time ([`crate::turn`]). When a test fails,
 //! the ends of the nodes' logs are printed and the folder is kept.
 
 pub mod config;
@@ -14,6 +14,7 @@ use crate::lossy::{LossyDisk, Lost};
 use crate::nbd::endpoint::Endpoint;
 use crate::patience;
 use crate::random;
+use crate::scratch;
 use crate::turn::{self, Turn};
 use config::{Addresses, Timing, Worker};
 use isthmus_api::NodeList;
@@ -53,6 +54,8 @@ pub struct Options {
     pub program: Option<PathBuf>,
     /// A folder with the nodes' data directories, as an earlier cluster has left them.
     pub data: Option<PathBuf>,
+    /// Whether it needs a real disk and journals of the default size, in the short form of the tests too.
+    pub as_in_production: bool,
 }
 
 impl Options {
@@ -69,6 +72,7 @@ impl Options {
             workers: Vec::new(),
             program: None,
             data: None,
+            as_in_production: false,
         }
         .and_volume("demo", bytes, &[])
     }
@@ -79,6 +83,7 @@ impl Options {
         Options {
             volumes: Vec::new(),
             data: Some(folder.to_owned()),
+            as_in_production: true,
             ..Options::with_volume(0)
         }
     }
@@ -87,6 +92,13 @@ impl Options {
     #[must_use]
     pub fn running(mut self, program: &Path) -> Options {
         self.program = Some(program.to_owned());
+        self
+    }
+
+    /// The same on a real disk, with journals of the default size.
+    #[must_use]
+    pub fn as_in_production(mut self) -> Options {
+        self.as_in_production = true;
         self
     }
 
@@ -197,10 +209,7 @@ impl Cluster {
     #[must_use]
     pub fn lay_out(options: &Options) -> Cluster {
         let turn = turn::take();
-        let folder = tempfile::Builder::new()
-            .prefix("isthmus-test-")
-            .tempdir()
-            .expect("a folder in the temporary folder");
+        let folder = scratch::folder(options.as_in_production);
         let network = options.namespaces.then(network);
         let addresses = Node::ALL.map(|node| match &network {
             Some(_) => Addresses::new(
@@ -209,7 +218,8 @@ impl Cluster {
             ),
             None => Addresses::new(loopback(node), loopback(node)),
         });
-        let small_journal = options.lossy_disks.is_some();
+        let small_journal =
+            options.lossy_disks.is_some() || scratch::is_light() && !options.as_in_production;
         let workers: Vec<Worker> = (0..options.workers.len())
             .map(|index| Worker::new(index, options.workers[index], worker_address(index)))
             .collect();

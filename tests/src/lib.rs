@@ -6,7 +6,7 @@
 //! from ([`stamp`]), so that what is read later is known to be right, or to be lost, torn or taken from somewhere else.
 //!
 //! Reading order: [`cluster`], [`control`], [`nbd`], [`stamp`], [`history`], [`load`], [`verify`], [`link`], [`lossy`]; [`csi`], [`quickstart`], [`released`]; [`mod@bench`]; and what they
-//! stand on: [`binaries`], [`patience`], [`random`], [`tool`], [`turn`].
+//! stand on: [`binaries`], [`length`], [`patience`], [`random`], [`scratch`], [`tool`], [`turn`].
 
 pub mod bench;
 pub mod binaries;
@@ -14,6 +14,7 @@ pub mod cluster;
 pub mod control;
 pub mod csi;
 pub mod history;
+pub mod length;
 pub mod link;
 pub mod load;
 pub mod lossy;
@@ -22,6 +23,7 @@ pub mod patience;
 pub mod quickstart;
 pub mod random;
 pub mod released;
+pub mod scratch;
 pub mod stamp;
 pub mod tool;
 pub mod turn;

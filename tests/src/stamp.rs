@@ -60,7 +60,7 @@ pub fn fill(bytes: &mut [u8], history: u64, write: u64, first_sector: u64) {
 #[must_use]
 pub fn look(bytes: &[u8], history: u64, sector: u64) -> Seen {
     assert_eq!(bytes.len(), SECTOR_BYTES, "one sector is looked at");
-    if bytes.iter().all(|byte| *byte == 0) {
+    if bytes == [0; SECTOR_BYTES] {
         return Seen::Empty;
     }
     let word = |index: usize| {

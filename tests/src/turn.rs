@@ -1,11 +1,11 @@
-//! Whose turn it is: a machine runs two whole clusters at a time, whatever runs the tests. Much of each test is waiting (for leases, mostly);
+//! Whose turn it is: a machine runs four whole clusters at a time, whatever runs the tests. Much of each test is waiting (for leases, mostly);
 //! more at once would starve each other of processors.
 
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 
-/// Clusters at a time.
-const TURNS: u32 = 2;
+/// Clusters at a time, as in `.config/nextest.toml`.
+const TURNS: u32 = 4;
 
 /// A test's turn; the next one's begins when it is dropped.
 #[derive(Debug)]

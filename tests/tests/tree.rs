@@ -220,7 +220,7 @@ fn each_row_of_the_fault_table_names_a_test_that_is_there() {
     let text = fs::read_to_string(workspace().join("docs/reliability.md")).unwrap();
     let (_, table) = text.split_once("\n## The fault table\n").unwrap();
     let table = table.split("\n## ").next().unwrap();
-    for row in 1..=24 {
+    for row in 1..=25 {
         let begin = format!("| {row} |");
         let line = table.lines().find(|line| line.starts_with(&begin));
         let line = line.unwrap_or_else(|| panic!("row {row} is missing"));

@@ -15,6 +15,8 @@ mod figures;
 mod growth;
 mod journal;
 mod leases;
+#[path = "../../../tests/src/length.rs"]
+mod length;
 mod many;
 mod resync;
 mod scattered;

@@ -1,6 +1,7 @@
 //! A sick replica: its disk, process or link is slow, always or now and then. Once it is out of the in-sync set it costs the clients of the healthy
 //! site nothing; it gets there soon, seldom comes back to be thrown out again, and is back soon when it is well. All in the world's time.
 
+use super::length::short_or_long;
 use super::world::World;
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_host::ClientRequest;
@@ -91,14 +92,14 @@ fn recovers(world: &mut World, volumes: u64) {
 fn costs_nothing_once_it_is_out(world: &mut World, volumes: u64, time: Duration, slowness: u64) {
     world.disk(1).set_slowness(slowness);
     wait(world, volumes, time, &|_, _| {});
-    let waited = wait(world, volumes, 60 * SECOND, &|_, _| {});
+    let waited = wait(world, volumes, short_or_long(20, 60) * SECOND, &|_, _| {});
     assert_eq!(waited.stalls, 0, "{slowness} times slower: {waited:?}");
     recovers(world, volumes);
 }
 
 #[test]
 fn a_slow_disk_outside_the_set_costs_the_clients_nothing() {
-    for slowness in [1_000, 5_000, 20_000, 100_000] {
+    for slowness in short_or_long(vec![1_000, 100_000], vec![1_000, 5_000, 20_000, 100_000]) {
         let mut world = served(94, 1);
         costs_nothing_once_it_is_out(&mut world, 1, 30 * SECOND, slowness);
     }
@@ -153,7 +154,8 @@ fn who_is_sick_now_and_then_is_seldom_waited_for() {
     ];
     for (name, strike) in strikes {
         // Twelve times in two minutes, and six times.
-        for (sick, period) in [(3_000, 10_000), (3_000, 20_000)] {
+        let rhythms = [(3_000, 10_000), (3_000, 20_000)];
+        for (sick, period) in rhythms.into_iter().take(short_or_long(1, 2)) {
             let mut world = served(100, 1);
             let is_sick = now_and_then(sick, period);
             let waited = wait(&mut world, 1, 120 * SECOND, &|world, time| {

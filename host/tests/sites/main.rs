@@ -13,10 +13,11 @@
 mod register;
 mod world;
 
-use world::{Counts, World};
+#[path = "../../../tests/src/length.rs"]
+mod length;
 
-/// Seeds that every run tries.
-const SEEDS: u64 = 40;
+use length::short_or_long;
+use world::{Counts, World};
 
 fn run(seeds: impl Iterator<Item = u64>) -> Counts {
     let mut all = Counts::default();
@@ -32,7 +33,7 @@ fn two_replicas_in_each_site_lose_nothing_and_become_whole_again() {
     let from = std::env::var("SITES_FROM").ok();
     let from: u64 = from.map_or(1, |text| text.parse().unwrap());
     let count = std::env::var("SITES_SEEDS").ok();
-    let count: u64 = count.map_or(SEEDS, |text| text.parse().unwrap());
+    let count: u64 = count.map_or(short_or_long(12, 40), |text| text.parse().unwrap());
     let counts = run(from..from + count);
     println!("seeds {from} to {}: {counts:?}", from + count - 1);
     // A world in which nothing happens shows nothing.

@@ -1,5 +1,6 @@
 //! Crash and recover, from seeds: whatever was reported durable and not released is there afterwards, nothing else is.
 
+use crate::length::short_or_long;
 use crate::world::{How, SMALL, World, payload};
 use isthmus_journal::{Lsn, Shape, StreamId};
 use isthmus_simulated_disk::Random;
@@ -72,24 +73,24 @@ fn lives(seed: u64, shape: Shape, lives: u32, record_bytes_max: u64) -> (u64, u6
 fn a_durable_record_survives_any_crash_and_nothing_else_appears() {
     let mut records = 0;
     let mut refused = 0;
-    for seed in 0..300 {
+    for seed in 0..short_or_long(100, 300) {
         let (next, full) = lives(seed, SMALL, 12, 9_000);
         records += next;
         refused += full;
     }
     assert!(
-        records > 50_000,
+        records > short_or_long(15_000, 50_000),
         "the runs must do something: {records} records"
     );
     assert!(
-        refused > 100,
+        refused > short_or_long(30, 100),
         "some runs must fill the journal: {refused} refusals"
     );
 }
 
 #[test]
 fn many_small_records_in_the_smallest_journal_survive_crashes() {
-    for seed in 1_000..1_100 {
+    for seed in 1_000..short_or_long(1_030, 1_100) {
         let shape = Shape {
             segment_bytes: 64 << 10,
             segments: 4,

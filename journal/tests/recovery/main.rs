@@ -4,4 +4,6 @@ mod crash;
 mod damage;
 mod decoder;
 mod failed_sync;
+#[path = "../../../tests/src/length.rs"]
+mod length;
 mod world;

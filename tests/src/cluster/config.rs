@@ -92,14 +92,16 @@ pub fn write(
     more: &str,
     workers: &[Worker],
 ) -> io::Result<()> {
+    let journal = match small_journal {
+        true => "[journal]\nsegment_mib = 8\nsegments = 4\n",
+        false => "",
+    };
     let tls = folder.join("tls");
     let authority = Authority::create(&tls, CLUSTER_ID)?;
     for node in Node::ALL {
         authority.issue(&tls, node.name(), NodeId(node.index() as u32 + 1))?;
         let mut text = text(node, addresses, timing);
-        if small_journal {
-            text.push_str("[journal]\nsegment_mib = 8\nsegments = 4\n");
-        }
+        text.push_str(journal);
         text.push_str(more);
         members(&mut text, workers);
         fs::write(folder.join(format!("{}.toml", node.name())), text)?;
@@ -109,6 +111,7 @@ pub fn write(
         let own = &worker.addresses;
         let mut text = with_nbd(&head(&worker.name, false, own, timing), own);
         text.push_str(&cluster(addresses));
+        text.push_str(journal);
         text.push_str(more);
         members(&mut text, workers);
         fs::write(folder.join(format!("{}.toml", worker.name)), text)?;

@@ -202,7 +202,7 @@ const NO_NODE: &str = "fake-node-id-1a2b3c4d-5";
 #[test]
 fn the_public_conformance_suite_finds_what_it_expects() {
     let _turn = turn::take();
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tests::scratch::folder(false);
     let data = folder.path().join("data");
     let quickstart = Quickstart::start(&data, &[]);
     quickstart.until("Ctrl-C");

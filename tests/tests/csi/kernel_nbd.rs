@@ -49,7 +49,7 @@ fn boot(ports: Ports) -> Child {
 #[test]
 fn the_kernels_nbd_client_formats_mounts_waits_through_a_restart_and_grows() {
     let _turn = turn::take();
-    let folder = tempfile::tempdir().unwrap();
+    let folder = tests::scratch::folder(false);
     let data = folder.path().join("data");
     let quickstart = Quickstart::start(&data, &[]);
     quickstart.until("Ctrl-C");

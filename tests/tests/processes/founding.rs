@@ -7,12 +7,12 @@ use std::fs;
 use std::path::PathBuf;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::patience::wait_until;
 use tests::random::Random;
 
 const SECTORS: u64 = (16 << 20) / 512;
 /// Clusters that are formed, each in another order.
-const ROUNDS: u64 = 3;
 
 /// A cluster of which no node was started, with `bootstrap = true` in all files.
 fn laid_out(options: &Options) -> Cluster {
@@ -68,7 +68,7 @@ fn until_registered(cluster: &Cluster, at: Node, wanted: &[Node]) {
 #[test]
 fn files_that_all_say_bootstrap_make_one_cluster_in_any_order_and_through_kills() {
     let options = Options::with_volume(16 << 20);
-    for round in 0..ROUNDS {
+    for round in 0..short_or_long(1, 3) {
         let mut cluster = laid_out(&options);
         let mut random = Random::new(round);
         let mut order = Node::ALL;
@@ -105,14 +105,14 @@ fn a_founder_that_is_lost_half_way_is_left_out_by_name_and_comes_back_as_a_new_n
     until_said(
         &cluster,
         Node::B1,
-        "waits for a1, which forms the cluster and has not answered yet",
+        "waiting for a1, which forms the cluster and has not answered yet",
     );
     cluster.start_node(Node::A1);
     until_promised(&cluster, Node::B1);
     until_said(
         &cluster,
         Node::A1,
-        "waits for w1, which has not answered yet",
+        "waiting for w1, which has not answered yet",
     );
     cluster.kill(Node::A1);
     fs::remove_dir_all(data(&cluster, Node::A1)).unwrap();

@@ -6,6 +6,7 @@ use crate::rounds::{
 use isthmus_api::{DomainState, FailoverReportList};
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::patience::wait_until;
 
 const SECTORS: u64 = (64 << 20) / 512;
@@ -19,7 +20,7 @@ fn a_volume_moves_under_load_to_the_other_site_and_back_without_a_lost_write() {
     let cluster = Cluster::start(&Options::with_volume(64 << 20));
     let history = history(1);
     let sites = [Node::A1, Node::B1];
-    for round in 0..4_usize {
+    for round in 0..short_or_long(2, 4_usize) {
         let (from, to) = (sites[round % 2], sites[(round + 1) % 2]);
         let load = load_at(
             &cluster,

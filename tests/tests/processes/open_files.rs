@@ -160,7 +160,7 @@ fn what_a_node_makes_is_private() {
 #[test]
 fn a_readable_folder_becomes_private_but_for_what_others_have_put_there() {
     let _turn = turn::take();
-    let parent = tempfile::tempdir().unwrap();
+    let parent = tests::scratch::folder(false);
     let folder = parent.path().join("data");
     let run = || {
         let quickstart = Quickstart::start(&folder, &[]);

@@ -6,6 +6,7 @@ use crate::rounds::{SOON, assert_replicas_identical, check_at, history, load_at,
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::load::Pattern;
 use tests::lossy::Faults;
 use tests::patience::within;
@@ -48,7 +49,7 @@ fn cut_during<T>(
 fn row_15_a_crash_at_any_step_of_a_resync_loses_nothing() {
     let mut cluster = cluster();
     let history = history(0x15_01);
-    for round in 0..3 {
+    for round in 0..short_or_long(1, 3) {
         let mut random = Random::new(400 + round);
         let pattern = Pattern {
             depth: 16,
@@ -80,7 +81,7 @@ fn row_15_a_crash_at_any_step_of_a_resync_loses_nothing() {
 fn row_15_a_crash_at_any_step_of_a_promotion_loses_nothing() {
     let mut cluster = cluster();
     let history = history(0x15_02);
-    for round in 0..4 {
+    for round in 0..short_or_long(2, 4) {
         let mut random = Random::new(500 + round);
         let dying = Node::DATA[(round % 2) as usize];
         let survivor = dying.other();
@@ -110,7 +111,7 @@ fn row_15_a_crash_at_any_step_of_a_promotion_loses_nothing() {
 fn row_15_a_crash_at_any_step_of_a_checkpoint_loses_nothing() {
     let mut cluster = cluster();
     let history = history(0x15_03);
-    for round in 0..3 {
+    for round in 0..short_or_long(1, 3) {
         let mut random = Random::new(600 + round);
         for node in Node::DATA {
             // So that with the smallest journal there is always one under way.
@@ -144,7 +145,7 @@ fn row_15_a_crash_at_any_step_of_a_checkpoint_loses_nothing() {
 fn row_15_a_crash_at_any_step_of_a_domain_change_is_gone_on_with_and_loses_nothing() {
     let mut cluster = cluster();
     let history = history(0x15_04);
-    for round in 0..3 {
+    for round in 0..short_or_long(1, 3) {
         let mut random = Random::new(700 + round);
         let pattern = steady(REGION_SECTORS, round);
         let load = load_at(&cluster, Node::A1, &history, &pattern, 50);

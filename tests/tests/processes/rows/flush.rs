@@ -7,6 +7,7 @@ use crate::rounds::{
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::lossy::Faults;
 use tests::nbd::{FLAG_FUA, Session, request};
 use tests::random::Random;
@@ -30,7 +31,7 @@ fn row_10_a_flush_volume_has_every_acknowledged_write_after_all_processes_died_a
     let described = cluster.done(&["describe", "volume", DEMO]);
     assert!(described.contains("flush"), "{described}");
     let history = history(0xf1_01);
-    for round in 0..3 {
+    for round in 0..short_or_long(1, 3) {
         let mut random = Random::new(700 + round);
         let primary = Node::DATA[(round % 2) as usize];
         let pattern = pattern(&mut random, REGION_SECTORS, round);
@@ -121,6 +122,9 @@ fn row_10_a_flush_volume_has_every_flushed_write_after_a_loss_of_power_at_both_s
     let mut lost = 0;
     let mut before: Vec<u64> = vec![0; BLOCKS as usize];
     for round in 1..=6_u64 {
+        if round > short_or_long(2, 6) && lost > 0 {
+            break;
+        }
         let mut random = Random::new(900 + round);
         for node in Node::DATA {
             cluster.disk(node).set_faults(Faults {

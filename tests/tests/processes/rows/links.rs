@@ -6,6 +6,7 @@ use crate::rounds::{
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::link::Condition;
 use tests::load::{Pattern, Shared};
 use tests::nbd::Session;
@@ -77,7 +78,7 @@ fn row_06_when_only_the_link_is_cut_exactly_one_side_goes_on() {
         (Node::B1, Node::B1),
         (Node::B1, Node::A1),
     ];
-    for (round, (leader, primary)) in rounds.into_iter().enumerate() {
+    for (round, (leader, primary)) in rounds.into_iter().enumerate().take(short_or_long(2, 4)) {
         let history = history(0x11c0 + round as u64);
         lead(&cluster, leader);
         zero(&cluster, primary);

@@ -4,6 +4,7 @@ use crate::rounds::{SOON, assert_replicas_identical, check_at, history, load_at,
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::load::Pattern;
 use tests::lossy::{Faults, Lost};
 use tests::random::Random;
@@ -45,7 +46,12 @@ fn row_10_after_a_power_loss_at_both_sites_every_acknowledged_write_is_there_and
     let mut cluster = Cluster::start(&options);
     let history = history(0x90e5);
     let mut lost = Lost::default();
+    let took_something =
+        |lost: &Lost| lost.sectors_below("volumes/") > 0 && lost.sectors_below("journal/") > 0;
     for round in 0..ROUNDS {
+        if round >= short_or_long(3, ROUNDS) && took_something(&lost) {
+            break;
+        }
         let mut random = Random::new(300 + round);
         for node in Node::ALL {
             // The longer a sync takes, the more is half done when the power goes.
@@ -78,7 +84,7 @@ fn row_10_after_a_power_loss_at_both_sites_every_acknowledged_write_is_there_and
         assert_replicas_identical(&cluster, REGION_SECTORS);
     }
     assert!(
-        lost.sectors_below("volumes/") > 0 && lost.sectors_below("journal/") > 0,
+        took_something(&lost),
         "the power cuts took something: {lost:?}"
     );
 }
@@ -93,7 +99,7 @@ fn row_11_a_torn_or_lost_tail_of_the_journal_is_cut_off_and_costs_no_acknowledge
     let history = history(0x90e6);
     let mut torn = 0;
     for round in 0..TEARS_MAX {
-        if round >= 4 && torn > 0 {
+        if round >= short_or_long(2, 4) && torn > 0 {
             break;
         }
         // Secondary and primary in turn; the other site stays.

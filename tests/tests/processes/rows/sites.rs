@@ -6,18 +6,18 @@ use crate::rounds::{
 };
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::load::{Load, Pattern};
 use tests::nbd::{OpenError, Session};
 use tests::random::Random;
 
-const ROUNDS: u64 = 6;
 const REGION_SECTORS: u64 = 64 << 11;
 
 #[test]
 fn row_01_an_acknowledged_write_survives_kill_9_of_the_primarys_node() {
-    let mut cluster = Cluster::start(&Options::with_volume(256 << 20));
+    let mut cluster = Cluster::start(&Options::with_volume(256 << 20).as_in_production());
     let history = history(0xfa11);
-    for round in 0..ROUNDS {
+    for round in 0..short_or_long(2, 6) {
         let mut random = Random::new(round);
         // Each round kills the site to which the last one failed over, so that no round has to move the volume back first.
         let dying = if round % 2 == 0 { Node::A1 } else { Node::B1 };
@@ -59,7 +59,8 @@ fn refused_before_the_operators_word(cluster: &Cluster, survivor: Node, dead: No
 fn row_02_the_primary_goes_on_without_the_other_and_can_die_once_that_is_back() {
     let mut cluster = Cluster::start(&Options::with_volume(256 << 20));
     let history = history(0xfa12);
-    for (round, dying) in [Node::B1, Node::A1, Node::B1].into_iter().enumerate() {
+    let rounds = [Node::B1, Node::A1, Node::B1].into_iter().enumerate();
+    for (round, dying) in rounds.take(short_or_long(1, 3)) {
         let primary = dying.other();
         let pattern = Pattern {
             connections: 2,
