@@ -56,6 +56,8 @@ pub struct Options {
     pub data: Option<PathBuf>,
     /// Whether it needs a real disk and journals of the default size, in the short form of the tests too.
     pub as_in_production: bool,
+    /// Whether this process runs another cluster already, whose addresses it must leave alone. Without workers.
+    pub is_second: bool,
 }
 
 impl Options {
@@ -73,6 +75,7 @@ impl Options {
             program: None,
             data: None,
             as_in_production: false,
+            is_second: false,
         }
         .and_volume("demo", bytes, &[])
     }
@@ -216,7 +219,11 @@ impl Cluster {
                 crate::link::address(node.index()),
                 IpAddr::V4(Ipv4Addr::LOCALHOST),
             ),
-            None => Addresses::new(loopback(node), loopback(node)),
+            None => {
+                let first = if options.is_second { 200 } else { 10 };
+                let address = own_loopback(first + node.index() as u8);
+                Addresses::new(address, address)
+            }
         });
         let small_journal =
             options.lossy_disks.is_some() || scratch::is_light() && !options.as_in_production;
@@ -674,10 +681,6 @@ fn network() -> (Switch, Vec<Namespace>) {
 /// The file that says how far a node's wall clock is ahead.
 fn clock(node: Node) -> String {
     format!("{}.clock", node.name())
-}
-
-fn loopback(node: Node) -> IpAddr {
-    own_loopback(10 + node.index() as u8)
 }
 
 fn worker_address(index: usize) -> Addresses {

@@ -21,7 +21,6 @@
 //!   (`docs/decisions/0001-extents-hold-committed-records-only.md`).
 //! * The right to serve gates acknowledgements, too, not only reads.
 //! * A replica that restarted follows nobody before kvdb has told it something.
-//! * A forced generation is the design's: `isthmusd` has none yet.
 //!
 //! # Where it is coarser than the code, and why nothing is lost
 //! * A message is taken when it is sent, or later by being sent later. On one session messages are in order, and what an older epoch

@@ -1,8 +1,8 @@
 //! Compares a cluster of ours with other servers, by the same fio jobs on the same machine and disk, in turn, and prints one table in
 //! Markdown: medians over the repetitions.
 //!
-//! `bench-compare [--picture FILE] [SECONDS [REPETITIONS [RIVAL...]]]`: how long each job runs (5 by default), how often (3), and against
-//! whom (all that are installed). The picture is an SVG.
+//! `bench-compare [--picture FILE] [--other ISTHMUSD] [SECONDS [REPETITIONS [RIVAL...]]]`: how long each job runs (5 by default), how often (3), and against
+//! whom (all that are installed). The picture is an SVG. `--other` adds a cluster of another build, such as the one before a change.
 
 use anyhow::{Context, bail};
 use std::fs;
@@ -25,6 +25,7 @@ struct Wishes {
     repetitions: usize,
     rivals: Vec<Rival>,
     picture: Option<PathBuf>,
+    other: Option<PathBuf>,
 }
 
 impl Wishes {
@@ -34,6 +35,13 @@ impl Wishes {
         if words.next_if_eq("--picture").is_some() {
             let file = words.next().context("--picture takes a file's name")?;
             picture = Some(PathBuf::from(file));
+        }
+        let mut other = None;
+        if words.next_if_eq("--other").is_some() {
+            let file = words
+                .next()
+                .context("--other takes the path of an isthmusd")?;
+            other = Some(fs::canonicalize(&file).with_context(|| format!("--other {file}"))?);
         }
         let mut number = |what: &str, usual: u64| match words.next() {
             Some(word) => word
@@ -71,6 +79,7 @@ impl Wishes {
             repetitions,
             rivals,
             picture,
+            other,
         })
     }
 }
@@ -98,6 +107,17 @@ fn main() -> anyhow::Result<()> {
         ),
         ("isthmus-flush", "in the caches of both", held),
     ];
+    if let Some(program) = &wishes.other {
+        let second = Cluster::start(&Options {
+            is_second: true,
+            ..options.running(program)
+        });
+        servers.push((
+            "isthmus-other",
+            "durable at both",
+            Server::isthmus(second, "demo"),
+        ));
+    }
     for (rival, folder) in wishes.rivals.iter().zip(&folders) {
         let server = Server::rival(*rival, folder.path(), VOLUME_BYTES)?;
         servers.push((rival.name(), rival.promise(), server));

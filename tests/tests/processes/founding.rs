@@ -12,7 +12,6 @@ use tests::patience::wait_until;
 use tests::random::Random;
 
 const SECTORS: u64 = (16 << 20) / 512;
-/// Clusters that are formed, each in another order.
 
 /// A cluster of which no node was started, with `bootstrap = true` in all files.
 fn laid_out(options: &Options) -> Cluster {
