@@ -12,7 +12,6 @@ mod cluster;
 mod config_check;
 mod control;
 mod counters;
-mod data_thread;
 mod diagnosis;
 mod founding;
 mod generation;

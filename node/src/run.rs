@@ -6,7 +6,6 @@
 use crate::api::{routes, server};
 use crate::cluster::Cluster;
 use crate::counters;
-use crate::data_thread::DataThread;
 use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
 use crate::founding::record::Record;
@@ -38,6 +37,7 @@ use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
 use isthmusd_data_path::alarm::{Alarm, Alarms};
+use isthmusd_data_path::data_thread::DataThread;
 use isthmusd_data_path::forwarding::Diskless;
 use isthmusd_data_path::peers::{KvdbPeers, Outlet};
 use isthmusd_data_path::process::Process;
@@ -130,7 +130,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let api = server::listen(config.listen.api).await?;
     // Before the replicas are opened: what is found there counts.
     let noted = counters::start(&config.node)?;
-    let data = DataThread::start()?;
+    let one_thread = &mut tokio::runtime::Builder::new_current_thread();
+    let data = DataThread::start(crate::limits::threads::runtime(one_thread)?)?;
     let outlet = Outlet::default();
     let directory = OpenDirectory::open(config)?;
     let kvdb = start_kvdb(config, &mut store, &outlet).await?;

@@ -2,11 +2,12 @@
 //! optimize it without the rest of the node (decision 41).
 //!
 //! Reading order: [`serve`] (what the node sees of it), [`process`] (what it gets from the node), [`replicas`] (of a node with a store),
-//! [`forwarding`] (of one without), [`peers`], [`detour`], [`pages`].
+//! [`forwarding`] (of one without), [`data_thread`], [`peers`], [`detour`], [`pages`].
 
 pub mod alarm;
 pub mod clock;
 pub mod counters;
+pub mod data_thread;
 pub mod detour;
 mod export_name;
 pub mod forwarding;

@@ -6,8 +6,12 @@ use isthmus_catalog::Catalog;
 use isthmus_engine::{Incarnation, NodeId};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::Room;
+use std::pin::Pin;
 use std::sync::Arc;
 use tokio::runtime::Handle;
+
+/// A data path that starts. In a box, so that its tasks are compiled and optimized here, and not in the crate that awaits it.
+pub type Starting<'a, T> = Pin<Box<dyn Future<Output = anyhow::Result<T>> + 'a>>;
 
 /// The rest of the node.
 pub struct Process<'a> {

@@ -17,7 +17,7 @@ use crate::clock;
 use crate::detour;
 use crate::forwarding::{Clients, ForwardedExports};
 use crate::pages::Span;
-use crate::process::Process;
+use crate::process::{Process, Starting};
 use crate::replicas::taking::Taker;
 use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage};
@@ -97,7 +97,16 @@ impl Replicas {
     ///
     /// # Errors
     /// One line for the operator.
-    pub async fn start(
+    #[inline(never)]
+    pub fn start<'a>(
+        config: &'a Config,
+        directory: OpenDirectory,
+        process: Process<'a>,
+    ) -> Starting<'a, Replicas> {
+        Box::pin(Replicas::starting(config, directory, process))
+    }
+
+    async fn starting(
         config: &Config,
         directory: OpenDirectory,
         process: Process<'_>,

@@ -3,7 +3,7 @@
 use super::exports::ForwardedExports;
 use crate::detour;
 use crate::pages::Span;
-use crate::process::Process;
+use crate::process::{Process, Starting};
 use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState};
 use anyhow::Context;
@@ -26,7 +26,12 @@ impl Diskless {
     ///
     /// # Errors
     /// One line for the operator.
-    pub async fn start(config: &Config, process: Process<'_>) -> anyhow::Result<Diskless> {
+    #[inline(never)]
+    pub fn start<'a>(config: &'a Config, process: Process<'a>) -> Starting<'a, Diskless> {
+        Box::pin(Diskless::starting(config, process))
+    }
+
+    async fn starting(config: &Config, process: Process<'_>) -> anyhow::Result<Diskless> {
         let Process {
             life,
             kvdb,

@@ -4,8 +4,7 @@
 //! an interrupt to another core and a wait for it (decision 15 has the figures). Everything else (kvdb, the API) runs elsewhere, so that
 //! it can't hold this up.
 
-use crate::limits::threads;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::oneshot;
 
 /// The running thread. Dropped, it ends what still runs on it, without waiting.
@@ -16,12 +15,11 @@ pub struct DataThread {
 }
 
 impl DataThread {
-    /// Starts it.
+    /// Starts it, with a runtime for one thread.
     ///
     /// # Errors
-    /// When the system gives no thread or no event queue.
-    pub fn start() -> anyhow::Result<DataThread> {
-        let runtime = threads::runtime(&mut Builder::new_current_thread())?;
+    /// When the system gives no thread.
+    pub fn start(runtime: Runtime) -> anyhow::Result<DataThread> {
         let handle = runtime.handle().clone();
         let (stop, stopping) = oneshot::channel();
         let thread = std::thread::Builder::new()
