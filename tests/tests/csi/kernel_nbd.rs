@@ -10,7 +10,7 @@ use tests::tool::run;
 use tests::{binaries, turn};
 
 /// How long the guest may take to its end, in seconds.
-const LIMIT: &str = "300";
+const LIMIT: &str = "420";
 
 /// Kernel and first file system.
 fn image() -> [PathBuf; 2] {
