@@ -92,6 +92,10 @@ impl Question {
             .http_status_as_error(false)
             .proxy(None)
             .max_redirects(0)
+            // Zeroed for each request; the default is eight times as much.
+            .input_buffer_size(16 << 10)
+            .output_buffer_size(16 << 10)
+            .max_response_header_size(8 << 10)
             .user_agent(format!("{}/{}", self.program, env!("CARGO_PKG_VERSION")))
             .build()
             .into();

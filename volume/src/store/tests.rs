@@ -2,6 +2,8 @@
 
 mod crashes;
 mod faults;
+#[path = "../../../tests/src/length.rs"]
+mod length;
 mod ordering;
 mod rig;
 mod space;

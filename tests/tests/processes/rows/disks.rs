@@ -9,6 +9,7 @@ use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
 use tests::history::Content;
+use tests::length::short_or_long;
 use tests::load::{Shared, lock};
 use tests::lossy::Faults;
 use tests::nbd::{RequestError, Session, request};
@@ -188,11 +189,13 @@ fn fill(session: &mut Session, history: &Shared, mibs: std::ops::Range<u64>) -> 
 fn row_13_a_secondary_whose_disk_is_full_leaves_the_set_and_comes_back_when_there_is_space() {
     let cluster = cluster(256);
     let history = history(0x1301);
+    // More than the journal and the space reserved ahead can take.
+    let mibs = short_or_long(72, 160);
     let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
     assert_eq!(fill(&mut session, &history, 0..4).1, None);
     cluster.disk(Node::B1).set_free(0);
     assert_eq!(
-        fill(&mut session, &history, 4..160).1,
+        fill(&mut session, &history, 4..mibs).1,
         None,
         "the volume goes on"
     );
@@ -204,9 +207,9 @@ fn row_13_a_secondary_whose_disk_is_full_leaves_the_set_and_comes_back_when_ther
     assert_eq!(fault.kind, FaultKind::Full, "{fault:?}");
     cluster.disk(Node::B1).set_free(DISK_BYTES);
     cluster.until_in_sync(SOON);
-    verify::check(&mut session, &mut lock(&history), 0..160 * MIB_SECTORS);
+    verify::check(&mut session, &mut lock(&history), 0..mibs * MIB_SECTORS);
     session.close();
-    assert_replicas_identical(&cluster, 160 * MIB_SECTORS);
+    assert_replicas_identical(&cluster, mibs * MIB_SECTORS);
 }
 
 #[test]
@@ -237,7 +240,7 @@ fn row_13_a_secondary_whose_disk_fails_or_is_read_only_leaves_the_set_and_the_vo
         let pattern = steady(REGION_SECTORS, round as u64);
         let load = load_at(&cluster, Node::A1, &history, &pattern, 50);
         cluster.disk(Node::B1).set_faults(faults);
-        load.until_more(1000, SOON);
+        load.until_more(short_or_long(200, 1000), SOON);
         wait_until("b1 is out of the set", SOON, || {
             let volume = cluster.volume(DEMO)?;
             (volume.in_sync == ["a1"]).then_some(())

@@ -55,7 +55,11 @@ fn row_01_a_flush_volume_has_every_acknowledged_write_after_a_loss_of_power_at_e
     let mut cluster = Cluster::start(&options().on_lossy_disks(DISK_BYTES));
     let history = history(0xf1_02);
     let mut lost = 0;
+    // The first two rounds cut a primary and a secondary.
     for round in 0..4 {
+        if round >= short_or_long(2, 4) && lost > 0 {
+            break;
+        }
         for node in Node::DATA {
             // Slow syncs leave more to be lost.
             cluster.disk(node).set_faults(Faults {

@@ -1,3 +1,4 @@
+use super::length::short_or_long;
 use super::rig::{Change, Rig};
 use isthmus_engine::BlockRange;
 
@@ -90,7 +91,7 @@ fn a_checkpoint_that_names_a_slot_keeps_the_length_of_the_files_that_have_it() {
 
 #[test]
 fn after_a_crash_at_any_moment_the_checkpoint_and_the_redone_changes_give_all_back() {
-    for seed in 0..30 {
+    for seed in 0..short_or_long(12, 30) {
         let mut rig = Rig::new(seed, 256 * 5 + 40);
         for _ in 0..12 {
             let steps = 1 + rig.random.below(60);
@@ -121,7 +122,7 @@ fn after_a_crash_at_any_moment_the_checkpoint_and_the_redone_changes_give_all_ba
 
 #[test]
 fn failed_checkpoints_leave_the_one_before_in_force() {
-    for seed in 0..25 {
+    for seed in 0..short_or_long(10, 25) {
         let mut rig = Rig::new(seed + 1000, 256 * 5 + 40);
         for round in 0..10 {
             work(&mut rig, 25);

@@ -1,10 +1,11 @@
+use super::length::short_or_long;
 use super::rig::Rig;
 use isthmus_engine::BlockRange;
 
 /// Reads and writes as they come, many at once, overlapping: each read has what was submitted before it.
 #[test]
 fn operations_take_effect_in_the_order_of_their_submission_where_they_overlap() {
-    for seed in 0..18 {
+    for seed in 0..short_or_long(6, 18) {
         let mut rig = Rig::new(seed, 256 * 3 + 77);
         let depth = [4, 40, 400][seed as usize % 3];
         for _ in 0..600 {
