@@ -5,8 +5,9 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, and `audit`.
+//! volume's sets, `access` (credentials, the authority), and `audit`.
 
+mod access;
 mod audit;
 mod cluster;
 mod configuration;
@@ -105,6 +106,7 @@ impl Catalog {
             Command::Node(command) => self.on_node(command, at_ms),
             Command::Volume(command) => self.on_volume(command, at_ms),
             Command::Replica(command) => self.on_replica(command, at_ms),
+            Command::Access(command) => self.on_access(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

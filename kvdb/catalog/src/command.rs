@@ -1,11 +1,13 @@
 //! What may be asked of the catalog, grouped as its records are.
 
+mod access;
 mod cluster;
 mod domain;
 mod node;
 mod replica;
 mod volume;
 
+pub use access::AccessCommand;
 pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
 pub use node::{NodeCommand, Start};
@@ -51,6 +53,8 @@ pub enum Command {
     Volume(VolumeCommand),
     /// About a volume's replicas.
     Replica(ReplicaCommand),
+    /// About who may reach the cluster.
+    Access(AccessCommand),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }

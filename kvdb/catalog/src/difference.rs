@@ -32,6 +32,7 @@ impl Catalog {
             revision: _,
             next_volume: _,
             updates: _,
+            access: _,
             audit: _,
             answers: _,
             failovers: _,

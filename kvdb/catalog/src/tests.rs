@@ -1,5 +1,6 @@
 //! A small cluster to apply commands to, and the tests by topic.
 
+mod access;
 mod codec;
 mod configuration;
 mod diskless;

@@ -2,6 +2,7 @@
 
 use super::{Outcome, check_name};
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Catalog, DomainRecord, DomainRole, DomainState, NodeEntry, NodeRecord};
 use isthmus_engine::{DomainId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,7 +74,7 @@ impl Catalog {
                     known.name, record.name
                 )));
             }
-        } else if self.is_remembered(id) {
+        } else if self.is_remembered(id) || self.access.removed.contains(&id) {
             return Err(Refusal::Invalid(format!(
                 "node id {id} is that of a node that was removed: give {} another one",
                 record.name
@@ -144,6 +145,9 @@ impl Catalog {
         }
         let what = format!("node {} is no member any more", record.name);
         self.nodes.remove(&id);
+        if self.level > Level::FIRST {
+            self.access.removed.insert(id);
+        }
         self.agrees(id);
         Ok(Outcome::Audited(Answer::Done, what))
     }

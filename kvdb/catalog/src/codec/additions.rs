@@ -2,7 +2,7 @@
 
 use super::released::column;
 use crate::level::Level;
-use crate::record::{Catalog, Holdings, LockId, Mark, Rollback};
+use crate::record::{Access, Catalog, Holdings, LockId, Mark, Rollback};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,8 @@ pub(super) struct Additions {
     unconfirmed: BTreeMap<NodeId, BTreeSet<NodeId>>,
     doubted_failovers: BTreeMap<String, BTreeSet<NodeId>>,
     rulings: BTreeMap<VolumeId, (ReplicaId, u64)>,
+    // Schema 9.
+    access: Access,
 }
 
 impl Additions {
@@ -42,11 +44,13 @@ impl Additions {
                 .filter_map(|it| Some((it.name.clone(), it.doubted.clone()?)))
                 .collect(),
             rulings: column(volumes, |it| it.ruling),
+            access: catalog.access.clone(),
         }
     }
 
     pub(super) fn add_to(mut self, catalog: &mut Catalog) {
         catalog.level = self.level;
+        catalog.access = self.access;
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);
             node.lock = self.locks.remove(id);

@@ -3,14 +3,15 @@
 //! A form's number is its place in the table, so new ones go last and none changes. A command is written in the first form that holds
 //! it. So whatever the released version knows is written as it reads it, and the form tells the level that a command needs.
 
-use crate::command::Command::{self, Cluster, Domain, Node, Replica, Volume};
+use crate::command::Command::{self, Access, Cluster, Domain, Node, Replica, Volume};
 use crate::command::{
-    ClusterCommand as C, DomainCommand as D, Newest, NodeCommand as N, ReplicaCommand as R,
-    Sighting, Start, UpdateEnd, VolumeCommand as V,
+    AccessCommand as A, ClusterCommand as C, DomainCommand as D, Newest, NodeCommand as N,
+    ReplicaCommand as R, Sighting, Start, UpdateEnd, VolumeCommand as V,
 };
 use crate::level::{Level, NodeReport, NodeTerms};
 use crate::record::{
-    BootId, Committed, DomainRecord, Durability, NodeEntry, OnPeerLoss, VolumePolicy,
+    BootId, Committed, Credential, DomainRecord, Durability, Fingerprint, NodeEntry, OnPeerLoss,
+    RotationStep, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -188,6 +189,18 @@ forms! {
             = [Node(N::Agrees { node })];
         MendVolume(volume: VolumeId, from: NodeId)
             = [Volume(V::Mend { volume, from })];
+        Admit(fingerprint: Fingerprint, credential: Box<Credential>)
+            = [Access(A::Admit { fingerprint, credential })];
+        Revoke(holder: String, only: Option<Fingerprint>)
+            = [Access(A::Revoke { holder, only })];
+        NoteDenial(what: String)
+            = [Access(A::NoteDenial { what })];
+        BeginRotation(authority: String)
+            = [Access(A::BeginRotation { authority })];
+        AdvanceRotation(number: u32, to: RotationStep)
+            = [Access(A::AdvanceRotation { number, to })];
+        AgreeOnTime(at_ms: u64)
+            = [Access(A::AgreeOnTime { at_ms })];
     }
 }
 

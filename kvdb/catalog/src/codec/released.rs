@@ -5,7 +5,7 @@
 use crate::answer::{Answer, RequestId};
 use crate::level::Level;
 use crate::record::{
-    AuditDigest, AuditRecord, BootId, Catalog, DomainRecord, DomainUpdate, FailoverReport,
+    Access, AuditDigest, AuditRecord, BootId, Catalog, DomainRecord, DomainUpdate, FailoverReport,
     FailoverVolume, Handover, Lineage, NodeEntry, NodeRecord, Publication, Relocation,
     VolumePolicy, VolumeRecord,
 };
@@ -96,6 +96,7 @@ impl Released {
             cluster_name: self.cluster_name,
             cluster_id: self.cluster_id,
             level: Level::FIRST,
+            access: Access::default(),
             generation: self.generation,
             lineage: self.lineage,
             revision: self.revision,

@@ -1,6 +1,6 @@
 //! The cluster as a whole, and its bounds.
 
-use super::{AuditRecord, DomainRecord, DomainUpdate, FailoverReport, NodeRecord, Volumes};
+use super::{Access, AuditRecord, DomainRecord, DomainUpdate, FailoverReport, NodeRecord, Volumes};
 use crate::answer::{Answer, RequestId};
 use crate::level::Level;
 use imbl::Vector;
@@ -39,6 +39,8 @@ pub struct Catalog {
     /// Ids that volumes may have got which a forced generation has not heard of: from the first to before the second of each pair. A
     /// replica of such a volume was not deleted: it is kept where it is.
     pub unheard: Vec<(u64, u64)>,
+    /// Who may reach the cluster.
+    pub access: Access,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].
     pub audit: Vector<AuditRecord>,
     /// Answers of the last requests by id, so that a repeated request is applied once; at most [`Catalog::ANSWERS_MAX`].

@@ -101,8 +101,11 @@ fn catalogs_of_earlier_schemas_are_read() {
         assert!(Catalog::decode(&older[..older.len() - 1]).is_err());
     }
     assert!(matches!(
-        Catalog::decode(&as_of(&catalog, 9, 0)),
-        Err(CodecError::Schema { ours: 8, theirs: 9 })
+        Catalog::decode(&as_of(&catalog, 10, 0)),
+        Err(CodecError::Schema {
+            ours: 9,
+            theirs: 10
+        })
     ));
 }
 

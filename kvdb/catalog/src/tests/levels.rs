@@ -17,12 +17,12 @@ fn report(starts: u64, newest: Level, lease_ms: u32) -> NodeReport {
 }
 
 /// Of the three nodes that have started.
-fn reports() -> BTreeMap<NodeId, NodeReport> {
+pub(super) fn reports() -> BTreeMap<NodeId, NodeReport> {
     let known = (1..=3).map(|node| (NodeId(node), report(1, SECOND, 3000)));
     known.collect()
 }
 
-fn raise(reports: BTreeMap<NodeId, NodeReport>) -> Command {
+pub(super) fn raise(reports: BTreeMap<NodeId, NodeReport>) -> Command {
     Command::Cluster(ClusterCommand::RaiseLevel {
         to: SECOND,
         reports,
@@ -117,6 +117,6 @@ fn a_catalog_is_written_as_all_nodes_of_its_level_read_it() {
     assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
     cluster.done(raise(reports()));
     let bytes = cluster.catalog.encode().unwrap();
-    assert_eq!(bytes[4..6], [8, 0]);
+    assert_eq!(bytes[4..6], [9, 0]);
     assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
 }
