@@ -129,6 +129,8 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
         peer: wanted.peer,
         api: wanted.api,
         nbd: member.nbd_address,
+        https: None,
+        nbds: None,
     };
     // Any other address would be that of the machine that it is made like.
     let listens_everywhere = |address: &SocketAddr| address.ip().is_unspecified();

@@ -25,6 +25,7 @@ use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
 use crate::updates_waiting::UpdatesWaiting;
+use crate::visitors::Visitors;
 use crate::{control, membership, prerequisites};
 use anyhow::Context;
 use isthmus_api::LinkAction;
@@ -138,6 +139,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let record = Record::open(&config.data_dir, &store, kvdb.is_initialized().await?)?;
     let founding = Founding::new(plan, record, store.lineage.clone(), &kvdb, &outlet);
     let founding = Arc::new(founding);
+    let visitors = Visitors::start(config, &kvdb)?;
     let alarms = Alarms::default();
     let holds_replicas = config.role_of(config.this_member()) == NodeRole::Data;
     let lookout = Lookout::new(&config.data_dir, &store, &kvdb, &alarms, holds_replicas);
@@ -235,7 +237,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     };
     tracing::info!(node = config.node, "node stops");
     joining.abort();
-    drop((parts, serving));
+    drop((parts, serving, visitors));
     data_path.stop().await;
     let stopped = Arc::clone(&transport);
     tokio::task::spawn_blocking(move || stopped.stop()).await?;

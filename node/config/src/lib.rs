@@ -115,8 +115,12 @@ pub struct Listen {
     pub peer: SocketAddr,
     /// For the admin API (plain HTTP): a loopback address.
     pub api: SocketAddr,
+    /// For the admin API over HTTPS, on any address. Callers need a token or a client certificate.
+    pub https: Option<SocketAddr>,
     /// For NBD clients; none on a witness.
     pub nbd: Option<SocketAddr>,
+    /// For NBD clients over TLS, each with a client certificate; none on a witness.
+    pub nbds: Option<SocketAddr>,
 }
 
 /// PEM files; relative to the configuration file.

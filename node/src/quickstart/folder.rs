@@ -108,6 +108,8 @@ impl Folder {
                 peer: local(ports.peer),
                 api: local(ports.api),
                 nbd: ports.nbd.map(local),
+                https: None,
+                nbds: None,
             };
             config
                 .check()
@@ -158,6 +160,8 @@ impl Folder {
                 peer: local(0),
                 api: local(0),
                 nbd: None,
+                https: None,
+                nbds: None,
             },
             tls: Tls {
                 authority: files.authority,

@@ -57,6 +57,7 @@ pub mod tunnel;
 mod twin_list;
 mod twins;
 mod validity;
+pub mod visitors;
 pub mod wire;
 
 pub use certificates::{Authority, CertificateFiles};

@@ -87,6 +87,8 @@ impl Target for Configs {
                 peer: address(random),
                 api: address(random),
                 nbd: (own < 3).then(|| address(random)),
+                https: None,
+                nbds: None,
             },
             tls: Tls {
                 authority: PathBuf::from("ca.pem"),

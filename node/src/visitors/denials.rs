@@ -1,0 +1,107 @@
+//! Puts refusals into the audit trail, at a rate at which strangers can't keep kvdb busy.
+
+use super::judgement::Denied;
+use isthmus_catalog::{AccessCommand, Cause, Command, Level};
+use isthmus_kvdb::Kvdb;
+use isthmusd_data_path::clock::now_ms;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+
+/// The same refusal is recorded once in this time.
+const WINDOW: Duration = Duration::from_secs(60);
+/// Records in a window for known holders, and as many for strangers, so that those can't hide these.
+const RECORDS_MAX: usize = 20;
+/// Refusals that wait for kvdb.
+const WAITING_MAX: usize = 256;
+
+/// Where refusals are reported.
+#[derive(Clone, Debug)]
+pub struct Denials(mpsc::Sender<Attempt>);
+
+/// What was tried, and why it was refused.
+pub type Attempt = (String, Denied);
+
+impl Denials {
+    /// The other end is for [`record`].
+    pub fn channel() -> (Denials, mpsc::Receiver<Attempt>) {
+        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        (Denials(sender), receiver)
+    }
+
+    /// Reports that `what` (`GET /v1/status`, `NBD access to vm1`) was refused. Never waits.
+    pub fn note(&self, what: String, denied: Denied) {
+        let Denied { holder, from, why } = &denied;
+        tracing::warn!(what, holder, %from, why, "access refused");
+        // The log has what finds no room.
+        let _ = self.0.try_send((what, denied));
+    }
+}
+
+/// Records what is reported at this node, until nobody can report any more.
+pub async fn record(mut attempts: mpsc::Receiver<Attempt>, kvdb: Kvdb, node: String) {
+    let mut window = Window::new(Instant::now());
+    while let Some(attempt) = attempts.recv().await {
+        if kvdb.catalog().level == Level::FIRST || !window.admits(Instant::now(), &attempt) {
+            continue;
+        }
+        let (what, Denied { holder, from, why }) = attempt;
+        let cause = Cause {
+            who: format!("{} from {from}", holder.as_deref().unwrap_or("(unknown)")),
+            why,
+            at_ms: now_ms(),
+        };
+        let what = format!("{node} refused {what}");
+        let command = Command::Access(AccessCommand::NoteDenial { what });
+        if let Err(error) = kvdb.propose_boxed(command, cause).await {
+            tracing::warn!(%error, "a refusal is missing from the audit trail");
+        }
+    }
+}
+
+struct Window {
+    since: Instant,
+    /// Of strangers, and of known holders.
+    recorded: [BTreeSet<Attempt>; 2],
+}
+
+impl Window {
+    fn new(since: Instant) -> Window {
+        Window {
+            since,
+            recorded: Default::default(),
+        }
+    }
+
+    fn admits(&mut self, now: Instant, attempt: &Attempt) -> bool {
+        if now >= self.since + WINDOW {
+            *self = Window::new(now);
+        }
+        let recorded = &mut self.recorded[usize::from(attempt.1.holder.is_some())];
+        recorded.len() < RECORDS_MAX && recorded.insert(attempt.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strangers_are_bounded_and_hide_no_known_holder() {
+        let attempt = |path: usize, holder: Option<&str>| {
+            let denied = Denied {
+                holder: holder.map(str::to_owned),
+                from: [127, 0, 0, 1].into(),
+                why: String::new(),
+            };
+            (path.to_string(), denied)
+        };
+        let now = Instant::now();
+        let mut window = Window::new(now);
+        let admitted = (0..1000).filter(|path| window.admits(now, &attempt(*path, None)));
+        assert_eq!(admitted.count(), RECORDS_MAX);
+        assert!(window.admits(now, &attempt(0, Some("backup"))));
+        assert!(!window.admits(now, &attempt(0, Some("backup"))));
+        assert!(window.admits(now + WINDOW, &attempt(0, None)));
+    }
+}

@@ -1,0 +1,109 @@
+//! TLS towards those who are not nodes: callers of the admin API, and NBD clients.
+//!
+//! The handshake proves only that a visitor holds the key of the certificate it shows, if it shows one. Whether that certificate counts
+//! is the catalog's to say, by its [`fingerprint`]. So a refusal can give its reason, and revocation needs no lists.
+
+use crate::credentials::{CertificateFiles, Credentials};
+use parking_lot::Mutex;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+use std::io;
+use std::sync::Arc;
+
+/// What a node shows to visitors. Clones share it.
+#[derive(Clone, Debug)]
+pub struct VisitorTls(Arc<Mutex<Arc<ServerConfig>>>);
+
+impl VisitorTls {
+    /// Shows the certificate in these files.
+    ///
+    /// # Errors
+    /// The file, and what is wrong with it.
+    pub fn load(files: &CertificateFiles) -> io::Result<VisitorTls> {
+        Ok(VisitorTls(Arc::new(Mutex::new(configuration(files)?))))
+    }
+
+    /// Shows another certificate to new connections.
+    ///
+    /// # Errors
+    /// As [`VisitorTls::load`]; the old certificate then stays.
+    pub fn reload(&self, files: &CertificateFiles) -> io::Result<()> {
+        *self.0.lock() = configuration(files)?;
+        Ok(())
+    }
+
+    /// For one new connection.
+    #[must_use]
+    pub fn current(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.0.lock())
+    }
+}
+
+/// SHA-256 of a certificate's DER form, or of a token.
+#[must_use]
+pub fn fingerprint(bytes: &[u8]) -> [u8; 32] {
+    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
+    std::array::from_fn(|index| digest.as_ref()[index])
+}
+
+fn configuration(files: &CertificateFiles) -> io::Result<Arc<ServerConfig>> {
+    let credentials = Credentials::load(files)?;
+    let provider = rustls::crypto::ring::default_provider();
+    let verifier = HoldsItsKey(provider.signature_verification_algorithms);
+    let mut server = ServerConfig::builder_with_provider(Arc::new(provider))
+        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
+        .map_err(io::Error::other)?
+        .with_client_cert_verifier(Arc::new(verifier))
+        .with_single_cert(credentials.chain, credentials.key)
+        .map_err(io::Error::other)?;
+    server.send_tls13_tickets = 0;
+    server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+    Ok(Arc::new(server))
+}
+
+#[derive(Debug)]
+struct HoldsItsKey(WebPkiSupportedAlgorithms);
+
+impl ClientCertVerifier for HoldsItsKey {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        _own: &CertificateDer<'_>,
+        _between: &[CertificateDer<'_>],
+        _now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
