@@ -116,10 +116,18 @@ impl Config {
         self.check_ports(problems);
         if !self.listen.api.ip().is_loopback() {
             problems.push(format!(
-                "listen.api: {} is not a loopback address, and the API has no TLS yet: use 127.0.0.1:{}",
+                "listen.api: {} is not a loopback address, and this listener has no TLS: use 127.0.0.1:{}, and listen.https for other machines",
                 self.listen.api,
                 self.listen.api.port()
             ));
+        }
+        for entry in self.api.local_users.iter().flatten() {
+            let name = entry.strip_prefix('@').unwrap_or(entry);
+            if name.is_empty() || name.trim() != name || name.contains([',', ':', '*', '%']) {
+                problems.push(format!(
+                    "api.local_users: {entry:?} is not a user or group: use one name, uid or @group for each entry"
+                ));
+            }
         }
         if self.metrics.listen == Some(self.listen.api) {
             problems.push(format!(
@@ -134,6 +142,9 @@ impl Config {
             ));
             return;
         };
+        if self.listen.nbds.is_some() && own.nbd_address.is_none() {
+            problems.push("listen.nbds: a witness serves no volumes: remove it".to_owned());
+        }
         match (self.listen.nbd, own.nbd_address) {
             (None, Some(_)) => problems.push(
                 "listen.nbd: required, because this node's [[member]] has an nbd_address"
@@ -153,6 +164,8 @@ impl Config {
             ("listen.peer", Some(listen.peer)),
             ("listen.api", Some(listen.api)),
             ("listen.nbd", listen.nbd),
+            ("listen.https", listen.https),
+            ("listen.nbds", listen.nbds),
             ("metrics.listen", self.metrics.listen),
         ];
         let places = places.map(|(key, address)| Some((key, address?)));

@@ -2,8 +2,8 @@
 
 use crate::reference::{Section, sections};
 use crate::{
-    Cluster, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Scrub, Timing, Tls,
-    one_line, read_text,
+    Api, Cluster, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Scrub, Timing,
+    Tls, one_line, read_text,
 };
 use serde::de::DeserializeOwned;
 use std::path::Path;
@@ -170,6 +170,7 @@ fn wrong_value(section: &str, name: &str, value: &Value) -> Option<String> {
         "cluster" => refused::<Cluster>(alone),
         "listen" => refused::<Listen>(alone),
         "tls" => refused::<Tls>(alone),
+        "api" => refused::<Api>(alone),
         "link" => refused::<Link>(alone),
         "timing" => refused::<Timing>(alone),
         "failover" => refused::<Failover>(alone),

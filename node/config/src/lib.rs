@@ -40,6 +40,9 @@ pub struct Config {
     pub listen: Listen,
     /// How it proves who it is.
     pub tls: Tls,
+    /// Who may use the admin API on loopback.
+    #[serde(default, skip_serializing_if = "Api::is_open")]
+    pub api: Api,
     /// How it talks to the other nodes.
     #[serde(default)]
     pub link: Link,
@@ -133,6 +136,21 @@ pub struct Tls {
     pub certificate: PathBuf,
     /// Its private key.
     pub key: PathBuf,
+}
+
+/// Access to the admin API on loopback (`listen.api`).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Api {
+    /// The local users that may use it, as admins: names, uids and `@groups`, such as `["root", "@isthmus"]`. The node's own user always may.
+    /// Without this key, every local user may.
+    pub local_users: Option<Vec<String>>,
+}
+
+impl Api {
+    fn is_open(&self) -> bool {
+        self.local_users.is_none()
+    }
 }
 
 /// How a node talks to the others.

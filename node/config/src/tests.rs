@@ -243,6 +243,40 @@ fn what_is_wrong_is_refused_with_its_key_and_what_to_do() {
 }
 
 #[test]
+fn the_keys_for_access_are_checked() {
+    let with = |more: &str| SOUND.replace("[tls]", &format!("{more}\n[tls]"));
+    let witness = with("nbds = \"0.0.0.0:1\"").replace("node = \"a1\"", "node = \"w1\"");
+    for (text, words) in [
+        (with("https = \"0.0.0.0:9440\""), "taken by listen.api"),
+        (with("nbds = \"0.0.0.0:10809\""), "taken by listen.nbd"),
+        (with("[api]\nlocal_users = [\"@\"]"), "not a user or group"),
+        (with("[api]\nlocal_users = \"root\""), "api.local_users: "),
+        (witness, "listen.nbds: a witness"),
+    ] {
+        let problems = Config::problems_in(&text).join("\n");
+        assert!(problems.contains(words), "{words}: {problems}");
+    }
+    Config::parse(&with("nbds = \"10.0.1.10:10809\"")).unwrap();
+}
+
+#[test]
+fn plain_listeners_beyond_loopback_are_warned_of() {
+    let mut config = Config::parse(SOUND).unwrap();
+    assert_eq!(config.warnings(), Vec::<String>::new());
+    config.listen.nbd = "0.0.0.0:10809".parse().ok();
+    config.metrics.listen = "10.0.1.10:9100".parse().ok();
+    assert_eq!(config.warnings().concat().matches("has no TLS").count(), 2);
+}
+
+#[test]
+fn absent_keys_that_the_first_release_lacks_are_not_written() {
+    let written = toml::to_string(&Config::parse(SOUND).unwrap()).unwrap();
+    for key in ["[api]", "https", "nbds"] {
+        assert!(!written.contains(key), "{written}");
+    }
+}
+
+#[test]
 fn every_problem_is_found_not_only_the_first() {
     let text = SOUND
         .replace("bootstrap = true", "bootsrap = true")
@@ -277,6 +311,9 @@ fn every_problem_is_found_not_only_the_first() {
 fn the_reference_has_exactly_the_keys_that_a_file_may_have() {
     let mut config = Config::parse(SOUND).unwrap();
     config.metrics.listen = Some(config.listen.api);
+    config.listen.https = Some(config.listen.api);
+    config.listen.nbds = Some(config.listen.api);
+    config.api.local_users = Some(Vec::new());
     config.members[0].role = Some(MemberRole::Diskless);
     let whole = toml::Table::try_from(&config).unwrap();
     let sections = reference::sections();

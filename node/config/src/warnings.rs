@@ -4,7 +4,7 @@ use crate::Config;
 use std::net::SocketAddr;
 
 impl Config {
-    /// Where the node does not listen at the address that its own member entry gives to others: one line each.
+    /// Where the node does not listen at the address that its own member entry gives to others, or listens beyond loopback without TLS: one line each.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let own = self.this_member();
@@ -19,7 +19,27 @@ impl Config {
                 "listen.{key}: the node listens at {listens}, but the {key}_address of its [[member]] sends others to {given}: make them agree, unless that address is forwarded here (NAT)"
             ))
         });
-        warnings.collect()
+        let plain = [
+            (
+                "listen.nbd",
+                self.listen.nbd,
+                "read and write all volumes",
+                "listen.nbds",
+            ),
+            (
+                "metrics.listen",
+                self.metrics.listen,
+                "read volume names and statistics",
+                "listen.https",
+            ),
+        ];
+        let exposed = plain.into_iter().filter_map(|(key, address, risk, safe)| {
+            let address = address.filter(|it| !it.ip().to_canonical().is_loopback())?;
+            Some(format!(
+                "{key}: {address} has no TLS, so anyone who reaches it can {risk}: use a loopback address here and {safe} for other machines, or restrict it with a firewall"
+            ))
+        });
+        warnings.chain(exposed).collect()
     }
 }
 

@@ -174,6 +174,7 @@ impl Folder {
             journal: Journal::default(),
             scrub: Scrub::default(),
             metrics: Metrics::default(),
+            api: isthmus_config::Api::default(),
             domains: (1..)
                 .zip(NODES)
                 .map(|(id, (_, domain, role))| Domain {

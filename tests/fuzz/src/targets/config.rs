@@ -104,6 +104,7 @@ impl Target for Configs {
             journal: Journal::default(),
             scrub: Scrub::default(),
             metrics: Metrics::default(),
+            api: isthmus_config::Api::default(),
             domains,
             members,
         };
