@@ -4,16 +4,18 @@
 //! A change goes to one node at a time, which hands it to kvdb's leader. Its id stays the same for all tries, so that the cluster applies it once.
 //! Every call blocks, and has a deadline at each node. Texts come as the node sent them: see [`crate::text`] before showing one.
 //!
-//! Reading order: `outcome` (what comes back), `exchange` (one request), `schedule` (who is asked when), `race` (the threads that do so).
+//! Reading order: `outcome` (what comes back), `security` (HTTPS), `exchange` (one request), `schedule` (who is asked when), `race` (the threads that do so).
 
 mod exchange;
 mod outcome;
 mod race;
 mod schedule;
+mod security;
 
-pub use exchange::{REQUEST_ID_HEADER, segment};
+pub use exchange::{REQUEST_ID_HEADER, is_https, segment};
 pub use outcome::{Cause, ClientError, Miss, Refusal, is_confirmed};
 pub use race::CHECK_PATH;
+pub use security::{AUTHORITY_VARIABLE, Proof, Security, read_text};
 pub use ureq::http::{Method, StatusCode};
 
 use exchange::{Change, Question};
@@ -22,11 +24,13 @@ use race::Race;
 use serde_json::Value;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// A node gives up after 9 s, and says so.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-const ADDRESSES_MAX: usize = 32;
+/// Addresses of one client at most.
+pub const ADDRESSES_MAX: usize = 32;
 
 /// Who uses a client.
 #[derive(Clone, Debug)]
@@ -55,6 +59,7 @@ pub enum Route {
 pub struct Client {
     addresses: Vec<String>,
     options: Options,
+    security: Mutex<Option<Security>>,
     /// Names this client in request ids.
     random: u64,
     changes: AtomicU64,
@@ -63,11 +68,24 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that tries these addresses in this order.
+    /// A client that tries these addresses in this order. For those with HTTPS it reads [`AUTHORITY_VARIABLE`] and
+    /// [`Proof::from_environment`] at each request, so that their files can be replaced while it runs.
     ///
     /// # Errors
-    /// When an address is not `http://HOST:PORT`, or there are none or too many: a text for the user.
+    /// When an address is not `http[s]://HOST:PORT`, there are none or too many, or HTTPS lacks its settings: a text for the user.
     pub fn new(addresses: &[String], options: Options) -> Result<Client, String> {
+        Client::with_security(addresses, options, None)
+    }
+
+    /// The same with these settings for HTTPS, if any, instead of the environment's.
+    ///
+    /// # Errors
+    /// As [`Client::new`].
+    pub fn with_security(
+        addresses: &[String],
+        options: Options,
+        security: Option<Security>,
+    ) -> Result<Client, String> {
         let addresses: Vec<String> = addresses
             .iter()
             .map(|address| address.trim().trim_end_matches('/').to_owned())
@@ -78,12 +96,19 @@ impl Client {
                 "--api needs 1 to {ADDRESSES_MAX} addresses, e.g. --api http://127.0.0.1:9440"
             ));
         }
-        if let Some(wrong) = addresses.iter().find(|text| !text.starts_with("http://")) {
+        if let Some(wrong) = addresses
+            .iter()
+            .find(|text| !text.starts_with("http://") && !is_https(text))
+        {
             return Err(format!(
-                "--api: '{wrong}' is not an address: use http://HOST:PORT"
+                "--api: '{wrong}' is not an address: use http://HOST:PORT or https://HOST:PORT"
             ));
         }
+        if security.is_none() && addresses.iter().any(|it| is_https(it)) {
+            Security::from_environment()?;
+        }
         Ok(Client {
+            security: Mutex::new(security),
             addresses,
             options,
             random: std::hash::RandomState::new().build_hasher().finish(),
@@ -96,6 +121,17 @@ impl Client {
     #[must_use]
     pub fn addresses(&self) -> &[String] {
         &self.addresses
+    }
+
+    /// The address that answered last.
+    #[must_use]
+    pub fn last_address(&self) -> &str {
+        &self.addresses[self.last.load(Ordering::Relaxed)]
+    }
+
+    /// Uses these settings for HTTPS from now on.
+    pub fn set_security(&self, security: Security) {
+        *self.security.lock().unwrap_or_else(PoisonError::into_inner) = Some(security);
     }
 
     /// Reads `path` at any node. [`is_confirmed`] tells whether the answer may be old.
@@ -205,6 +241,11 @@ impl Client {
             path: path.to_owned(),
             timeout: ANSWER_WITHIN.max(self.options.silence_max),
             change: None,
+            security: self
+                .security
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone(),
         }
     }
 

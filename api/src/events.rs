@@ -4,14 +4,14 @@ use crate::links::{LinkChange, LinkState};
 use crate::observed::Observed;
 use serde::{Deserialize, Serialize};
 
-/// Something that an operator, or a node by itself, changed.
+/// Something that an operator, or a node by itself, changed; or a request that was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// Its place in the order of all changes; rises.
     pub revision: u64,
     /// When, in ms since 1970 by the clock of the node that was asked.
     pub at_ms: u64,
-    /// Who: `operator`, with what the caller says of itself (`operator (anna@desk-7)`), or a node's name.
+    /// Who was authenticated (`oncall from 10.0.9.4 (token 5d41402abc4b)`); else `operator` with what the caller says of itself, or a node's name.
     pub who: String,
     /// Why, as they said; empty when they did not.
     pub why: String,
@@ -20,6 +20,9 @@ pub struct Event {
     /// BLAKE3 of the digest of the event before and of this one, in hex; none for what was before events had digests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
+    /// Whether this is a refusal. Refusals are outside the chain of digests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refused: bool,
 }
 
 /// A link between two data domains went over into another state. Measured by a node, and kept by nobody else.

@@ -4,12 +4,14 @@
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
 //! Reading order: [`observed`], [`domains`], [`volumes`], [`nodes`], [`links`], [`status`], [`explain`],
-//! [`failovers`], [`events`], [`recovery`], [`upgrade`], [`caller`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
+//! [`failovers`], [`events`], [`recovery`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
 //! compare what is said with what is described.
 
+pub mod authority;
 pub mod caller;
 pub mod client;
 pub mod comparison;
+pub mod credentials;
 pub mod description;
 pub mod domains;
 pub mod error;
@@ -31,6 +33,10 @@ pub mod volumes;
 pub use caller::CALLER_HEADER;
 pub use client::REQUEST_ID_HEADER;
 pub use comparison::{ByteRange, Comparison, MendVolume};
+pub use credentials::{
+    AccessRole, ApiEndpoint, ApiEndpointList, CreateCredential, Credential, CredentialKind,
+    CredentialList, CredentialState, Identity,
+};
 pub use domains::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
     DomainChange, DomainChanged, DomainRelocate, DomainRelocated, DomainRole, DomainState,

@@ -150,6 +150,9 @@ pub struct NodeRuntime {
     /// Its host has acted on the catalog up to this revision: no volume of it serves by an older one, and it renews no grant
     /// to a primary that was replaced by then.
     pub acted_on_revision: u64,
+    /// Where it serves the admin API over HTTPS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub https_url: Option<String>,
     /// Its replicas, in the order of their volumes' ids.
     pub volumes: Vec<VolumeRuntime>,
     /// The ids of the nodes with which it has a session now; none where its version does not say.

@@ -1,24 +1,28 @@
-//! The admin API: JSON over plain HTTP on loopback addresses, for `domain-ctl` and programs. Any node serves it.
+//! The admin API: JSON over HTTP on loopback and over HTTPS, for `domain-ctl` and programs. Any node serves it.
 //!
 //! What is read is confirmed by a majority of kvdb's voters where one is reachable in time; else it is what this node knows,
 //! and says so. What is changed is a command for kvdb, applied once per request id.
 //!
-//! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`server`] (sockets), [`intake`] (memory), [`routes`]
+//! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`listeners`] and [`server`] (sockets), [`guard`] (rights), [`intake`] (memory), [`routes`]
 //! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
 //! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
 
 pub mod access;
 mod causes;
 mod changes;
+mod credentials;
 mod differences;
 mod domains;
 mod errors;
 mod explain;
 pub mod facts;
 mod failovers;
+mod guard;
 mod input;
 pub mod intake;
 mod links;
+pub mod listeners;
+mod login;
 mod majority;
 mod members;
 mod modify;

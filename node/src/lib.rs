@@ -36,7 +36,7 @@ mod standard_output;
 mod store;
 mod switchboard;
 mod updates_waiting;
-pub mod visitors;
+mod visitors;
 
 use anyhow::Context as _;
 use clap::{CommandFactory, Parser, Subcommand};

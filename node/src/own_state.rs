@@ -25,6 +25,8 @@ use std::time::Instant;
 pub struct OwnState {
     /// Its name.
     pub name: String,
+    /// Where it serves HTTPS.
+    pub https_url: Option<String>,
     /// Its way to the others.
     pub outlet: Outlet,
     /// The others.
@@ -72,6 +74,7 @@ impl OwnState {
             observed_at_ms: now_ms(),
             kvdb: self.kvdb_view(),
             acted_on_revision: state.acted_on_revision,
+            https_url: self.https_url.clone(),
             volumes: state.volumes,
             freezes: state.freezes,
             sessions: Some(self.sessions()),

@@ -3,7 +3,8 @@
 //! Order of starting: what is needed is there ([`prerequisites`]), lock, store (this start is counted before anything else), the API's socket (a port in use is found before
 //! anything is made), kvdb, data path, transport, membership, API. Order of stopping: the reverse.
 
-use crate::api::{routes, server};
+use crate::api::listeners::{Listeners, https_url};
+use crate::api::server::{self, Reception};
 use crate::cluster::Cluster;
 use crate::counters;
 use crate::founding::meeting::Founding;
@@ -52,7 +53,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
 
 /// Runs a node until it is told to stop by SIGTERM or SIGINT. `form_without` names nodes without which a new cluster is formed.
 ///
@@ -128,7 +128,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     );
     // A file at the size limit then fails to grow, instead of ending the process.
     let mut too_large = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()))?;
-    let api = server::listen(config.listen.api).await?;
+    let api = Listeners::open(config).await?;
     // Before the replicas are opened: what is found there counts.
     let noted = counters::start(&config.node)?;
     let one_thread = &mut tokio::runtime::Builder::new_current_thread();
@@ -152,6 +152,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         outlet: outlet.clone(),
         neighbours: neighbours.clone(),
         name: config.node.clone(),
+        https_url: https_url(config),
         store: store.clone(),
         generation: generation.clone(),
         founding: Arc::clone(&founding),
@@ -192,10 +193,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
     let cluster = Arc::new(Cluster::new(Arc::clone(&own), metrics));
-    let router = routes::router(Arc::clone(&cluster), random::number()?);
-    let (serving, over) = oneshot::channel::<()>();
-    let stop = async move { over.await.unwrap_or_default() };
-    parts.run("the API", server::serve(api, router, stop));
+    let api = api.serve(config.clone(), Arc::clone(&cluster), visitors.clone());
+    parts.run("the API", api);
     let mut joining = tokio::spawn(membership::join(
         kvdb.clone(),
         founding,
@@ -237,7 +236,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     };
     tracing::info!(node = config.node, "node stops");
     joining.abort();
-    drop((parts, serving, visitors));
+    drop((parts, visitors));
     data_path.stop().await;
     let stopped = Arc::clone(&transport);
     tokio::task::spawn_blocking(move || stopped.stop()).await?;
@@ -297,7 +296,7 @@ async fn start_metrics(
         let router = listener::router(Arc::clone(&metrics));
         parts.run(
             "the listener for metrics",
-            server::serve(listener, router, std::future::pending()),
+            server::serve(listener, Reception::Open, router, std::future::pending()),
         );
     }
     Ok(metrics)

@@ -1,6 +1,7 @@
 //! One request to one node, on a connection of its own.
 
 use super::outcome::{Cause, ClientError, Outcome, Refusal};
+use super::security::Security;
 use crate::caller::CALLER_HEADER;
 use crate::error::ApiError;
 use std::time::Duration;
@@ -11,7 +12,15 @@ use ureq::http::{Method, Request, StatusCode};
 pub const REQUEST_ID_HEADER: &str = "isthmus-request-id";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// With the handshake, and from further away.
+const HTTPS_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
+
+/// Whether requests to this address go through TLS.
+#[must_use]
+pub fn is_https(address: &str) -> bool {
+    address.trim_start().starts_with("https://")
+}
 
 /// A name as one segment of a path.
 #[must_use]
@@ -35,6 +44,8 @@ pub(super) struct Question {
     pub program: &'static str,
     pub path: String,
     pub timeout: Duration,
+    /// None: the environment's.
+    pub security: Option<Security>,
     /// None for a read.
     pub change: Option<Change>,
 }
@@ -62,7 +73,16 @@ impl Question {
     }
 
     pub fn text(&self, address: &str) -> Result<String, ClientError> {
-        let (status, text) = self.send(address).map_err(|error| match error {
+        // A plain address gets none, and so never sees a token.
+        let security = is_https(address)
+            .then(|| {
+                self.security
+                    .clone()
+                    .map_or_else(Security::from_environment, Ok)
+            })
+            .transpose()
+            .map_err(|why| ClientError::no_answer(address, why))?;
+        let (status, text) = self.send(address, security).map_err(|error| match error {
             ureq::Error::Http(malformed) => ClientError::no_answer(address, malformed),
             error => ClientError::no_answer(address, error),
         })?;
@@ -85,8 +105,12 @@ impl Question {
         })
     }
 
-    fn send(&self, address: &str) -> Result<(StatusCode, String), ureq::Error> {
-        let agent: ureq::Agent = ureq::Agent::config_builder()
+    fn send(
+        &self,
+        address: &str,
+        security: Option<Security>,
+    ) -> Result<(StatusCode, String), ureq::Error> {
+        let mut config = ureq::Agent::config_builder()
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_global(Some(self.timeout))
             .http_status_as_error(false)
@@ -96,10 +120,17 @@ impl Question {
             .input_buffer_size(16 << 10)
             .output_buffer_size(16 << 10)
             .max_response_header_size(8 << 10)
-            .user_agent(format!("{}/{}", self.program, env!("CARGO_PKG_VERSION")))
-            .build()
-            .into();
+            .user_agent(format!("{}/{}", self.program, env!("CARGO_PKG_VERSION")));
         let mut request = Request::builder().uri(format!("{address}{}", self.path));
+        if let Some(Security { tls, token }) = security {
+            config = config
+                .tls_config(tls)
+                .timeout_connect(Some(HTTPS_CONNECT_TIMEOUT));
+            if let Some(token) = token {
+                request = request.header("authorization", format!("Bearer {token}"));
+            }
+        }
+        let agent: ureq::Agent = config.build().into();
         if let Some(change) = &self.change {
             request = request
                 .method(change.method.clone())

@@ -29,13 +29,15 @@ use std::sync::Arc;
 /// Who asks, in the audit trail.
 const OPERATOR: &str = "operator";
 
-/// An operator's wish: whose, as far as the caller says it of itself.
+/// An operator's wish: whose, as it was authenticated, or else as the caller says it of itself.
 pub(super) fn operator(headers: &HeaderMap, why: String) -> Cause {
     let caller = input::caller(headers);
+    let authenticated = headers.get(input::AUTHENTICATED_HEADER);
     Cause {
-        who: match caller.as_str() {
-            "" => OPERATOR.to_owned(),
-            caller => format!("{OPERATOR} ({caller})"),
+        who: match (authenticated, caller.as_str()) {
+            (Some(who), _) => String::from_utf8_lossy(who.as_bytes()).into_owned(),
+            (None, "") => OPERATOR.to_owned(),
+            (None, caller) => format!("{OPERATOR} ({caller})"),
         },
         why,
         at_ms: now_ms(),

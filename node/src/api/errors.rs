@@ -2,7 +2,7 @@
 
 use crate::api::access::Unavailable;
 use axum::Json;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use isthmus_api::ApiError;
 use isthmus_catalog::Refusal;
@@ -36,7 +36,9 @@ impl HttpError {
 
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
-        (self.status, Json(self.error)).into_response()
+        let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"isthmus\"")];
+        let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
+        (self.status, challenge, Json(self.error)).into_response()
     }
 }
 

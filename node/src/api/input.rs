@@ -16,6 +16,9 @@ pub const BODY_BYTES_MAX: usize = 64 << 10;
 /// Bytes of a body that holds a saved kvdb, at most.
 pub const SNAPSHOT_BYTES_MAX: usize = KvdbSnapshot::CATALOG_BYTES_MAX * 2 + BODY_BYTES_MAX;
 
+/// In this header the guard tells the handlers who was authenticated. It removes whatever a client sends under that name.
+pub const AUTHENTICATED_HEADER: &str = "isthmus-authenticated";
+
 /// The id that the client gave its request, if any.
 ///
 /// # Errors

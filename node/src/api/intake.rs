@@ -2,7 +2,7 @@
 
 use crate::api::errors::HttpError;
 use crate::api::input::{self, BODY_BYTES_MAX, SNAPSHOT_BYTES_MAX};
-use crate::api::server::Activity;
+use crate::api::server::Connection;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{Method, StatusCode};
@@ -81,8 +81,8 @@ pub async fn admit(
     }
     let _share = budget.take(bytes)?;
     let body = read(body, bytes).await?;
-    let activity = head.extensions.get::<ConnectInfo<Activity>>();
-    let _busy = activity.map(|activity| activity.begin());
+    let connection = head.extensions.get::<ConnectInfo<Connection>>();
+    let _busy = connection.and_then(|connection| connection.begin());
     let is_survey = head.method.is_safe() && !path.starts_with("/v1/volumes/");
     let has_long_answer = head.method == Method::GET;
     let _turn = match is_survey {

@@ -154,19 +154,31 @@ pub async fn events<A: ClusterAccess>(
     let audit = &facts.catalog.audit;
     let dropped = audit.len() >= Catalog::AUDIT_MAX;
     let oldest = audit.front().filter(|_| dropped);
+    let changes = audit.iter().filter(|it| it.revision > wanted.after);
+    let changes = changes.map(|record| Event {
+        revision: record.revision,
+        at_ms: record.at_ms,
+        who: record.who.clone(),
+        why: record.why.clone(),
+        what: record.what.clone(),
+        digest: Some(hex(&record.digest.0)),
+        refused: false,
+    });
+    let denials = facts.catalog.access.denials.iter();
+    let denials = denials.filter(|it| it.revision > wanted.after);
+    let denials = denials.map(|denial| Event {
+        revision: denial.revision,
+        at_ms: denial.at_ms,
+        who: denial.who.clone(),
+        why: denial.why.clone(),
+        what: denial.what.clone(),
+        digest: None,
+        refused: true,
+    });
+    let mut items: Vec<Event> = changes.chain(denials).collect();
+    items.sort_by_key(|event| event.revision);
     Ok(Json(EventList {
-        items: audit
-            .iter()
-            .filter(|record| record.revision > wanted.after)
-            .map(|record| Event {
-                revision: record.revision,
-                at_ms: record.at_ms,
-                who: record.who.clone(),
-                why: record.why.clone(),
-                what: record.what.clone(),
-                digest: Some(hex(&record.digest.0)),
-            })
-            .collect(),
+        items,
         links: links::events(&facts),
         seen: seen::events(&facts),
         broken_at: facts.catalog.audit_gap().map(|record| record.revision),

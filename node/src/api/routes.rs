@@ -2,8 +2,10 @@
 
 use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
+use crate::api::guard::{self, Entrance, Guard};
 use crate::api::{
-    changes, differences, input, intake, members, modify, places, reads, recovery, upgrade,
+    changes, credentials, differences, input, intake, login, members, modify, places, reads,
+    recovery, upgrade,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
@@ -13,7 +15,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use isthmus_api::ApiError;
 use isthmus_catalog::RequestId;
-use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -28,6 +30,8 @@ pub const OPENAPI: &str = include_str!("openapi.json");
 pub struct Api<A> {
     /// The cluster.
     pub cluster: Arc<A>,
+    /// The file of its certificate authority.
+    pub authority: PathBuf,
     /// Names the requests of clients that give no id.
     client: u64,
     requests: AtomicU64,
@@ -44,10 +48,12 @@ impl<A> Api<A> {
     }
 }
 
-/// The whole API over a cluster. `client` is a random number of this process.
-pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64) -> Router {
+/// The whole API over a cluster. `client` is a random number of this listener.
+pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance) -> Router {
+    let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
     let api = Arc::new(Api {
         cluster,
+        authority: entrance.authority,
         client,
         requests: AtomicU64::new(1),
     });
@@ -120,15 +126,27 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64) -> Router {
         .route("/v1/upgrade/finish", post(upgrade::finish::<A>))
         .route("/v1/openapi.json", get(openapi))
         .route("/metrics", get(reads::metrics::<A>))
+        .route(
+            "/v1/credentials",
+            get(credentials::list::<A>).post(credentials::create::<A>),
+        )
+        .route("/v1/credentials/{name}", delete(credentials::revoke::<A>))
+        .route("/v1/whoami", get(login::whoami::<A>))
+        .route("/v1/endpoints", get(login::endpoints::<A>))
+        .route("/ca.pem", get(login::authority::<A>))
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
+        .layer(middleware::from_fn_with_state(
+            Arc::clone(&guard),
+            guard::admit_body::<A>,
+        ))
         .layer(DefaultBodyLimit::disable())
         .layer(middleware::from_fn_with_state(
             intake::Budget::default(),
             intake::admit,
         ))
+        .layer(middleware::from_fn_with_state(guard, guard::admit::<A>))
         .layer(middleware::from_fn(bounded))
-        .layer(middleware::from_fn(from_this_machine))
         .with_state(api)
 }
 
@@ -169,38 +187,6 @@ async fn bounded(request: Request, next: Next) -> Response {
             .into_response()
         }
     }
-}
-
-/// Refuses what a web page could make a browser on this machine send: a name of its own that resolves to loopback.
-async fn from_this_machine(request: Request, next: Next) -> Response {
-    let host = request
-        .headers()
-        .get(header::HOST)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default();
-    if is_loopback(host) {
-        return next.run(request).await;
-    }
-    let error = ApiError::new("this API answers on loopback addresses only")
-        .because("the request's host header names something else")
-        .next("use http://127.0.0.1:PORT");
-    HttpError {
-        status: StatusCode::FORBIDDEN,
-        error,
-    }
-    .into_response()
-}
-
-fn is_loopback(host: &str) -> bool {
-    let without_port = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    };
-    let name = without_port.trim_start_matches('[').trim_end_matches(']');
-    name.eq_ignore_ascii_case("localhost")
-        || name
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.is_loopback())
 }
 
 /// What the text of the metrics is.

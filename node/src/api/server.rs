@@ -1,30 +1,50 @@
-//! The API's socket: loopback only, a bounded number of connections, none of which can be held for nothing.
+//! An HTTP socket: a bounded number of connections, none of which can be held for nothing.
 
+mod connection;
+mod owner;
+mod wire;
+
+pub use connection::Connection;
+
+use crate::visitors::Visitors;
+use crate::visitors::judgement::Denied;
 use axum::Router;
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
-use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Sleep};
+use wire::{Stream, Wire};
 
-/// Connections at once, and at most a sixteenth of the open files: the API and the metrics have a listener each.
+/// Connections at once, and at most a sixteenth of the open files (half of that with TLS), for each listener.
 const CONNECTIONS_MAX: usize = 128;
 /// If all places are taken, a connection that was idle for so long gives its place to a new one.
 const IDLE_WHEN_CROWDED_MAX: Duration = Duration::from_millis(200);
 /// How often a new connection looks for a place.
 const LOOK_PERIOD: Duration = Duration::from_millis(10);
 /// A connection is closed when for so long nothing was written to it: its client sends no whole request, or reads nothing.
+/// What is written to a stranger does not count.
 const QUIET_MAX: Duration = Duration::from_secs(15);
+/// What a stranger may send on one connection. Far more than a request's head and what is read ahead with it.
+const STRANGER_BYTES_MAX: usize = 128 << 10;
+
+/// What a listener finds out about its clients.
+pub enum Reception {
+    /// Nothing: all are trusted.
+    Open,
+    /// Which local user each is.
+    ByOwner,
+    /// Their certificates, by TLS.
+    Tls(Visitors),
+}
 
 /// Opens the API's socket.
 ///
@@ -33,7 +53,7 @@ const QUIET_MAX: Duration = Duration::from_secs(15);
 pub async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
     if !address.ip().is_loopback() {
         anyhow::bail!(
-            "api listen address {address} is not a loopback address: the API has no TLS yet, so it listens on loopback only; \
+            "api listen address {address} is not a loopback address: other machines use listen.https; \
              write 127.0.0.1:{}",
             address.port()
         );
@@ -49,56 +69,38 @@ pub async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
 /// When the socket fails for good.
 pub async fn serve(
     listener: TcpListener,
+    reception: Reception,
     router: Router,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let bounded = BoundedListener {
         listener,
+        reception,
         places: Vec::new(),
     };
     axum::serve(
         bounded,
-        router.into_make_service_with_connect_info::<Activity>(),
+        router.into_make_service_with_connect_info::<Connection>(),
     )
     .with_graceful_shutdown(stop)
     .await
 }
 
-/// Since when a connection is idle; nothing while a request of it is worked on.
-#[derive(Clone)]
-pub struct Activity(Arc<Mutex<Option<Instant>>>);
-
-/// Keeps a connection its place.
-pub struct Busy(Activity);
-
-impl Activity {
-    /// A whole request has come.
-    pub fn begin(&self) -> Busy {
-        *self.0.lock() = None;
-        Busy(self.clone())
-    }
-}
-
-impl Drop for Busy {
-    fn drop(&mut self) {
-        *self.0.0.lock() = Some(Instant::now());
-    }
-}
-
-impl Connected<IncomingStream<'_, BoundedListener>> for Activity {
-    fn connect_info(stream: IncomingStream<'_, BoundedListener>) -> Activity {
-        stream.io().activity.clone()
+impl Connected<IncomingStream<'_, BoundedListener>> for Connection {
+    fn connect_info(stream: IncomingStream<'_, BoundedListener>) -> Connection {
+        stream.io().connection.clone()
     }
 }
 
 /// A connection ends when its place is dropped.
 struct Place {
-    activity: Activity,
+    connection: Connection,
     held: oneshot::Sender<()>,
 }
 
 struct BoundedListener {
     listener: TcpListener,
+    reception: Reception,
     places: Vec<Place>,
 }
 
@@ -107,10 +109,14 @@ impl BoundedListener {
     fn make_room(&mut self) -> bool {
         self.places.retain(|place| !place.held.is_closed());
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        while self.places.len() >= ((files / 16) as usize).clamp(1, CONNECTIONS_MAX) {
+        let share = match self.reception {
+            Reception::Open | Reception::ByOwner => files / 16,
+            Reception::Tls(_) => files / 32,
+        };
+        while self.places.len() >= (share as usize).clamp(1, CONNECTIONS_MAX) {
             let places = self.places.iter().enumerate();
             let idlest = places
-                .filter_map(|(at, place)| Some(((*place.activity.0.lock())?, at)))
+                .filter_map(|(at, place)| Some((place.connection.idle_since()?, at)))
                 .min();
             match idlest {
                 Some((since, at)) if since.elapsed() >= IDLE_WHEN_CROWDED_MAX => {
@@ -133,18 +139,37 @@ impl Listener for BoundedListener {
         while !self.make_room() {
             tokio::time::sleep(LOOK_PERIOD).await;
         }
-        let activity = Activity(Arc::new(Mutex::new(Some(Instant::now()))));
+        let mut connection = Connection::new(address.ip());
+        let wire = match &self.reception {
+            Reception::Open => {
+                connection.set_trusted(true);
+                Wire::Open(Box::new(stream))
+            }
+            Reception::ByOwner => {
+                connection.owner = owner::of(&stream).map_err(|error| error.to_string());
+                Wire::Open(Box::new(stream))
+            }
+            Reception::Tls(visitors) => {
+                let (denials, holder, from) = (visitors.denials.clone(), None, connection.from);
+                let unproven = move || {
+                    let why = "the client did not prove that it has its certificate's key".into();
+                    denials.note("an HTTPS connection".into(), Denied { holder, from, why });
+                };
+                Wire::tls(stream, visitors.tls.current(), Box::new(unproven))
+            }
+        };
         let (held, place) = oneshot::channel();
         self.places.push(Place {
-            activity: activity.clone(),
+            connection: connection.clone(),
             held,
         });
         let quiet = Box::pin(tokio::time::sleep(QUIET_MAX));
         (
             BoundedStream {
-                stream,
+                wire,
                 quiet,
-                activity,
+                connection,
+                stranger_bytes: 0,
                 place,
             },
             address,
@@ -158,14 +183,25 @@ impl Listener for BoundedListener {
 
 /// A connection that ends when it was quiet for too long.
 struct BoundedStream {
-    stream: TcpStream,
+    wire: Wire,
     quiet: Pin<Box<Sleep>>,
-    activity: Activity,
+    connection: Connection,
+    stranger_bytes: usize,
     place: oneshot::Receiver<()>,
 }
 
 impl BoundedStream {
-    fn poll_quiet<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+    /// Does `step` on the open wire. If that has to wait, it does so within the connection's bounds.
+    fn poll_bounded<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        step: impl FnOnce(Pin<&mut dyn Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if let Poll::Ready(stream) = self.wire.poll_open(context, &self.connection.certificate)?
+            && let Poll::Ready(outcome) = step(stream, context)
+        {
+            return Poll::Ready(outcome);
+        }
         if self.place.is_terminated() || Pin::new(&mut self.place).poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
@@ -182,10 +218,15 @@ impl AsyncRead for BoundedStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        match Pin::new(&mut self.stream).poll_read(context, buffer) {
-            Poll::Pending => self.poll_quiet(context),
-            ready => ready,
+        if !self.connection.is_trusted() && self.stranger_bytes > STRANGER_BYTES_MAX {
+            return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
         }
+        let before = buffer.filled().len();
+        ready!(self.poll_bounded(context, |it, context| it.poll_read(context, buffer)))?;
+        if !self.connection.is_trusted() {
+            self.stranger_bytes += buffer.filled().len() - before;
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -195,23 +236,20 @@ impl AsyncWrite for BoundedStream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match Pin::new(&mut self.stream).poll_write(context, bytes) {
-            Poll::Pending => self.poll_quiet(context),
-            ready => {
-                self.quiet.as_mut().reset(Instant::now() + QUIET_MAX);
-                if let Some(since) = &mut *self.activity.0.lock() {
-                    *since = Instant::now();
-                }
-                ready
-            }
+        let written =
+            ready!(self.poll_bounded(context, |it, context| it.poll_write(context, bytes)));
+        if self.connection.is_trusted() {
+            self.quiet.as_mut().reset(Instant::now() + QUIET_MAX);
+            self.connection.note_write();
         }
+        Poll::Ready(written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        self.poll_bounded(context, |it, context| it.poll_flush(context))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        self.poll_bounded(context, |it, context| it.poll_shutdown(context))
     }
 }

@@ -1,6 +1,7 @@
 //! The routes over a catalog in memory.
 
 mod advising;
+mod credentials;
 mod deactivating;
 mod explaining;
 mod links;
@@ -9,9 +10,13 @@ mod recovering;
 use crate::api::access::Objections;
 use crate::api::access::Question;
 use crate::api::access::{ClusterAccess, Observation, Observations, SHOWN_WITHIN, Unavailable};
-use crate::api::routes::{OPENAPI, router};
+use crate::api::guard::{Audience, Entrance};
+use crate::api::routes::{self, OPENAPI};
+use crate::api::server::Connection;
 use crate::generation::Change;
+use crate::visitors::denials::Denials;
 use axum::body::{Body, to_bytes};
+use axum::extract::ConnectInfo;
 use axum::http::{Method, Request, StatusCode};
 use isthmus_api::description::Description;
 use isthmus_api::{
@@ -35,6 +40,8 @@ pub struct Memory {
     pub catalog: Mutex<Catalog>,
     pub observations: Mutex<Observations>,
     quorum: Mutex<bool>,
+    /// What this node has applied, while it is behind.
+    behind: Mutex<Option<Catalog>>,
     /// What this node was told to change to.
     change: Mutex<Option<Change>>,
     link_action: Mutex<LinkAction>,
@@ -57,6 +64,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
         observed_at_ms: 1,
         kvdb: KvdbView::default(),
         acted_on_revision: u64::MAX,
+        https_url: None,
         volumes: Vec::new(),
         sessions: Some(Vec::new()),
         updates_waiting: Vec::new(),
@@ -149,6 +157,7 @@ impl Memory {
             catalog: Mutex::new(formed()),
             observations: Mutex::new(observations.into()),
             quorum: Mutex::new(true),
+            behind: Mutex::new(None),
             change: Mutex::new(None),
             link_action: Mutex::default(),
         })
@@ -179,6 +188,7 @@ impl ClusterAccess for Memory {
 
     async fn confirmed(&self, _within: Duration) -> Result<Arc<Catalog>, Unavailable> {
         if *self.quorum.lock() {
+            *self.behind.lock() = None;
             Ok(self.local())
         } else {
             Err(Unavailable("no majority".to_owned()))
@@ -186,7 +196,8 @@ impl ClusterAccess for Memory {
     }
 
     fn local(&self) -> Arc<Catalog> {
-        Arc::new(self.catalog.lock().clone())
+        let behind = self.behind.lock().clone();
+        Arc::new(behind.unwrap_or_else(|| self.catalog.lock().clone()))
     }
 
     fn kvdb(&self) -> KvdbView {
@@ -234,6 +245,21 @@ impl ClusterAccess for Memory {
     fn change_generation(&self, change: Change) -> bool {
         self.change.lock().replace(change).is_none()
     }
+}
+
+/// As on loopback.
+fn router(memory: Arc<Memory>, client: u64) -> axum::Router {
+    router_for(Audience::Machine, memory, client)
+}
+
+fn router_for(audience: Audience, memory: Arc<Memory>, client: u64) -> axum::Router {
+    let entrance = Entrance {
+        audience,
+        denials: Denials::channel().0,
+        authority: "no such file".into(),
+    };
+    let connection = ConnectInfo(Connection::new([127, 0, 0, 1].into()));
+    routes::router(memory, client, entrance).layer(axum::Extension(connection))
 }
 
 /// Every answer is what the API's description says.
@@ -656,7 +682,10 @@ async fn the_description_names_exactly_the_routes_that_are_there() {
     let memory = Memory::new();
     let document: Value = serde_json::from_str(OPENAPI).unwrap();
     let paths = document["paths"].as_object().unwrap();
-    assert_eq!(paths.len(), 32);
+    assert_eq!(
+        paths.len(),
+        include_str!("routes.rs").matches(".route(").count()
+    );
     for (path, operations) in paths {
         let real = path.replace("{name}", "demo");
         for method in [

@@ -10,8 +10,11 @@ use tokio::sync::mpsc;
 
 /// The same refusal is recorded once in this time.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Records in a window for known holders, and as many for strangers, so that those can't hide these.
-const RECORDS_MAX: usize = 20;
+/// Records in a window for strangers. Known holders are counted apart, so that strangers can't crowd them out.
+const STRANGERS_RECORDS_MAX: usize = 40;
+const HOLDERS_RECORDS_MAX: usize = 120;
+/// One visitor that is refused for one reason gets one of so many shares, so that it hides nothing else.
+const SHARES: usize = 8;
 /// Refusals that wait for kvdb.
 const WAITING_MAX: usize = 256;
 
@@ -77,8 +80,12 @@ impl Window {
         if now >= self.since + WINDOW {
             *self = Window::new(now);
         }
-        let recorded = &mut self.recorded[usize::from(attempt.1.holder.is_some())];
-        recorded.len() < RECORDS_MAX && recorded.insert(attempt.clone())
+        let (recorded, max) = match attempt.1.holder {
+            None => (&mut self.recorded[0], STRANGERS_RECORDS_MAX),
+            Some(_) => (&mut self.recorded[1], HOLDERS_RECORDS_MAX),
+        };
+        let alike = recorded.iter().filter(|it| it.1 == attempt.1).count();
+        recorded.len() < max && alike < max / SHARES && recorded.insert(attempt.clone())
     }
 }
 
@@ -91,15 +98,18 @@ mod tests {
         let attempt = |path: usize, holder: Option<&str>| {
             let denied = Denied {
                 holder: holder.map(str::to_owned),
-                from: [127, 0, 0, 1].into(),
+                from: [127, 0, 0, (path / 100) as u8].into(),
                 why: String::new(),
             };
             (path.to_string(), denied)
         };
         let now = Instant::now();
         let mut window = Window::new(now);
+        let first = (0..100).filter(|path| window.admits(now, &attempt(*path, None)));
+        let first = first.count();
+        assert_eq!(first, STRANGERS_RECORDS_MAX / SHARES);
         let admitted = (0..1000).filter(|path| window.admits(now, &attempt(*path, None)));
-        assert_eq!(admitted.count(), RECORDS_MAX);
+        assert_eq!(first + admitted.count(), STRANGERS_RECORDS_MAX);
         assert!(window.admits(now, &attempt(0, Some("backup"))));
         assert!(!window.admits(now, &attempt(0, Some("backup"))));
         assert!(window.admits(now + WINDOW, &attempt(0, None)));
