@@ -1,5 +1,6 @@
 //! The command line's grammar. Every command's help ends with examples; a test parses them.
 
+mod access;
 mod recovery;
 mod upgrade;
 mod volumes;
@@ -7,6 +8,7 @@ mod volumes;
 #[cfg(test)]
 mod tests;
 
+pub use access::{ContextAction, CreateToken, Login, Revoke};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use upgrade::Upgrade;
 pub use volumes::{
@@ -14,12 +16,13 @@ pub use volumes::{
     Remove, RemoveReplica, Set, Unpublish,
 };
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Where quickstart's nodes have their admin API.
-const API_DEFAULT: &str = "http://127.0.0.1:9440,http://127.0.0.1:9441,http://127.0.0.1:9442";
+pub const API_DEFAULT: &str = "http://127.0.0.1:9440,http://127.0.0.1:9441,http://127.0.0.1:9442";
 
 /// Operates an Isthmus cluster: cluster domains, volumes, nodes.
 #[derive(Debug, Parser)]
@@ -33,6 +36,12 @@ pub struct Arguments {
     /// Admin API addresses of the cluster's nodes, tried in this order until one answers.
     #[arg(long, global = true, env = "ISTHMUS_API", default_value = API_DEFAULT, value_delimiter = ',', value_name = "URL")]
     pub api: Vec<String>,
+    /// Whether `api` goes before a context's addresses.
+    #[arg(skip)]
+    pub is_api_given: bool,
+    /// Use this saved login instead of the current one
+    #[arg(long, global = true, value_name = "NAME")]
+    pub context: Option<String>,
     /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t)]
     pub output: Format,
@@ -48,6 +57,21 @@ pub struct Arguments {
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
+}
+
+impl Arguments {
+    /// Those of this process, which ends if they are wrong.
+    pub fn read() -> Arguments {
+        let matches = Arguments::command().get_matches();
+        let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|it| it.exit());
+        match (matches.value_source("api"), &arguments.context) {
+            (Some(ValueSource::CommandLine), _) | (Some(ValueSource::EnvVariable), None) => {
+                arguments.is_api_given = true;
+            }
+            _ => arguments.api = API_DEFAULT.split(',').map(str::to_owned).collect(),
+        }
+        arguments
+    }
 }
 
 /// How to print.
@@ -83,7 +107,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Deactivate,
     },
-    /// Create a volume
+    /// Create a volume or a credential
     Create {
         /// What to create.
         #[command(subcommand)]
@@ -193,6 +217,23 @@ pub enum Command {
         #[command(subcommand)]
         what: Explain,
     },
+    /// Connect to a cluster over HTTPS, and save the login as a context
+    Login(Login),
+    /// Forget the current context and its token
+    #[command(after_help = "Example:\n  domain-ctl logout")]
+    Logout,
+    /// List saved logins, or switch between them
+    #[command(alias = "contexts")]
+    Context {
+        /// What to do.
+        #[command(subcommand)]
+        action: Option<ContextAction>,
+    },
+    /// Show your name and role, and the fingerprint of the cluster's authority
+    #[command(after_help = "Example:\n  domain-ctl whoami")]
+    Whoami,
+    /// Revoke a holder's tokens and client certificates
+    Revoke(Revoke),
     /// Print a shell completion script
     #[command(
         after_help = "Example:\n  domain-ctl completion bash > /etc/bash_completion.d/domain-ctl"
@@ -302,6 +343,9 @@ pub enum Get {
         #[arg(short, long)]
         follow: bool,
     },
+    /// Tokens and client certificates, with their roles and expiry
+    #[command(aliases = ["credential", "tokens"], after_help = "Example:\n  domain-ctl get credentials")]
+    Credentials(Selection),
 }
 
 /// How a cluster domain is changed.

@@ -2,16 +2,24 @@
 //!
 //! Whatever a node says, answer or error, passes [`output::fit_to_show`] here.
 
-pub use isthmus_api::client::segment;
+mod session;
 
+pub use isthmus_api::client::segment;
+pub use session::bundle;
+
+use crate::arguments::{API_DEFAULT, Arguments};
+use crate::contexts::Context;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::ApiError;
 use isthmus_api::caller::cleaned;
-use isthmus_api::client::{self, Cause, ClientError, Method, Options, Route, is_confirmed};
+use isthmus_api::client::{
+    self, Cause, ClientError, Method, Options, Route, Security, is_confirmed,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::cell::Cell;
+use session::Session;
+use std::cell::{Cell, RefCell};
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
@@ -20,25 +28,56 @@ const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// A client of one cluster.
 pub struct Client {
     cluster: client::Client,
+    session: Option<RefCell<Session>>,
     /// Whether the user was told already that answers are unconfirmed.
     warned: Cell<bool>,
 }
 
 impl Client {
-    /// A client that tries these addresses in this order.
+    /// A client of the cluster that the command line means: by `--api`, by a context, or at the default ports.
     ///
     /// # Errors
-    /// When an address is not `http://HOST:PORT`, or there are none or too many.
-    pub fn new(addresses: &[String]) -> Result<Client, Failure> {
-        let options = Options {
-            program: "domain-ctl",
-            caller: caller(),
-            silence_max: SILENCE_MAX,
+    /// When an address is wrong, there are none or too many, or the context is unusable.
+    pub fn new(arguments: &Arguments) -> Result<Client, Failure> {
+        let Some(session) = Session::chosen(arguments)? else {
+            return Client::at(&arguments.api, None);
         };
+        let addresses = match arguments.is_api_given {
+            true => arguments.api.clone(),
+            false => session.context.addresses(),
+        };
+        let mut client = Client::at(&addresses, Some(session.security()?))?;
+        client.session = Some(RefCell::new(session));
+        Ok(client)
+    }
+
+    /// A client of the default ports.
+    pub fn local() -> Result<Client, Failure> {
+        Client::at(
+            &Vec::from_iter(API_DEFAULT.split(',').map(str::to_owned)),
+            None,
+        )
+    }
+
+    /// A client without a context that tries these addresses in this order.
+    pub fn at(addresses: &[String], security: Option<Security>) -> Result<Client, Failure> {
+        let cluster = client::Client::with_security(addresses, options(), security);
         Ok(Client {
-            cluster: client::Client::new(addresses, options).map_err(Failure::Usage)?,
+            cluster: cluster.map_err(Failure::Usage)?,
+            session: None,
             warned: Cell::new(false),
         })
+    }
+
+    /// Gives a new context the cluster's nodes and authority.
+    pub fn teach(&self, context: &mut Context) {
+        session::learn(context, &self.cluster);
+    }
+
+    fn keep_up(&self, is_after_change: bool) {
+        if let Some(session) = &self.session {
+            session.borrow_mut().keep_up(&self.cluster, is_after_change);
+        }
     }
 
     /// Reads `path`.
@@ -50,6 +89,7 @@ impl Client {
             .cluster
             .read(path)
             .map_err(|error| failure(path, &error))?;
+        self.keep_up(false);
         if !is_confirmed(&value) && !self.warned.replace(true) {
             output::complain(
                 "warning: no node reaches a majority of kvdb's voters; this is one node's last \
@@ -119,7 +159,9 @@ impl Client {
             .transpose()
             .map_err(|error| Failure::Plain(format!("error: {error}")))?;
         let answer = self.cluster.change(route, method, path, body);
-        decode(answer.map_err(|error| failure(path, &error))?)
+        let answer = answer.map_err(|error| failure(path, &error))?;
+        self.keep_up(true);
+        decode(answer)
     }
 }
 
@@ -128,6 +170,14 @@ pub fn with_reason(path: String, reason: &str) -> String {
     match reason {
         "" => path,
         reason => format!("{path}?reason={}", segment(reason)),
+    }
+}
+
+fn options() -> Options {
+    Options {
+        program: "domain-ctl",
+        caller: caller(),
+        silence_max: SILENCE_MAX,
     }
 }
 
@@ -182,9 +232,17 @@ fn failure(path: &str, error: &ClientError) -> Failure {
         }),
     };
     let error = said.unwrap_or_else(|| {
+        let why = error.to_string();
+        let next = if why.contains("invalid peer certificate") {
+            "if the authority was rotated, run domain-ctl login again with the new ca.pem"
+        } else if why.contains("https://") {
+            "check the nodes and the network; on a node, --context local uses loopback instead"
+        } else {
+            "start a node, or set the nodes' admin API addresses with --api or ISTHMUS_API"
+        };
         ApiError::new("no node of the cluster answers")
-            .because(error.to_string())
-            .next("start a node, or set the nodes' admin API addresses with --api or ISTHMUS_API")
+            .because(why)
+            .next(next)
     });
     decode(serde_json::json!(error)).map_or_else(|failure| failure, Failure::Refused)
 }

@@ -1,11 +1,14 @@
 //! The commands, a file for each kind of thing.
 
+mod context;
+mod credentials;
 mod domains;
 mod events;
 mod explain;
 mod failovers;
 mod links;
 mod listing;
+mod login;
 mod manual;
 mod members;
 mod nodes;
@@ -32,7 +35,15 @@ const NOTHING_FOUND: &str = "No resources found.\n";
 /// When it can't be done; the text is for the user.
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     output::choose(arguments.output);
-    let client = Client::new(&arguments.api)?;
+    let client = match arguments.command {
+        // These ask no saved cluster, and must work if its context is broken.
+        Command::Login(_)
+        | Command::Logout
+        | Command::Context { .. }
+        | Command::Completion { .. }
+        | Command::Manual { .. } => Client::local()?,
+        _ => Client::new(&arguments)?,
+    };
     match arguments.command {
         Command::Get { what } => match what {
             Get::ClusterDomainsStatus(wanted) => domains::get_status(&client, &wanted),
@@ -42,6 +53,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
             Get::Links => links::get(&client),
             Get::Events { follow } => events::get(&client, follow),
+            Get::Credentials(wanted) => credentials::get(&client, &wanted),
         },
         Command::Activate {
             what:
@@ -123,6 +135,14 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Upgrade { what } => upgrade::run(&client, &what),
         Command::Status { watch } => status::show(&client, watch),
         Command::Explain { what } => explain::show(&client, &what),
+        Command::Login(wanted) => login::run(&wanted, arguments.context.as_deref()),
+        Command::Logout => context::logout(arguments.context.as_deref()),
+        Command::Context { action } => context::run(action.as_ref()),
+        Command::Whoami => credentials::whoami(&client),
+        Command::Create {
+            what: Create::Token(wanted),
+        } => credentials::create_token(&client, wanted),
+        Command::Revoke(wanted) => credentials::revoke(&client, &wanted),
         Command::Completion { shell } => {
             manual::completion(shell);
             Ok(())

@@ -3,21 +3,21 @@
 //! Grammar, columns and texts of the cluster-domain commands are storkctl's; the exit code tells the truth: 0 done, 1 failed
 //! (refused, timed out, nobody answers), 2 wrong usage.
 //!
-//! Reading order: [`arguments`], [`client`], [`commands`], then how things are printed: [`output`], [`table`].
+//! Reading order: [`arguments`], [`contexts`], [`client`], [`commands`], then how things are printed: [`output`], [`table`].
 
 mod arguments;
 mod client;
 mod commands;
+mod contexts;
 mod failure;
 mod output;
 mod table;
 
-use clap::Parser;
 use isthmus_api::timestamp;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let arguments = arguments::Arguments::parse();
+    let arguments = arguments::Arguments::read();
     match commands::run(arguments).and_then(|()| output::end()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

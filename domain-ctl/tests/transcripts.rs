@@ -104,6 +104,7 @@ fn program(api: &str, folder: &Path, line: &str) -> Command {
         .args(["30", env!("CARGO_BIN_EXE_domain-ctl")])
         .args(&words[1..])
         .env("ISTHMUS_API", api)
+        .env("XDG_CONFIG_HOME", folder)
         .env_remove("COLUMNS")
         .current_dir(folder);
     program

@@ -37,6 +37,8 @@ pub enum Create {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
+    /// A token for the admin API over HTTPS; prints it once
+    Token(super::CreateToken),
 }
 
 /// What to describe.

@@ -44,6 +44,7 @@ fn shell(folder: &Path, limit: Duration, text: &str) -> Command {
     command
         .args(["-ec", text])
         .current_dir(folder)
+        .env("XDG_CONFIG_HOME", folder)
         .env("PATH", format!("{}:{path}", folder.display()));
     command
 }

@@ -1,0 +1,140 @@
+//! Tokens, logging in, and contexts.
+
+use clap::{Args, Subcommand};
+use isthmus_api::{AccessRole, CreateCredential};
+use std::path::PathBuf;
+
+/// `create token`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  domain-ctl create token oncall --role operator > oncall.token\n  domain-ctl create token monitor --role viewer --expires 365d --from-network 10.0.9.0/24"
+)]
+pub struct CreateToken {
+    /// Its holder, as the audit trail will name them
+    pub name: String,
+    /// viewer (reads), operator (changes that lose no data) or admin (everything)
+    #[arg(long)]
+    pub role: AccessRole,
+    /// How long it is valid, e.g. 12h or 90d
+    #[arg(long, value_name = "DURATION", value_parser = lifetime_seconds, default_value = "90d")]
+    pub expires: u64,
+    /// Accept it only from this network or address; can be repeated
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    pub from_network: Vec<String>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// `revoke`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  domain-ctl revoke oncall --reason 'laptop lost'\n  domain-ctl revoke backup --id 5d41402abc4b"
+)]
+pub struct Revoke {
+    /// The holder's name
+    pub name: String,
+    /// Revoke only this one (see `get credentials`)
+    #[arg(long)]
+    pub id: Option<String>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// `login`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Without an option for it, the token comes from ISTHMUS_TOKEN, ISTHMUS_TOKEN_FILE or a prompt.\nThe context gets the cluster's name, unless --context gives another.\n\nExamples:\n  domain-ctl login https://10.0.1.10:9443\n  domain-ctl login https://10.0.1.10:9443 --authority ca.pem --token-file oncall.token"
+)]
+pub struct Login {
+    /// The HTTPS address of any node; the port defaults to 9443
+    #[arg(value_parser = https_url)]
+    pub url: String,
+    /// The cluster's ca.pem; without it or --fingerprint, you are asked to confirm a fingerprint
+    #[arg(long, value_name = "FILE")]
+    pub authority: Option<PathBuf>,
+    /// The authority's SHA-256 fingerprint, as `domain-ctl whoami` shows it on a node
+    #[arg(long, value_name = "HEX", value_parser = fingerprint, conflicts_with = "authority")]
+    pub fingerprint: Option<String>,
+    /// Read the token from this file, or from standard input with -
+    #[arg(long, value_name = "FILE", group = "proof")]
+    pub token_file: Option<PathBuf>,
+    /// The token itself; other users of this machine can see it in the process list
+    #[arg(long, group = "proof")]
+    pub token: Option<String>,
+    /// Use this client certificate instead of a token
+    #[arg(long, value_name = "FILE", group = "proof", requires = "key")]
+    pub certificate: Option<PathBuf>,
+    /// The certificate's key
+    #[arg(long, value_name = "FILE", requires = "certificate")]
+    pub key: Option<PathBuf>,
+}
+
+/// What to do with contexts.
+#[derive(Debug, Subcommand)]
+pub enum ContextAction {
+    /// List the contexts (the default)
+    #[command(after_help = "Example:\n  domain-ctl context list")]
+    List,
+    /// Use this context from now on
+    #[command(
+        after_help = "Examples:\n  domain-ctl context use prod\n  domain-ctl context use local"
+    )]
+    Use {
+        /// Its name; `local` is this machine's loopback API
+        name: String,
+    },
+    /// Forget a context and its token
+    #[command(after_help = "Example:\n  domain-ctl context delete prod")]
+    Delete {
+        /// Its name
+        name: String,
+    },
+}
+
+/// How long a credential lasts.
+pub(super) fn lifetime_seconds(text: &str) -> Result<u64, String> {
+    let mut units = [
+        ('s', 1),
+        ('m', 60),
+        ('h', 3600),
+        ('d', 86_400),
+        ('y', 365 * 86_400),
+    ]
+    .into_iter();
+    units
+        .find_map(|(unit, scale)| {
+            text.strip_suffix(unit)?
+                .parse::<u64>()
+                .ok()?
+                .checked_mul(scale)
+        })
+        .filter(|it| (1..=CreateCredential::LIFETIME_SECONDS_MAX).contains(it))
+        .ok_or_else(|| "use a duration from 1s to 3650d, e.g. 12h or 90d".to_owned())
+}
+
+fn https_url(text: &str) -> Result<String, &'static str> {
+    if text.starts_with("http://") {
+        return Err("a token is never sent over plain HTTP: use https://HOST:9443");
+    }
+    let host = text
+        .strip_prefix("https://")
+        .unwrap_or(text)
+        .trim_end_matches('/');
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || ".-_:[]".contains(it);
+    if host.is_empty() || !host.chars().all(is_plain) {
+        return Err("use https://HOST:PORT");
+    }
+    let has_port = host.contains(':') && !host.ends_with(']');
+    Ok(format!(
+        "https://{host}{}",
+        if has_port { "" } else { ":9443" }
+    ))
+}
+
+fn fingerprint(text: &str) -> Result<String, &'static str> {
+    let hex = text.replace(':', "").to_ascii_lowercase();
+    let is_whole = hex.len() == 64 && hex.bytes().all(|it| it.is_ascii_hexdigit());
+    is_whole.then_some(hex).ok_or("use all 64 hex digits")
+}

@@ -1,0 +1,109 @@
+//! Creating tokens; listing and revoking credentials.
+
+use crate::arguments::{CreateToken, Revoke, Selection};
+use crate::client::{Client, segment};
+use crate::commands::{NOTHING_FOUND, select};
+use crate::failure::Failure;
+use crate::{output, table, timestamp};
+use isthmus_api::client::Method;
+use isthmus_api::credentials::{new_token, sha256};
+use isthmus_api::{
+    ApiError, CreateCredential, Credential, CredentialKind, CredentialList, Identity,
+};
+use serde::Serialize;
+
+/// `create token`. The cluster gets only its digest.
+pub fn create_token(client: &Client, wanted: CreateToken) -> Result<(), Failure> {
+    #[derive(Serialize)]
+    struct Created {
+        token: String,
+        #[serde(flatten)]
+        credential: Credential,
+    }
+    let token = new_token()
+        .ok_or_else(|| Failure::Refused(ApiError::new("the system gives no random numbers")))?;
+    let request = CreateCredential {
+        name: wanted.name,
+        kind: CredentialKind::Token,
+        sha256: sha256(token.as_bytes()),
+        role: Some(wanted.role),
+        volumes: Vec::new(),
+        networks: wanted.from_network,
+        lifetime_seconds: wanted.expires,
+        reason: wanted.reason,
+    };
+    let credential: Credential = client.change(Method::POST, "/v1/credentials", Some(&request))?;
+    output::complain(&format!(
+        "Created token {} for {}, role {}, valid until {}. It is shown only once.",
+        credential.id,
+        credential.name,
+        wanted.role,
+        timestamp::to_the_second(credential.expires_ms)
+    ));
+    output::print(&Created { token, credential }, |it| {
+        format!("{}\n", it.token)
+    })
+}
+
+/// `get credentials`.
+pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
+    let mut list: CredentialList = client.get("/v1/credentials")?;
+    let missing =
+        |name: &str| Failure::Refused(ApiError::new(format!("{name} has no credentials")));
+    select(&mut list.items, &wanted.names, |it| &it.name, missing)?;
+    output::print(&list, |list| {
+        if list.items.is_empty() {
+            return NOTHING_FOUND.to_owned();
+        }
+        let headers = [
+            "NAME", "ID", "KIND", "ROLE", "VOLUMES", "NETWORKS", "STATE", "EXPIRES",
+        ];
+        table::render(&headers, &list.items.iter().map(row).collect::<Vec<_>>())
+    })
+}
+
+/// `revoke`.
+pub fn revoke(client: &Client, wanted: &Revoke) -> Result<(), Failure> {
+    let (name, reason) = (segment(&wanted.name), segment(&wanted.reason));
+    let mut path = format!("/v1/credentials/{name}?reason={reason}");
+    if let Some(id) = &wanted.id {
+        path += &format!("&id={}", segment(id));
+    }
+    let revoked: CredentialList = client.change(Method::DELETE, &path, None::<&()>)?;
+    let line = |it: &Credential| format!("Revoked {} {} of {}\n", it.kind, it.id, it.name);
+    output::print(&revoked, |list| list.items.iter().map(line).collect())
+}
+
+/// `whoami`.
+pub fn whoami(client: &Client) -> Result<(), Failure> {
+    output::print(&client.get("/v1/whoami")?, |it: &Identity| {
+        let mut text = format!("Name:       {}\nRole:       {}\n", it.who, it.role);
+        if let Some(at_ms) = it.expires_ms {
+            text += &format!("Expires:    {}\n", timestamp::to_the_second(at_ms));
+        }
+        text += &format!("Cluster:    {}\n", it.cluster);
+        for fingerprint in &it.authority_fingerprints {
+            text += &format!("Authority:  {fingerprint}\n");
+        }
+        text
+    })
+}
+
+fn row(credential: &Credential) -> Vec<String> {
+    let listed = |all: &[String], none: &str| match all {
+        [] => none.to_owned(),
+        all => all.join(","),
+    };
+    vec![
+        credential.name.clone(),
+        credential.id.clone(),
+        credential.kind.to_string(),
+        credential
+            .role
+            .map_or_else(|| "-".to_owned(), |it| it.to_string()),
+        listed(&credential.volumes, "-"),
+        listed(&credential.networks, "any"),
+        format!("{:?}", credential.state),
+        timestamp::to_the_second(credential.expires_ms),
+    ]
+}
