@@ -8,6 +8,7 @@
 
 mod api;
 mod boot;
+mod certificates;
 mod cluster;
 mod config_check;
 mod control;
@@ -116,13 +117,16 @@ enum ConfigCommand {
     Reference,
     /// Create the configuration file and certificate for a new node
     NewNode(new_node::NewNode),
-    /// Renew a node's certificate for ten years, keeping its key
+    /// Renew a node's certificate by hand, keeping its key and its names
     #[command(
-        after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate. Then restart the node."
+        after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate."
     )]
     Renew {
         /// The node's configuration file
         file: PathBuf,
+        /// Renew this certificate of another node instead; that node's key is not needed
+        #[arg(long, value_name = "FILE")]
+        certificate: Option<PathBuf>,
     },
 }
 
@@ -155,8 +159,8 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
             command: ConfigCommand::Check { file },
         } => config_check::check(&file),
         Command::Config {
-            command: ConfigCommand::Renew { file },
-        } => renewal::renew(&file),
+            command: ConfigCommand::Renew { file, certificate },
+        } => renewal::renew(&file, certificate.as_deref()),
         Command::Config {
             command: ConfigCommand::Reference,
         } => say(&isthmus_config::document()),

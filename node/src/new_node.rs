@@ -121,6 +121,8 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
         authority: config.tls.authority,
         certificate: files.certificate,
         key: files.key,
+        names: Vec::new(),
+        lifetime_seconds: None,
     };
     config.node.clone_from(&wanted.name);
     config.data_dir = PathBuf::from(&wanted.name);

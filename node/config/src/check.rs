@@ -26,6 +26,16 @@ impl Config {
         self.check_members(&mut problems);
         self.check_own(&mut problems);
         self.check_bounds(&mut problems);
+        self.check_hosts(&mut problems);
+        if let Some(seconds) = self.tls.lifetime_seconds {
+            bounds(
+                "tls.lifetime_seconds",
+                seconds,
+                6,
+                315_360_000,
+                &mut problems,
+            );
+        }
         problems
     }
 

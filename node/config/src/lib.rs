@@ -5,6 +5,7 @@
 
 mod check;
 mod examine;
+mod hosts;
 mod reference;
 mod text;
 mod warnings;
@@ -136,6 +137,11 @@ pub struct Tls {
     pub certificate: PathBuf,
     /// Its private key.
     pub key: PathBuf,
+    /// Further host names and IP addresses by which clients reach this node. They are added to its certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+    /// How long a renewed certificate lasts, from 6 seconds to ten years. If omitted, one year; a ten-year certificate gets ten years again.
+    pub lifetime_seconds: Option<u64>,
 }
 
 /// Access to the admin API on loopback (`listen.api`).

@@ -121,8 +121,8 @@ fn words_for(kind: &str, types: &[Type]) -> String {
     }
     match kind {
         "String" => "string",
-        "Vec<String>" => "list of strings",
         "PathBuf" => "path",
+        "Vec<String>" => "list of strings",
         "bool" => "`true` or `false`",
         "u32" | "u64" => "whole number",
         "SocketAddr" => "`\"ADDRESS:PORT\"`",

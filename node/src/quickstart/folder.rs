@@ -167,6 +167,8 @@ impl Folder {
                 authority: files.authority,
                 certificate: files.certificate,
                 key: files.key,
+                names: Vec::new(),
+                lifetime_seconds: None,
             },
             link: Link::default(),
             timing: Timing::default(),

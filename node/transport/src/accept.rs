@@ -4,6 +4,7 @@ use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::introduction;
 use crate::peer::{Greeted, Peer};
 use crate::quic::{peer_certificates, spoken, why};
+use crate::removal;
 use crate::serving;
 use crate::session::{CODE_OTHER_CLUSTER, CODE_VIOLATION, Link};
 use crate::shared::Shared;
@@ -141,6 +142,9 @@ async fn greeted_quic(shared: &Shared, incoming: Incoming) -> Result<Found, Stri
 }
 
 async fn greeting_quic(shared: &Shared, connection: &Connection) -> Result<Found, String> {
+    if removal::refuse(shared, connection) {
+        return Ok(Found::Part);
+    }
     let protocol = spoken(connection);
     if protocol.as_deref() == Some(INTRODUCTION_PROTOCOL) {
         let heard = introduction::hear(shared, connection).await;
@@ -192,7 +196,7 @@ async fn greeting_quic(shared: &Shared, connection: &Connection) -> Result<Found
 }
 
 async fn greeted_tls(shared: &Shared, stream: TcpStream) -> Result<Found, String> {
-    let config = &shared.ports.tls_server;
+    let config = &shared.ports.handshakes().tls_server;
     let mut socket = TlsSocket::accept(stream, config, shared.idle_timeout)
         .await
         .map_err(|error| error.to_string())?;

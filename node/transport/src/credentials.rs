@@ -37,6 +37,30 @@ impl CertificateFiles {
     }
 }
 
+/// What a node's files held when they were read.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Contents {
+    /// Of the authority's file.
+    pub authority: Vec<u8>,
+    /// Of the certificate's.
+    pub certificate: Vec<u8>,
+    key: Vec<u8>,
+}
+
+impl Contents {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// The file, and why it can't be read.
+    pub fn read(files: &CertificateFiles) -> io::Result<Contents> {
+        Ok(Contents {
+            authority: read(&files.authority)?,
+            certificate: read(&files.certificate)?,
+            key: read(&files.key)?,
+        })
+    }
+}
+
 /// What a node shows and trusts, as loaded from its files.
 pub(crate) struct Credentials {
     pub(crate) chain: Vec<CertificateDer<'static>>,
@@ -47,16 +71,19 @@ pub(crate) struct Credentials {
 impl Credentials {
     /// Loads the files; each error names its file.
     pub(crate) fn load(files: &CertificateFiles) -> io::Result<Credentials> {
+        Credentials::parse(files, &Contents::read(files)?)
+    }
+
+    pub(crate) fn parse(files: &CertificateFiles, contents: &Contents) -> io::Result<Credentials> {
         let mut roots = RootCertStore::empty();
-        for certificate in certificates(&files.authority)? {
+        for certificate in certificates(&files.authority, &contents.authority)? {
             roots
                 .add(certificate)
                 .map_err(|error| invalid(&files.authority, &error))?;
         }
-        let chain = certificates(&files.certificate)?;
-        let text = read(&files.key)?;
-        let key =
-            PrivateKeyDer::from_pem_slice(&text).map_err(|error| invalid(&files.key, &error))?;
+        let chain = certificates(&files.certificate, &contents.certificate)?;
+        let key = PrivateKeyDer::from_pem_slice(&contents.key)
+            .map_err(|error| invalid(&files.key, &error))?;
         Ok(Credentials {
             chain,
             key,
@@ -70,8 +97,8 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
         .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
-fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let found: Vec<_> = CertificateDer::pem_slice_iter(&read(path)?)
+fn certificates(path: &Path, text: &[u8]) -> io::Result<Vec<CertificateDer<'static>>> {
+    let found: Vec<_> = CertificateDer::pem_slice_iter(text)
         .collect::<Result<_, _>>()
         .map_err(|error| invalid(path, &error))?;
     if found.is_empty() {

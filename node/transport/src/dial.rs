@@ -101,7 +101,7 @@ pub(crate) async fn tunnel(shared: &Shared, peer: &Peer) -> io::Result<Tunnel> {
         for address in addresses {
             let opened = async {
                 let (local, address) = way(shared, &address).await?;
-                let config = &shared.ports.tls_tunnel;
+                let config = &shared.ports.handshakes().tls_tunnel;
                 connect_tls(shared, peer, (local.ip(), address), config, &greeting).await
             };
             match timeout(ATTEMPT_TIMEOUT, opened).await {
@@ -186,7 +186,8 @@ async fn greet_quic(
     address: SocketAddr,
     hello: Hello,
 ) -> Result<(Connection, Option<u64>), Failure> {
-    let connection = connect_quic(shared, peer, address, &shared.ports.quic_client).await?;
+    let config = &shared.ports.handshakes().quic_client;
+    let connection = connect_quic(shared, peer, address, config).await?;
     if spoken(&connection).as_deref() == Some(LINEAGE_PROTOCOL) {
         peer.met(generation::ask(&connection, &shared.lineage).await?);
         return Err("it belongs to another generation of the cluster".into());
@@ -225,7 +226,7 @@ async fn greet_tls(
     address: SocketAddr,
     hello: Hello,
 ) -> Result<TlsSocket, Failure> {
-    let config = &shared.ports.tls_client;
+    let config = &shared.ports.handshakes().tls_client;
     let mut socket = connect_tls(shared, peer, (from, address), config, &hello.encode()).await?;
     socket.fill(WELCOME_BYTES).await?;
     let mut welcome = [0; WELCOME_BYTES];

@@ -3,6 +3,7 @@
 use crate::tunnel::Tunnel;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -37,6 +38,10 @@ pub trait Handler: Send + Sync + 'static {
     /// This node runs twice, and this process is the second: the peer has a session with another one, which has just answered. Said again
     /// at each try, but never while this process has a session with any peer.
     fn runs_twice(&self, _told_by: NodeId) {}
+    /// A node that was removed from the cluster has connected, and was refused. Said again at each try.
+    fn refused_removed(&self, _node: NodeId, _from: SocketAddr) {}
+    /// The peer refuses this node, because it was removed from the cluster. Said again at each try.
+    fn was_removed(&self, _told_by: NodeId) {}
     /// Answers a call with at most [`crate::CALL_BYTES_MAX`] bytes; a longer answer is not sent, and the call fails.
     /// `service` and `request` are the peer's word. The answer's future is dropped when the session ends before it is done.
     fn call(&self, peer: NodeId, service: u8, request: Bytes) -> Answer;

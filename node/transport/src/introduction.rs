@@ -19,6 +19,7 @@
 use crate::dial::{self, ATTEMPT_TIMEOUT};
 use crate::peer::Peer;
 use crate::quic::peer_certificates;
+use crate::removal;
 use crate::shared::Shared;
 use crate::trust::is_node;
 use crate::twins::{self, Verdict};
@@ -65,8 +66,21 @@ pub(crate) async fn repeat(shared: Arc<Shared>, peer: Arc<Peer>) {
 
 async fn introduce(shared: &Shared, peer: &Peer, address: &str, own: &str) -> Result<(), Failure> {
     let (_, address) = dial::way(shared, address).await?;
-    let connection = dial::connect_quic(shared, peer, address, &shared.ports.quic_introduction);
-    let connection = connection.await?;
+    let config = &shared.ports.handshakes().quic_introduction;
+    let connection = dial::connect_quic(shared, peer, address, config).await?;
+    let said = say(shared, peer, &connection, own).await;
+    if removal::was_refused(&connection) {
+        peer.gate.handler.was_removed(peer.node);
+    }
+    said
+}
+
+async fn say(
+    shared: &Shared,
+    peer: &Peer,
+    connection: &Connection,
+    own: &str,
+) -> Result<(), Failure> {
     let (mut send, mut receive) = connection.open_bi().await?;
     let mut bytes = shared.me.0.to_le_bytes().to_vec();
     bytes.extend(u16::try_from(own.len())?.to_le_bytes());
@@ -75,7 +89,7 @@ async fn introduce(shared: &Shared, peer: &Peer, address: &str, own: &str) -> Re
     if receive.read_u8().await? == WHICH_PROCESS {
         send.write_all(&shared.process.to_le_bytes()).await?;
         if receive.read_to_end(RUNS_TWICE.len()).await? == RUNS_TWICE {
-            twins::told(shared, peer, &connection).await;
+            twins::told(shared, peer, connection).await;
         }
     }
     connection.close(VarInt::from_u32(0), b"introduced");

@@ -20,10 +20,12 @@ const STRANGER_SILENT_MAX: Duration = Duration::from_secs(5);
 /// All nodes that are known.
 pub(crate) struct Known {
     me: NodeId,
-    handler: Arc<dyn Handler>,
+    pub(crate) handler: Arc<dyn Handler>,
     peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
     /// Who belongs to the cluster; all, as long as nobody has said it.
     members: RwLock<Option<BTreeSet<NodeId>>>,
+    /// Never among the peers.
+    removed: RwLock<BTreeSet<NodeId>>,
     /// Each of them once: for who keeps a session with it.
     found: UnboundedSender<Arc<Peer>>,
 }
@@ -40,6 +42,7 @@ impl Known {
             handler,
             peers: RwLock::default(),
             members: RwLock::default(),
+            removed: RwLock::default(),
             found,
         };
         (known, told)
@@ -50,7 +53,7 @@ impl Known {
         let mut peers = self.peers.write();
         let is_full = peers.len() >= PEERS_MAX;
         match peers.entry(node) {
-            _ if node == self.me => false,
+            _ if node == self.me || self.removed.read().contains(&node) => false,
             Entry::Occupied(known) => {
                 known.get().learn(address);
                 false
@@ -69,6 +72,19 @@ impl Known {
     /// Only these belong to the cluster.
     pub(crate) fn set_members(&self, members: BTreeSet<NodeId>) {
         *self.members.write() = Some(members);
+    }
+
+    /// These are no peers, and can't become any.
+    pub(crate) fn set_removed(&self, removed: &BTreeSet<NodeId>) {
+        self.removed.write().clone_from(removed);
+        for peer in removed.iter().filter_map(|node| self.get(*node)) {
+            peer.expel();
+            self.peers.write().remove(&peer.node);
+        }
+    }
+
+    pub(crate) fn removed(&self) -> BTreeSet<NodeId> {
+        self.removed.read().clone()
     }
 
     /// Forgets who does not belong to the cluster and is not there: another machine may have its address by now. Nobody while no member is

@@ -17,12 +17,12 @@
 //!
 //! Reading order: [`handler`] and `config` (what a user sees), [`transport`] (start, send, call, stop), and then from the bottom up:
 //! 1. What is said: [`wire`] (the bytes), `generation`, [`forwarding`] (what is said first in a tunnel).
-//! 2. Who says it: `credentials`, `validity`, `trust`, [`certificates`] (the authority).
+//! 2. Who says it: `credentials`, `validity`, `trust`, `x509`, `identity`, `signer`, [`certificates`] (the authority).
 //! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
 //! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
 //! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` (lanes over TLS), `calls`, `serving` (until its end).
-//! 6. How a session comes up: `twins` (a node that runs twice), `dial`, `introduction` (which nodes there are, and where), `accept`.
+//! 6. How a session comes up: `twins` (a node that runs twice), `removal`, `dial`, `introduction` (which nodes there are, and where), `accept`.
 
 mod accept;
 mod budget;
@@ -35,6 +35,7 @@ pub mod forwarding;
 mod gate;
 mod generation;
 pub mod handler;
+mod identity;
 mod introduction;
 mod known;
 mod lanes;
@@ -45,11 +46,13 @@ mod peer;
 mod quic;
 mod receiving;
 mod refusals;
+mod removal;
 mod retransmits;
 mod sending;
 mod serving;
 mod session;
 mod shared;
+mod signer;
 mod tls;
 pub mod transport;
 mod trust;
@@ -59,13 +62,17 @@ mod twins;
 mod validity;
 pub mod visitors;
 pub mod wire;
+mod x509;
 
-pub use certificates::{Authority, CertificateFiles};
+pub use certificates::{Authority, CertificateFiles, NODE_LIFETIME};
+pub use credentials::Contents;
 pub use generation::LINEAGE_MAX;
 pub use handler::{Answer, CallError, Handler, Lane, PeerStats, SendError, SessionId};
+pub use identity::Identity;
 pub use obstacle::Obstacle;
 pub use transport::{Bulk, Config, Transport};
 pub use trust::check_identity;
 pub use tunnel::Tunnel;
 pub use validity::Validity;
 pub use wire::{CALL_BYTES_MAX, FRAME_BYTES_MAX};
+pub use x509::Certificate;

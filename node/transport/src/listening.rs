@@ -2,15 +2,18 @@
 
 use crate::config::Config;
 use crate::generation::{self, LINEAGE_PROTOCOL};
+use crate::identity::Identity;
 use crate::quic;
 use crate::trust;
 use crate::tunnel::TUNNEL_PROTOCOL;
-use crate::validity::Validity;
+use crate::validity::{Clock, Validity};
 use crate::wire::INTRODUCTION_PROTOCOL;
+use parking_lot::Mutex;
 use quinn::Endpoint;
 use std::io;
 use std::net::{SocketAddr, TcpListener as Listener, UdpSocket};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::net::TcpListener;
 
 /// Tries to find a number that is free for both, where the kernel chooses.
@@ -19,10 +22,19 @@ const TRIES_MAX: usize = 32;
 /// Through these a node both dials and is dialed.
 pub(crate) struct Ports {
     pub(crate) endpoint: Endpoint,
+    pub(crate) listener: TcpListener,
+    /// A time that has passed, whatever the clock says.
+    pub(crate) agreed_seconds: Arc<AtomicU64>,
+    config: Config,
+    handshakes: Mutex<Arc<Handshakes>>,
+}
+
+/// How new connections are made. Those that are open never look at it again.
+pub(crate) struct Handshakes {
+    quic_server: quinn::ServerConfig,
     pub(crate) quic_client: quinn::ClientConfig,
     /// For introductions.
     pub(crate) quic_introduction: quinn::ClientConfig,
-    pub(crate) listener: TcpListener,
     pub(crate) tls_server: Arc<rustls::ServerConfig>,
     pub(crate) tls_client: Arc<rustls::ClientConfig>,
     /// For tunnels.
@@ -34,17 +46,55 @@ pub(crate) struct Ports {
 impl Ports {
     /// Listens. To be called inside of the runtime that will serve it.
     pub(crate) fn open(config: &Config) -> io::Result<Ports> {
+        let trust = trust::identity(&config.certificates, config.cluster, config.me)?;
+        let agreed_seconds = Arc::default();
+        let handshakes = Handshakes::new(config, trust, &agreed_seconds)?;
+        let (socket, listener) = bind(config.listen)?;
+        listener.set_nonblocking(true)?;
+        Ok(Ports {
+            endpoint: quic::endpoint(socket, handshakes.quic_server.clone())?,
+            listener: TcpListener::from_std(listener)?,
+            agreed_seconds,
+            config: config.clone(),
+            handshakes: Mutex::new(Arc::new(handshakes)),
+        })
+    }
+
+    pub(crate) fn handshakes(&self) -> Arc<Handshakes> {
+        Arc::clone(&self.handshakes.lock())
+    }
+
+    /// Makes new connections with this identity.
+    pub(crate) fn adopt(&self, identity: &Identity) -> io::Result<()> {
+        let trust = trust::configurations(&identity.credentials)?;
+        let new = Handshakes::new(&self.config, trust, &self.agreed_seconds)?;
+        self.endpoint
+            .set_server_config(Some(new.quic_server.clone()));
+        *self.handshakes.lock() = Arc::new(new);
+        Ok(())
+    }
+}
+
+impl Handshakes {
+    fn new(
+        config: &Config,
+        trust: trust::Configurations,
+        agreed_seconds: &Arc<AtomicU64>,
+    ) -> io::Result<Handshakes> {
         let trust::Configurations {
             mut server,
             mut client,
             validity,
-        } = trust::identity(&config.certificates, config.cluster, config.me)?;
+        } = trust;
+        server.time_provider = Arc::new(Clock {
+            own: validity,
+            agreed_seconds: Arc::clone(agreed_seconds),
+        });
+        client.time_provider = Arc::clone(&server.time_provider);
         let protocol = generation::protocol(&config.lineage);
         let greetings = vec![protocol, LINEAGE_PROTOCOL.to_vec()];
         server.alpn_protocols.clone_from(&greetings);
         client.alpn_protocols = greetings;
-        let (socket, listener) = bind(config.listen)?;
-        listener.set_nonblocking(true)?;
         // Introductions are made over QUIC only.
         let mut quic_server = server.clone();
         quic_server
@@ -58,18 +108,22 @@ impl Ports {
             config.idle_timeout,
             config.keep_alive,
         )?;
-        let (endpoint, quic_client) = quic::endpoint(config, socket, &quic_server, &client)?;
+        let (quic_server, quic_client) = quic::configurations(
+            &quic_server,
+            &client,
+            config.idle_timeout,
+            config.keep_alive,
+        )?;
         // Tunnels are over TLS only. Who dials one offers the common protocol as well, which is all that an older node knows; a newer one takes the
         // first that it has.
         let tunnel = generation::of_generation(TUNNEL_PROTOCOL, &config.lineage);
         server.alpn_protocols.insert(0, tunnel.clone());
         let mut tunneling = client.clone();
         tunneling.alpn_protocols.insert(0, tunnel);
-        Ok(Ports {
-            endpoint,
+        Ok(Handshakes {
+            quic_server,
             quic_client,
             quic_introduction,
-            listener: TcpListener::from_std(listener)?,
             tls_server: Arc::new(server),
             tls_client: Arc::new(client),
             tls_tunnel: Arc::new(tunneling),

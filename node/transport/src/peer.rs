@@ -105,8 +105,17 @@ impl Peer {
     pub(crate) fn forget(&self, silent_for: Duration) -> bool {
         let gate = self.gate.hold();
         let is_gone = gate.is_none() && self.heard.lock().elapsed() > silent_for;
-        self.forgotten.store(is_gone, Ordering::Relaxed);
+        self.forgotten.fetch_or(is_gone, Ordering::Relaxed);
         is_gone
+    }
+
+    /// Forgets the peer now, and ends its session and tunnels.
+    pub(crate) fn expel(&self) {
+        let _gate = self.gate.hold();
+        self.forgotten.store(true, Ordering::Relaxed);
+        if let Some(session) = self.session() {
+            session.close("the node was removed from the cluster");
+        }
     }
 
     /// Whether nobody needs to look for it any more.

@@ -1,6 +1,5 @@
 //! How QUIC is set up: flow control and timing for a storage link.
 
-use crate::config::Config;
 use quinn::congestion::CubicConfig;
 use quinn::crypto::rustls::{HandshakeData, QuicClientConfig, QuicServerConfig};
 use quinn::{
@@ -38,20 +37,13 @@ const INCOMING_MAX: usize = 64;
 const INCOMING_BYTES_MAX: u64 = 1 << 20;
 
 /// Makes the endpoint, through which this node both dials and is dialed.
-pub(crate) fn endpoint(
-    config: &Config,
-    socket: UdpSocket,
-    server: &rustls::ServerConfig,
-    client: &rustls::ClientConfig,
-) -> io::Result<(Endpoint, ClientConfig)> {
-    let (server, client) = configurations(server, client, config.idle_timeout, config.keep_alive)?;
+pub(crate) fn endpoint(socket: UdpSocket, server: ServerConfig) -> io::Result<Endpoint> {
     widen(&socket);
     let mut received = EndpointConfig::default();
     received
         .max_udp_payload_size(PACKET_BYTES_MAX)
         .map_err(io::Error::other)?;
-    let endpoint = Endpoint::new(received, Some(server), socket, Arc::new(TokioRuntime))?;
-    Ok((endpoint, client))
+    Endpoint::new(received, Some(server), socket, Arc::new(TokioRuntime))
 }
 
 /// Larger buffers are a help, not a need: what the kernel does not give is made up for by retransmission.

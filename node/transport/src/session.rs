@@ -26,6 +26,8 @@ pub(crate) const CODE_DONE: u32 = 0;
 pub(crate) const CODE_VIOLATION: u32 = 1;
 /// The nodes belong to two clusters that have one number. (2 is a call's that is too long.)
 pub(crate) const CODE_OTHER_CLUSTER: u32 = 3;
+/// The node at the other end was removed from the cluster.
+pub(crate) const CODE_REMOVED: u32 = 4;
 
 /// A connection of a session.
 pub(crate) enum Link {

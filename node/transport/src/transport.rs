@@ -4,6 +4,7 @@ use crate::accept;
 use crate::calls;
 use crate::dial::{self, dial_forever};
 use crate::handler::{CallError, Handler, PeerStats, SendError, SessionId};
+use crate::identity::Identity;
 use crate::introduction;
 use crate::obstacle::Obstacle;
 use crate::peer::Peer;
@@ -20,6 +21,7 @@ use quinn::VarInt;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -224,10 +226,31 @@ impl Transport {
         self.shared.known.get(peer)?.obstacle.now()
     }
 
-    /// When the certificate is valid that this node was started with.
+    /// When the certificate is valid that this node shows.
     #[must_use]
     pub fn validity(&self) -> Validity {
-        self.shared.ports.validity
+        self.shared.ports.handshakes().validity
+    }
+
+    /// Shows and trusts this from now on. Sessions and tunnels that are open stay.
+    ///
+    /// # Errors
+    /// TLS can't be set up with it; the identity before it then stays.
+    pub fn adopt(&self, identity: &Identity) -> io::Result<()> {
+        self.shared.ports.adopt(identity)
+    }
+
+    /// Refuses certificates that had expired so many seconds after 1970, whatever the clock says.
+    pub fn set_agreed_time(&self, seconds: u64) {
+        self.shared
+            .ports
+            .agreed_seconds
+            .store(seconds, Ordering::Relaxed);
+    }
+
+    /// Ends the sessions and tunnels of these nodes, and refuses their certificates. Must not be called from a callback.
+    pub fn set_removed(&self, removed: &BTreeSet<NodeId>) {
+        self.shared.known.set_removed(removed);
     }
 
     /// The address with which this node introduces itself.

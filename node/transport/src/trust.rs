@@ -35,7 +35,16 @@ pub(crate) fn identity(
     cluster: u64,
     node: NodeId,
 ) -> io::Result<Configurations> {
-    let credentials = Credentials::load(files)?;
+    checked(files, &Credentials::load(files)?, cluster, node)
+}
+
+/// The same, by what was read from them.
+pub(crate) fn checked(
+    files: &CertificateFiles,
+    credentials: &Credentials,
+    cluster: u64,
+    node: NodeId,
+) -> io::Result<Configurations> {
     let subject = node_name(cluster, node);
     let wrong = |path: &Path, why: String| {
         let text = format!("{}: {why}", path.display());
@@ -45,14 +54,14 @@ pub(crate) fn identity(
         let why = format!("is not the certificate of {subject}");
         return Err(wrong(&files.certificate, why));
     }
-    if !is_issued(&credentials, &subject)? {
+    if !is_issued(credentials, &subject)? {
         let why = format!(
             "was not issued by the authority of {}",
             files.authority.display()
         );
         return Err(wrong(&files.certificate, why));
     }
-    configurations(&credentials).map_err(|error| {
+    configurations(credentials).map_err(|error| {
         let why = format!("does not match {}: {error}", files.certificate.display());
         wrong(&files.key, why)
     })
@@ -100,7 +109,12 @@ pub(crate) fn configurations_with(
     .build()
     .map_err(io::Error::other)?;
     let validity = Validity::of(credentials)?;
-    let clock = || Arc::new(Clock(validity));
+    let clock = || {
+        Arc::new(Clock {
+            own: validity,
+            agreed_seconds: Arc::default(),
+        })
+    };
     let mut server = ServerConfig::builder_with_details(Arc::clone(&provider), clock())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?

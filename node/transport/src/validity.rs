@@ -5,9 +5,11 @@ use rustls::CertificateError::{ExpiredContext, NotValidYetContext};
 use rustls::Error::InvalidCertificate;
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::time_provider::TimeProvider;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 /// 1975-01-01, when the certificates of the first release begin.
@@ -37,11 +39,7 @@ impl Validity {
     pub(crate) fn of(credentials: &Credentials) -> io::Result<Validity> {
         let chain = &credentials.chain;
         let (own, between) = chain.split_first().ok_or(io::ErrorKind::InvalidData)?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&credentials.roots), provider)
-                .build()
-                .map_err(io::Error::other)?;
+        let verifier = verifier(credentials)?;
         let verify = |seconds| verifier.verify_client_cert(own, between, time(seconds));
         let (mut begin_seconds, mut end_seconds) = (0, NEVER_SECONDS);
         // Each certificate may narrow it once.
@@ -62,16 +60,38 @@ impl Validity {
     }
 }
 
-/// The wall clock, but never before the node's own certificate begins: a machine without a battery boots in 1970. A later time lets in
-/// nothing that has expired.
+/// Judges a node's own certificate as a peer would at that time.
+pub(crate) fn verify_at(credentials: &Credentials, seconds: u64) -> io::Result<()> {
+    let (own, between) = credentials
+        .chain
+        .split_first()
+        .ok_or(io::ErrorKind::InvalidData)?;
+    let at = time(seconds.max(RELEASED_BEGIN_SECONDS));
+    let verified = verifier(credentials)?.verify_client_cert(own, between, at);
+    verified.map(drop).map_err(io::Error::other)
+}
+
+fn verifier(credentials: &Credentials) -> io::Result<Arc<dyn ClientCertVerifier>> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    WebPkiClientVerifier::builder_with_provider(Arc::clone(&credentials.roots), provider)
+        .build()
+        .map_err(io::Error::other)
+}
+
+/// The wall clock, but never before the node's own certificate begins, nor before the time that the cluster agreed on: a machine without a
+/// battery boots in 1970. A later time lets in nothing that has expired.
 #[derive(Debug)]
-pub(crate) struct Clock(pub(crate) Validity);
+pub(crate) struct Clock {
+    pub(crate) own: Validity,
+    pub(crate) agreed_seconds: Arc<AtomicU64>,
+}
 
 impl TimeProvider for Clock {
     fn current_time(&self) -> Option<UnixTime> {
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let earliest = self.0.begin_seconds.max(RELEASED_BEGIN_SECONDS);
-        Some(time(wall.as_secs().max(earliest)))
+        let earliest = self.own.begin_seconds.max(RELEASED_BEGIN_SECONDS);
+        let agreed = self.agreed_seconds.load(Ordering::Relaxed);
+        Some(time(wall.as_secs().max(earliest).max(agreed)))
     }
 }
 

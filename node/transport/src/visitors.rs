@@ -4,6 +4,7 @@
 //! is the catalog's to say, by its [`fingerprint`]. So a refusal can give its reason, and revocation needs no lists.
 
 use crate::credentials::{CertificateFiles, Credentials};
+use crate::identity::Identity;
 use parking_lot::Mutex;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -23,15 +24,16 @@ impl VisitorTls {
     /// # Errors
     /// The file, and what is wrong with it.
     pub fn load(files: &CertificateFiles) -> io::Result<VisitorTls> {
-        Ok(VisitorTls(Arc::new(Mutex::new(configuration(files)?))))
+        let server = configuration(&Credentials::load(files)?)?;
+        Ok(VisitorTls(Arc::new(Mutex::new(server))))
     }
 
     /// Shows another certificate to new connections.
     ///
     /// # Errors
-    /// As [`VisitorTls::load`]; the old certificate then stays.
-    pub fn reload(&self, files: &CertificateFiles) -> io::Result<()> {
-        *self.0.lock() = configuration(files)?;
+    /// TLS can't be set up with it; the old certificate then stays.
+    pub fn adopt(&self, identity: &Identity) -> io::Result<()> {
+        *self.0.lock() = configuration(&identity.credentials)?;
         Ok(())
     }
 
@@ -49,15 +51,14 @@ pub fn fingerprint(bytes: &[u8]) -> [u8; 32] {
     std::array::from_fn(|index| digest.as_ref()[index])
 }
 
-fn configuration(files: &CertificateFiles) -> io::Result<Arc<ServerConfig>> {
-    let credentials = Credentials::load(files)?;
+fn configuration(credentials: &Credentials) -> io::Result<Arc<ServerConfig>> {
     let provider = rustls::crypto::ring::default_provider();
     let verifier = HoldsItsKey(provider.signature_verification_algorithms);
     let mut server = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .map_err(io::Error::other)?
         .with_client_cert_verifier(Arc::new(verifier))
-        .with_single_cert(credentials.chain, credentials.key)
+        .with_single_cert(credentials.chain.clone(), credentials.key.clone_key())
         .map_err(io::Error::other)?;
     server.send_tls13_tickets = 0;
     server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});

@@ -93,6 +93,8 @@ impl Target for Configs {
             tls: Tls {
                 authority: PathBuf::from("ca.pem"),
                 certificate: PathBuf::from("own.pem"),
+                names: Vec::new(),
+                lifetime_seconds: None,
                 key: PathBuf::from("own-key.pem"),
             },
             link: Link {

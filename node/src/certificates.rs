@@ -1,0 +1,4 @@
+//! A node's certificates.
+
+pub mod files;
+pub mod term;
