@@ -49,6 +49,11 @@ pub fn run(wanted: &Login, name: Option<&str>) -> Result<(), Failure> {
         contexts.current = Some(name.to_owned());
         Ok(())
     })?;
+    if std::env::var_os("ISTHMUS_API").is_some() {
+        output::complain(
+            "warning: ISTHMUS_API overrides the current context: unset it, or use --context",
+        );
+    }
     output::print(
         &identity,
         |Identity {

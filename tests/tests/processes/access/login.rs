@@ -2,6 +2,7 @@
 
 use super::*;
 use isthmus_api::Identity;
+use isthmus_api::authority::anchors;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -175,7 +176,7 @@ fn at_a_terminal(cluster: &Cluster, dialogue: [(&str, &str); 2]) -> String {
 }
 
 #[test]
-fn a_context_works_without_its_login_site_and_without_a_majority() {
+fn a_context_outlives_its_login_site_its_authority_and_the_majority() {
     let (mut cluster, _) = with_token();
     let line = "domain-ctl login $A1 --authority tls/ca.pem --token-file token";
     run(&cluster, line, 0, &url(&cluster, Node::B1, ""));
@@ -187,8 +188,29 @@ fn a_context_works_without_its_login_site_and_without_a_majority() {
         "",
     );
     in_the_trail(&cluster, "oncall from", "site-a");
+
+    let new = cluster.folder().join("new");
+    Authority::create(&new, CLUSTER_ID).unwrap();
+    issue(&cluster, &new, Node::B1);
+    run(
+        &cluster,
+        "cat new/ca.pem >> tls/ca.pem && domain-ctl whoami",
+        0,
+        "oncall",
+    );
+    // To offer a certificate is not to be certified by it.
+    let offered = anchors(&fs::read_to_string(new.join("ca.pem")).unwrap()).remove(0);
+    let line = format!(
+        "domain-ctl login $B1 --fingerprint {} < token",
+        offered.fingerprint
+    );
+    run(&cluster, &line, 1, "invalid peer certificate");
+
     cluster.kill_at_once(&[Node::B1, Node::W1]);
+    run(&cluster, "cp new/* tls", 0, "");
     cluster.start_node(Node::B1);
     cluster.until_done(&["whoami"], SOON);
     run(&cluster, "domain-ctl get volumes", 0, "demo");
+    let saved = fs::read_to_string(cluster.folder().join(CONTEXTS)).unwrap();
+    assert_eq!(anchors(&saved), [offered]);
 }

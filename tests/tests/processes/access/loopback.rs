@@ -1,6 +1,8 @@
 //! Local users and web pages.
 
 use super::*;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 
 #[test]
@@ -25,6 +27,12 @@ fn loopback_is_for_the_listed_users_and_for_no_foreign_page() {
     }
     in_the_trail(&cluster, "local user nobody", "local_users");
     in_the_trail(&cluster, "local user root (claims ", "volume demo");
+
+    let mut stranger = TcpStream::connect(cluster.addresses(Node::A1).api()).unwrap();
+    let head = format!("GET / HTTP/1.1\r\nx: {}\r\n\r\n", "x".repeat(380_000));
+    let sent = stranger.write_all(head.as_bytes());
+    let answered = sent.and_then(|()| stranger.read_exact(&mut [0]));
+    answered.expect_err("so much is not read before it is known who sends it");
 
     for (header, status) in [
         (format!("origin: {own}").as_str(), 200),

@@ -91,6 +91,14 @@ fn wrong_expired_revoked_and_copied_credentials_are_refused_and_in_the_trail() {
     let recover = url(&cluster, Node::B1, "/v1/kvdb/recover");
     let long = ["-H", JSON, "-H", "content-length: 30000000", "-d", "{"];
     assert_eq!(curl(&cluster, &recover, &long).0, 401);
+    let body = format!("{}{{\"dry_run\": true}}", " ".repeat(1 << 19));
+    fs::write(cluster.folder().join("body"), body).unwrap();
+    let said = curl(
+        &cluster,
+        &recover,
+        &[bearer, &kept, "-H", JSON, "-d", "@body"],
+    );
+    assert!(said.1.contains("nothing to recover"), "{said:?}");
     let connect = |_| TcpStream::connect(address(&cluster, Node::B1)).unwrap();
     let mut silent: Vec<_> = (0..200).map(connect).collect();
     http::text(cluster.addresses(Node::B1).api(), "/v1/node").unwrap();
