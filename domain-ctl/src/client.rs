@@ -89,8 +89,10 @@ impl Client {
             .cluster
             .read(path)
             .map_err(|error| failure(path, &error))?;
-        self.keep_up(false);
-        if !is_confirmed(&value) && !self.warned.replace(true) {
+        // After an unconfirmed answer, the node that a context would learn from may be behind, or dead.
+        if is_confirmed(&value) {
+            self.keep_up(false);
+        } else if !self.warned.replace(true) {
             output::complain(
                 "warning: no node reaches a majority of kvdb's voters; this is one node's last \
                  known state and may be stale: see domain-ctl status",

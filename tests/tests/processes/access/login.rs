@@ -211,6 +211,7 @@ fn a_context_outlives_its_login_site_its_authority_and_the_majority() {
     cluster.start_node(Node::B1);
     cluster.until_done(&["whoami"], SOON);
     run(&cluster, "domain-ctl get volumes", 0, "demo");
+    run(&cluster, "domain-ctl whoami", 0, "oncall");
     let saved = fs::read_to_string(cluster.folder().join(CONTEXTS)).unwrap();
     assert_eq!(anchors(&saved), [offered]);
 }
