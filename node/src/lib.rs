@@ -2,7 +2,7 @@
 //!
 //! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`switchboard`], [`own_state`], [`cluster`],
 //! [`isthmusd_data_path`] (a crate of its own), [`api`], [`control`] (what a leader does by itself), [`reports`],
-//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`new_node`], [`renewal`].
+//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`setup`], [`new_node`], [`renewal`].
 
 #![allow(rustdoc::private_intra_doc_links)]
 
@@ -33,6 +33,7 @@ mod reports;
 mod rollback;
 mod run;
 mod series;
+mod setup;
 mod standard_output;
 mod store;
 mod switchboard;
@@ -42,6 +43,7 @@ mod visitors;
 use anyhow::Context as _;
 use clap::{CommandFactory, Parser, Subcommand};
 use logging::LogFormat;
+use setup::layout::or_installed;
 use standard_output::say;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -65,9 +67,9 @@ enum Command {
         after_help = "Examples:\n  isthmusd run --config /etc/isthmus/a1.toml\n  isthmusd run --config /etc/isthmus/a1.toml --form-without w1\nSIGTERM and SIGINT stop it cleanly. To validate the file first, run isthmusd config check."
     )]
     Run {
-        /// The node's configuration file
+        /// The node's configuration file [default: /etc/isthmus/isthmusd.toml]
         #[arg(long, value_name = "FILE")]
-        config: PathBuf,
+        config: Option<PathBuf>,
         /// Form a new cluster without waiting for this node; may be repeated. Ignored if a cluster already exists
         #[arg(long, value_name = "NODE")]
         form_without: Vec<String>,
@@ -77,7 +79,7 @@ enum Command {
     /// List the Prometheus metrics (same as docs/metrics.md)
     #[command(after_help = "Example:\n  isthmusd metrics | grep resync")]
     Metrics,
-    /// Check and create configuration files, and renew certificates
+    /// Set up clusters and nodes, check configuration files, and renew certificates
     Config {
         #[command(subcommand)]
         command: ConfigCommand,
@@ -106,17 +108,21 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
+    /// Create a bundle of configuration and certificates for each node of a new cluster
+    NewCluster(Box<setup::new_cluster::NewCluster>),
+    /// Install a node's bundle on this machine
+    Install(setup::install::Install),
     /// Report every problem in a configuration file, one per line; fail if there are errors
     #[command(after_help = "Example:\n  isthmusd config check /etc/isthmus/a1.toml")]
     Check {
-        /// The file
-        file: PathBuf,
+        /// The file [default: /etc/isthmus/isthmusd.toml]
+        file: Option<PathBuf>,
     },
     /// List all keys with type, default and meaning (same as docs/configuration.md)
     #[command(after_help = "Example:\n  isthmusd config reference | less")]
     Reference,
     /// Create the configuration file and certificate for a new node
-    NewNode(new_node::NewNode),
+    NewNode(Box<new_node::NewNode>),
     /// Renew a node's certificate by hand, keeping its key and its names
     #[command(
         after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate."
@@ -148,7 +154,7 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
             config,
             form_without,
         } => {
-            let config = isthmus_config::Config::load(&config)?;
+            let config = isthmus_config::Config::load(&or_installed(config)?)?;
             logging::start(arguments.log_format)?;
             config_check::warn(&config);
             isthmus_disk::modes::make_new_files_private();
@@ -157,7 +163,13 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
         Command::Quickstart(options) => quickstart::run(&options, arguments.log_format),
         Command::Config {
             command: ConfigCommand::Check { file },
-        } => config_check::check(&file),
+        } => config_check::check(&or_installed(file)?),
+        Command::Config {
+            command: ConfigCommand::NewCluster(wanted),
+        } => setup::new_cluster::write(&wanted),
+        Command::Config {
+            command: ConfigCommand::Install(wanted),
+        } => setup::install::install(&wanted),
         Command::Config {
             command: ConfigCommand::Renew { file, certificate },
         } => renewal::renew(&file, certificate.as_deref()),

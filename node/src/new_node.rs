@@ -2,6 +2,9 @@
 //!
 //! Nothing else has to be written anywhere: the new node introduces itself to the others, and adds itself to kvdb.
 
+use crate::setup::ports::{self, FirstPorts};
+use crate::setup::signer::Signer;
+use crate::setup::{layout, node_flag, output};
 use crate::standard_output::say;
 use anyhow::Context;
 use clap::Args;
@@ -13,18 +16,15 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// Where clients reach a data node that does not say otherwise.
-const NBD_PORT: u16 = 10809;
-
 /// What the node is to be.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example:\n  isthmusd config new-node --like a1.toml --name a2 --id 4 --domain site-a --peer 10.1.0.12:9540\nCopy the listed files to the new machine, then run: isthmusd run --config a2.toml\nThe node joins automatically. The other nodes need no change or restart."
+    after_help = "Examples:\n  isthmusd config new-node --name a2 --id 4 --domain site-a --peer 10.0.1.11\n  isthmusd config new-node --like a1.toml --name a2 --id 4 --domain site-a --peer 10.1.0.12:9540\nFrom an installed node's file, or with --output, it writes a bundle for isthmusd config install. Otherwise it writes separate files next to the existing node's.\nThe node joins automatically. The other nodes need no change or restart."
 )]
 pub struct NewNode {
-    /// An existing node's configuration file; the new file is written next to it
+    /// An existing node's configuration file [default: /etc/isthmus/isthmusd.toml]
     #[arg(long, value_name = "FILE")]
-    like: PathBuf,
+    like: Option<PathBuf>,
     /// The node's name
     #[arg(long)]
     name: String,
@@ -34,13 +34,13 @@ pub struct NewNode {
     /// The cluster domain it belongs to
     #[arg(long)]
     domain: String,
-    /// Where the other nodes reach it
-    #[arg(long, value_name = "ADDRESS:PORT")]
+    /// Where the other nodes reach it; the port defaults to 9540
+    #[arg(long, value_name = "ADDRESS[:PORT]", value_parser = node_flag::address)]
     peer: SocketAddr,
-    /// Where its admin API listens: a loopback address
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:9440")]
-    api: SocketAddr,
-    /// Its NBD address; defaults to port 10809 on the peer address, or none on a witness
+    /// Where its admin API listens: a loopback address [default: 127.0.0.1:9440]
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    api: Option<SocketAddr>,
+    /// Its plain NBD address; defaults to port 10809 on the peer address (in a bundle, on 127.0.0.1), or none on a witness
     #[arg(long, value_name = "ADDRESS:PORT")]
     nbd: Option<SocketAddr>,
     /// Hold no replicas and forward clients to the primary
@@ -49,6 +49,31 @@ pub struct NewNode {
     /// A permanently lost node to leave out of the new file, so that its address can be reused
     #[arg(long, value_name = "NODE")]
     replaces: Option<String>,
+    #[command(flatten)]
+    bundle: BundleFlags,
+}
+
+// Any of these asks for a bundle.
+#[derive(Debug, Default, PartialEq, Args)]
+struct BundleFlags {
+    /// Write a bundle into this directory [default for an installed node: the current one]
+    #[arg(long, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// The bundle's data directory [default: /var/lib/isthmus]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The bundle's HTTPS address; defaults to port 9443 on the peer address
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    https: Option<SocketAddr>,
+    /// The bundle's address for NBD over TLS; defaults to port 10809 on the peer address
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    nbds: Option<SocketAddr>,
+    /// Another DNS name or address for the bundle's certificate; may be repeated
+    #[arg(long, value_name = "HOST")]
+    tls_name: Vec<String>,
+    /// Write a bundle without a certificate, and a request for your own authority to sign
+    #[arg(long)]
+    signing_request: bool,
 }
 
 /// Writes the file and the certificate, and says what to do with them.
@@ -56,7 +81,7 @@ pub struct NewNode {
 /// # Errors
 /// One line: what is wrong with what was asked for, or with the files. Nothing is overwritten.
 pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
-    let like = &wanted.like;
+    let like = &layout::or_installed(wanted.like.clone())?;
     let text = isthmus_config::read_text(like)
         .with_context(|| format!("can't read {}", like.display()))?;
     let config =
@@ -64,7 +89,13 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     let folder = like.parent().unwrap_or(Path::new(""));
     let authority = folder.join(&config.tls.authority);
     let tls = authority.parent().unwrap_or(Path::new(""));
-    let config = derived(config, wanted).map_err(|error| anyhow::anyhow!("{error}"))?;
+    // Version 0.1 had no HTTPS, so its files get what they always got, whatever their names.
+    let is_installed = like.ends_with("isthmusd.toml") && config.listen.https.is_some();
+    let config = derived(config, wanted, like).map_err(anyhow::Error::msg)?;
+    if is_installed || wanted.like.is_none() || wanted.bundle != BundleFlags::default() {
+        return write_bundle(config, wanted, &authority);
+    }
+    config.check().map_err(anyhow::Error::msg)?;
     let file = folder.join(format!("{}.toml", wanted.name));
     anyhow::ensure!(!file.exists(), "{} exists already", file.display());
     let issuer = issuer(&authority, config.cluster.id.0)?;
@@ -84,11 +115,58 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     ))
 }
 
+/// Gives a derived configuration the paths and listeners of an installed node, and writes its bundle.
+fn write_bundle(mut config: Config, wanted: &NewNode, authority: &Path) -> anyhow::Result<()> {
+    let flags = &wanted.bundle;
+    let (own, others) = config
+        .members
+        .split_last_mut()
+        .expect("the new member is the last");
+    node_flag::check_reachable(
+        wanted.peer,
+        others.first().map_or(wanted.peer, |it| it.peer_address),
+    )?;
+    let free = ports::assign(
+        FirstPorts::USUAL,
+        others,
+        &[(wanted.peer, own.nbd_address.is_some())],
+    )?
+    .remove(0);
+    own.api_address = wanted.api.unwrap_or(free.api);
+    own.nbd_address = wanted.nbd.or(free.nbd);
+    config.listen = Listen {
+        peer: wanted.peer,
+        api: own.api_address,
+        nbd: own.nbd_address,
+        https: flags.https.or(free.https),
+        nbds: flags.nbds.or(free.nbds),
+    };
+    config.data_dir = flags
+        .data_dir
+        .clone()
+        .unwrap_or_else(|| layout::DATA_DIR.into());
+    config.tls.names.clone_from(&flags.tls_name);
+
+    let key = authority.with_file_name("ca-key.pem");
+    anyhow::ensure!(
+        flags.signing_request || key.exists(),
+        "can't issue a certificate, because {} is not here: run this on a data node, or add --signing-request if your own authority signs",
+        key.display()
+    );
+    let signer = Signer::load(
+        config.cluster.id.0,
+        authority,
+        (!flags.signing_request).then_some(key.as_path()),
+    )?;
+    let folder = flags.output.as_deref().unwrap_or(Path::new("."));
+    say(&output::write(folder, &[config], &signer, false)?)
+}
+
 /// The authority whose certificate this is.
 ///
 /// # Errors
 /// Its key is not beside it.
-pub fn issuer(authority: &Path, cluster: u64) -> anyhow::Result<Authority> {
+fn issuer(authority: &Path, cluster: u64) -> anyhow::Result<Authority> {
     Authority::load(authority.parent().unwrap_or(Path::new("")), cluster).with_context(|| {
         format!(
             "can't issue a certificate: the key of the cluster's authority, ca-key.pem, must be next to {}",
@@ -98,14 +176,18 @@ pub fn issuer(authority: &Path, cluster: u64) -> anyhow::Result<Authority> {
 }
 
 /// The configuration of the new node: all as it is for the other one, but for what is its own.
-fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
+fn derived(mut config: Config, wanted: &NewNode, like: &Path) -> Result<Config, String> {
+    let api = wanted.api.unwrap_or(SocketAddr::from((
+        [127, 0, 0, 1],
+        FirstPorts::USUAL.api_port,
+    )));
     let mut member = Member {
         id: wanted.id,
         name: wanted.name.clone(),
         domain: wanted.domain.clone(),
         role: wanted.diskless.then_some(MemberRole::Diskless),
         peer_address: wanted.peer,
-        api_address: wanted.api,
+        api_address: api,
         nbd_address: wanted.nbd,
     };
     let is_known = |domain: &isthmus_config::Domain| domain.name == member.domain;
@@ -113,7 +195,10 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
         && config.domains.iter().any(is_known)
         && config.role_of(&member) != NodeRole::Witness
     {
-        member.nbd_address = Some(SocketAddr::new(wanted.peer.ip(), NBD_PORT));
+        member.nbd_address = Some(SocketAddr::new(
+            wanted.peer.ip(),
+            FirstPorts::USUAL.nbd_port,
+        ));
     }
     let tls = config.tls.authority.parent().unwrap_or(Path::new(""));
     let files = CertificateFiles::in_folder(tls, &wanted.name);
@@ -129,7 +214,7 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
     config.bootstrap = false;
     config.listen = Listen {
         peer: wanted.peer,
-        api: wanted.api,
+        api,
         nbd: member.nbd_address,
         https: None,
         nbds: None,
@@ -137,17 +222,16 @@ fn derived(mut config: Config, wanted: &NewNode) -> Result<Config, String> {
     // Any other address would be that of the machine that it is made like.
     let listens_everywhere = |address: &SocketAddr| address.ip().is_unspecified();
     config.metrics.listen = config.metrics.listen.filter(listens_everywhere);
-    make_room(&mut config.members, wanted)?;
+    make_room(&mut config.members, wanted, like)?;
     config.members.push(member);
-    config.check()?;
     Ok(config)
 }
 
 /// Takes out the member that is replaced. Files are not rewritten when a node is removed, so only the operator knows that its address is free.
-fn make_room(members: &mut Vec<Member>, wanted: &NewNode) -> Result<(), String> {
+fn make_room(members: &mut Vec<Member>, wanted: &NewNode, like: &Path) -> Result<(), String> {
     if let Some(name) = &wanted.replaces {
         let place = members.iter().position(|member| member.name == *name);
-        let place = place.ok_or_else(|| format!("--replaces: {name:?} is not a [[member]] in {}: correct the name, or leave the flag out", wanted.like.display()))?;
+        let place = place.ok_or_else(|| format!("--replaces: {name:?} is not a [[member]] in {}: correct the name, or leave the flag out", like.display()))?;
         let old = members.remove(place);
         if old.id == wanted.id || old.name == wanted.name {
             return Err(format!(

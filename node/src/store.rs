@@ -181,6 +181,15 @@ pub fn start(folder: &Path, cluster: u64, node: NodeId) -> anyhow::Result<Store>
     Ok(store)
 }
 
+/// The cluster and the node that a data directory belongs to, if it has a readable store.
+pub fn owner(folder: &Path) -> Option<(u64, NodeId)> {
+    let mut bytes = vec![0; 2 * PAGE_BYTES];
+    let file = File::open(folder.join("store")).ok()?;
+    file.read_exact_at(&mut bytes, 0).ok()?;
+    let store = bytes.chunks_exact(PAGE_BYTES).find_map(decode)?;
+    Some((store.cluster, store.node))
+}
+
 /// Whether a node makes this name in its data directory. An operator may keep other things there.
 fn is_a_nodes(name: &str) -> bool {
     let names = [

@@ -1,0 +1,27 @@
+//! From nothing to installed nodes (decision 42).
+//!
+//! ```text
+//! config new-cluster ─┐
+//!                     ├─▶ NAME.tar ──config install──▶ /etc/isthmus, the data directory
+//! config new-node ────┘
+//! ```
+//!
+//! * Everything is checked before the first file is written.
+//! * No file is overwritten, except the certificate that `--certificate` replaces.
+//! * A key is never readable by anyone but its owner, not even while it is written.
+//!
+//! Reading order: [`layout`], [`bundle`]; making bundles: [`new_cluster`], [`node_flag`], [`ports`], [`config_text`], [`signer`], [`output`];
+//! installing one: [`install`], [`fitness`], [`account`]; and [`files`].
+
+mod account;
+mod bundle;
+mod config_text;
+mod files;
+mod fitness;
+pub mod install;
+pub mod layout;
+pub mod new_cluster;
+pub mod node_flag;
+pub mod output;
+pub mod ports;
+pub mod signer;
