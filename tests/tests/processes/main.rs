@@ -15,6 +15,7 @@ mod diskless;
 mod domains;
 mod events;
 mod founding;
+mod installing;
 mod intake;
 mod limits;
 mod members;

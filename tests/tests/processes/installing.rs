@@ -1,0 +1,171 @@
+//! The pages on installing, upgrading and removing, run as written. Only copying between machines is done for them.
+
+mod host;
+
+use host::Host;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::{fs, thread};
+use tests::binaries::{isthmusd, workspace};
+use tests::length::short_or_long;
+use tests::{scratch, tool};
+
+const HEALTHY: &str = "domain-ctl get cds | grep InSync.*InSync";
+const PROCESS: &str = "systemctl show --value -p MainPID isthmusd";
+
+/// The commands that a page marks with this name.
+fn page(file: &str, name: &str) -> String {
+    let text = fs::read_to_string(workspace().join(format!("docs/{file}.md"))).unwrap();
+    let (_, rest) = text
+        .split_once(&format!("<!-- tested: {name} -->\n```sh\n"))
+        .expect(name);
+    let commands = rest.split_once("```").unwrap().0;
+    let debian = tool::run("dpkg", &["--print-architecture"]);
+    commands
+        .replace("amd64", debian.trim())
+        .replace("x86_64", std::env::consts::ARCH)
+}
+
+#[test]
+fn the_pages_lead_from_nothing_to_a_volume_and_back() {
+    let (folder, switch) = (scratch::folder(false), host::switch());
+    fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let hosts = thread::scope(|scope| {
+        scope.spawn(|| build_packages(folder.path()));
+        // The last is a workstation, and later a node.
+        [
+            ("a1", "10.0.1.10"),
+            ("b1", "10.0.2.10"),
+            ("w1", "10.0.3.10"),
+            ("a2", "10.0.1.11"),
+        ]
+        .map(|(name, address)| Host::boot(name, address, &switch, folder.path()))
+    });
+    let [a1, b1, w1, a2] = &hosts;
+    thread::scope(|scope| {
+        for (host, form) in hosts
+            .iter()
+            .zip(["package", "package", "package", "archive"])
+        {
+            scope.spawn(move || {
+                add_disk(
+                    host,
+                    if host.name == "a2" {
+                        "/srv/disk"
+                    } else {
+                        "/var/lib/isthmus"
+                    },
+                );
+                host.run(&format!("ln ../isthmus* .; {}", page("install", form)));
+            });
+        }
+    });
+    a1.run(&page("install", "bundles"));
+    for host in [w1, b1, a1] {
+        host.run(&format!("cp ../a1/prod/{}.tar .", host.name));
+        host.run(&page("install", "node").replace("a1", host.name));
+    }
+    check_the_installed_files(b1);
+    a1.until(HEALTHY);
+    a1.run(&page("install", "status"));
+    a1.run(page("install", "volume").lines().next().unwrap());
+    a1.until("qemu-io -f raw -c 'write -P 7 0 1M' nbd://127.0.0.1/db");
+    a1.run(&page("install", "token"));
+    a2.run("cp ../a1/oncall.token ../a1/prod/ca.pem .");
+    assert!(a2.run(&page("install", "login")).contains("w1"));
+
+    check_the_sandbox(b1);
+    upgrade(a1);
+    add_a_node_with_another_data_directory(a1, a2);
+    remove_and_keep_the_data(a1, a2);
+    if short_or_long(false, true) {
+        w1.run("systemctl stop isthmusd; chown nobody .");
+        let as_nobody = |script: &str| format!("runuser -u nobody -- bash -ec '{script}'");
+        w1.run(&as_nobody(&page("install", "one machine")));
+        w1.until(&as_nobody(HEALTHY));
+    }
+}
+
+fn build_packages(folder: &Path) {
+    let (script, program) = (workspace().join("deploy/package/build"), isthmusd());
+    let binaries = program.parent().unwrap().to_str().unwrap();
+    tool::run(
+        script.to_str().unwrap(),
+        &[
+            "--fast",
+            "--binaries",
+            binaries,
+            "--output",
+            folder.to_str().unwrap(),
+        ],
+    );
+}
+
+/// A bind mount stands in for a disk.
+fn add_disk(host: &Host, place: &str) {
+    host.run(&format!("mkdir -p /disk/lost+found {place}; echo '/disk {place} none bind' >> /etc/fstab; mount {place}"));
+}
+
+fn check_the_installed_files(host: &Host) {
+    assert_eq!(
+        host.run("systemd-analyze verify --man=no /lib/systemd/system/isthmus* 2>&1"),
+        ""
+    );
+    host.run("dpkg -S man1/isthmusd-config-install.1.gz completions/domain-ctl docs/install.md; isthmusd config check");
+    assert_eq!(
+        host.run(
+            "stat -c '%U %a' /etc/isthmus/{isthmusd.toml,tls,tls/ca-key.pem} /var/lib/isthmus"
+        ),
+        "root 644\nisthmus 755\nisthmus 600\nisthmus 700\n"
+    );
+}
+
+fn check_the_sandbox(b1: &Host) {
+    b1.run("useradd -G isthmus oncall; runuser -u oncall domain-ctl status; ! runuser -u nobody domain-ctl status");
+    if fs::read_to_string("/proc/sys/kernel/io_uring_disabled").is_ok_and(|it| it == "0\n") {
+        b1.run(&format!("ls -l /proc/$({PROCESS})/fd | grep io_uring"));
+    }
+    b1.run("systemctl kill -s KILL isthmusd");
+    b1.until(HEALTHY);
+}
+
+fn upgrade(a1: &Host) {
+    let (commands, before) = (page("upgrading", "upgrade"), a1.run(PROCESS));
+    let (install, restart) = commands.split_once('\n').unwrap();
+    assert!(a1.run(install).contains("keeps running"));
+    assert_eq!(a1.run(PROCESS), before);
+    a1.run(restart);
+    a1.run("systemctl stop var-lib-isthmus.mount; ! systemctl is-active isthmusd");
+    a1.run("systemctl start isthmusd; mountpoint /var/lib/isthmus");
+    a1.until("qemu-io -f raw -c 'read -P 7 0 1M' nbd://127.0.0.1/db");
+}
+
+fn add_a_node_with_another_data_directory(a1: &Host, a2: &Host) {
+    a1.run(&format!(
+        "{} --data-dir /srv/disk",
+        page("nodes", "bundle").trim()
+    ));
+    a2.run(
+        "isthmusd config install ../a1/a2.tar; umount /srv/disk; systemctl enable --now isthmusd",
+    );
+    a2.until("domain-ctl get nodes | grep a2");
+    a2.run("test -e /disk/store");
+}
+
+fn remove_and_keep_the_data(a1: &Host, a2: &Host) {
+    a1.run(&page("removing", "package"));
+    a1.run("ls /var/lib/isthmus/volumes/*/data /etc/isthmus/tls/a1-key.pem; ! systemctl is-active isthmusd");
+    assert_eq!(a1.run("find /etc/systemd -name 'isthmus*'"), "");
+    // The login was to a1.
+    a2.until("domain-ctl get volumes | grep db");
+    a2.run(&page("removing", "archive"));
+    a2.run("test ! -e /usr/local/bin/isthmusd");
+
+    a1.run(&page("install", "archive"));
+    let install = "isthmusd config install prod/b1.tar";
+    a1.run(&format!(
+        "rm -r /etc/isthmus; {install} 2>&1 | grep 'holds the data of another node'"
+    ));
+    a1.run(&page("removing", "data"));
+    assert!(a1.run(install).contains("does not have b1's address"));
+}
