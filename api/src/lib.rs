@@ -3,7 +3,7 @@
 //! Times are milliseconds of wall-clock time since 1970 (`*_ms`), for people; sizes are bytes. Whatever can be old says in
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
-//! Reading order: [`observed`], [`domains`], [`volumes`], [`nodes`], [`links`], [`status`], [`explain`],
+//! Reading order: [`observed`], [`domains`], [`volumes`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
 //! [`failovers`], [`events`], [`recovery`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
 //! compare what is said with what is described.
 
@@ -28,6 +28,7 @@ pub mod status;
 pub mod text;
 pub mod timestamp;
 pub mod upgrade;
+pub mod verdict;
 pub mod volumes;
 
 pub use caller::CALLER_HEADER;
@@ -63,6 +64,7 @@ pub use status::{
     BadBlocks, DiskNotice, DiskNoticeKind, KvdbStatus, Resync, SiteLoss, Status, VolumeProblem,
 };
 pub use upgrade::{FinishUpgrade, Terms, Upgrade, UpgradeNode};
+pub use verdict::{Finding, Verdict, VerdictLevel};
 pub use volumes::{
     AddReplica, ChangePolicy, CreateVolume, Durability, ExpandVolume, OnPeerLoss, PublishVolume,
     Published, Relocate, Relocating, Replica, ReplicaState, ServiceState, UnpublishVolume, Volume,

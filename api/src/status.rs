@@ -4,6 +4,7 @@ use crate::domains::ClusterDomain;
 use crate::links::Link;
 use crate::observed::Observed;
 use crate::problems::NodeProblem;
+use crate::verdict::Verdict;
 use crate::volumes::ServiceState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -133,6 +134,9 @@ pub enum DiskNoticeKind {
 /// The cluster at one glance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
+    /// Whether anybody has to act; left out by the first release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
     /// The cluster's name.
     pub cluster: String,
     /// For each active data domain: what its loss would mean now.

@@ -204,12 +204,17 @@ pub enum Command {
         #[command(subcommand)]
         what: Upgrade,
     },
-    /// Show the cluster at a glance: would any data be lost if a site failed now?
-    #[command(after_help = "Examples:\n  domain-ctl status\n  domain-ctl status --watch")]
+    /// Show the cluster at a glance: OK, WARNING or DOWN, and what to do next
+    #[command(
+        after_help = "Examples:\n  domain-ctl status\n  domain-ctl status --watch\n  domain-ctl status --check"
+    )]
     Status {
         /// Refresh every second until interrupted
         #[arg(short, long)]
         watch: bool,
+        /// Print only the verdict, and exit with 0 for OK, 1 for WARNING, 2 for DOWN or no answer
+        #[arg(long, conflicts_with = "watch")]
+        check: bool,
     },
     /// Explain why a volume or cluster domain is in its state, and what would change it
     Explain {

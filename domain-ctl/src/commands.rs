@@ -16,6 +16,7 @@ mod places;
 mod recovery;
 mod status;
 mod upgrade;
+mod verdict;
 mod volumes;
 
 use crate::arguments::{
@@ -42,6 +43,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         | Command::Context { .. }
         | Command::Completion { .. }
         | Command::Manual { .. } => Client::local()?,
+        Command::Status { check: true, .. } => return verdict::check(Client::new(&arguments)),
         _ => Client::new(&arguments)?,
     };
     match arguments.command {
@@ -133,7 +135,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Recover { what } => recovery::recover(&client, &what),
         Command::Fence { what } => nodes::fence(&client, &what),
         Command::Upgrade { what } => upgrade::run(&client, &what),
-        Command::Status { watch } => status::show(&client, watch),
+        Command::Status { watch, .. } => status::show(&client, watch),
         Command::Explain { what } => explain::show(&client, &what),
         Command::Login(wanted) => login::run(&wanted, arguments.context.as_deref()),
         Command::Logout => context::logout(arguments.context.as_deref()),

@@ -13,14 +13,17 @@ pub enum Failure {
     Refused(ApiError),
     /// A text of its own, printed as it is.
     Plain(String),
+    /// All is said already: only this exit code is left.
+    Code(u8),
 }
 
 impl Failure {
-    /// 2 for wrong usage, 1 for all else.
+    /// 2 for wrong usage, 1 for all else that has no code of its own.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Failure::Usage(_) => ExitCode::from(2),
             Failure::Refused(_) | Failure::Plain(_) => ExitCode::from(1),
+            Failure::Code(code) => ExitCode::from(*code),
         }
     }
 }
@@ -31,6 +34,7 @@ impl fmt::Display for Failure {
             Failure::Usage(text) => write!(out, "error: {text}"),
             Failure::Refused(error) => write!(out, "error: {error}"),
             Failure::Plain(text) => out.write_str(text),
+            Failure::Code(_) => Ok(()),
         }
     }
 }

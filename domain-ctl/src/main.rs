@@ -20,6 +20,7 @@ fn main() -> ExitCode {
     let arguments = arguments::Arguments::read();
     match commands::run(arguments).and_then(|()| output::end()) {
         Ok(()) => ExitCode::SUCCESS,
+        Err(failure::Failure::Code(code)) => ExitCode::from(code),
         Err(failure) => {
             output::complain(&failure.to_string());
             failure.exit_code()

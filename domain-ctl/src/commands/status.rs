@@ -2,7 +2,7 @@
 
 use crate::arguments::Format;
 use crate::client::Client;
-use crate::commands::{domains, links, recovery, volumes};
+use crate::commands::{domains, links, recovery, verdict, volumes};
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::timestamp;
@@ -11,7 +11,9 @@ use std::time::Duration;
 
 /// How often `--watch` looks.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Lines of each list that grows with the cluster: all of it fits on one screen of some 40 lines.
+/// Lines of one screen.
+const SCREEN_LINES: usize = 40;
+/// Lines of each list that grows with the cluster, so that all of it fits on one screen.
 const LINES_MAX: usize = 6;
 /// Letters of a resync's bar.
 const BAR_LETTERS: u64 = 20;
@@ -19,12 +21,11 @@ const BAR_LETTERS: u64 = 20;
 /// `status [--watch]`.
 pub fn show(client: &Client, watch: bool) -> Result<(), Failure> {
     if !watch {
-        let status: Status = client.get("/v1/status")?;
-        return output::print(&status, text);
+        return output::print(&verdict::status(client)?, text);
     }
     loop {
         // Without an answer there is something to see, too.
-        let status = client.get::<Status>("/v1/status");
+        let status = verdict::status(client);
         if output::format() == Format::Table {
             output::clear();
         }
@@ -39,7 +40,14 @@ pub fn show(client: &Client, watch: bool) -> Result<(), Failure> {
     }
 }
 
+/// The verdict, with as many further findings as the screen has room for, then the details.
 fn text(status: &Status) -> String {
+    let details = details(status);
+    let room = SCREEN_LINES.saturating_sub(details.lines().count() + 1);
+    verdict::text(status, room.min(LINES_MAX)) + &details
+}
+
+fn details(status: &Status) -> String {
     let mut text = format!(
         "Cluster {}, {}",
         match status.cluster.as_str() {
@@ -56,7 +64,7 @@ fn text(status: &Status) -> String {
     }
     text.push('\n');
     for site in &status.site_loss {
-        text.push_str(&verdict(site, status.observed.at_ms));
+        text.push_str(&site_loss(site, status.observed.at_ms));
     }
     let lines = status.node_problems.iter().map(|problem| {
         let node = coloured(&format!("Node {}", problem.node), Colour::Yellow);
@@ -220,7 +228,7 @@ fn bar(done: u64, total: u64) -> String {
     (0..BAR_LETTERS).map(letter).collect()
 }
 
-fn verdict(site: &SiteLoss, now_ms: u64) -> String {
+fn site_loss(site: &SiteLoss, now_ms: u64) -> String {
     let answer = if site.zero_data_loss {
         coloured("YES", Colour::Green)
     } else {

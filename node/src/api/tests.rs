@@ -4,6 +4,7 @@ mod advising;
 mod credentials;
 mod deactivating;
 mod explaining;
+mod judging;
 mod links;
 mod recovering;
 

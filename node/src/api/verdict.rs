@@ -1,4 +1,11 @@
 //! The cluster at one glance: would any acknowledged write be lost if a site failed now?
+//!
+//! The verdict on it: [`findings`] (the cluster and its nodes), [`ailments`] (volumes), with [`groups`] and [`silence`].
+
+mod ailments;
+mod findings;
+mod groups;
+mod silence;
 
 use crate::api::facts::Facts;
 use crate::api::{causes, differences, domains, links, majority, rollbacks, volumes};
@@ -21,7 +28,8 @@ pub fn status(facts: &Facts) -> Status {
     let active_data = facts.catalog.domains.iter().filter(|(_, domain)| {
         domain.role == DomainRole::Data && domain.state == DomainState::Active
     });
-    Status {
+    let mut status = Status {
+        verdict: None,
         cluster: facts.catalog.cluster_name.clone(),
         site_loss: active_data.map(|(id, _)| site_loss(facts, *id)).collect(),
         domains: domains::list(facts),
@@ -56,7 +64,9 @@ pub fn status(facts: &Facts) -> Status {
         level_newest: Level::NEWEST.0,
         versions: versions(facts),
         observed: facts.observed(),
-    }
+    };
+    status.verdict = Some(findings::verdict(facts, &status, &volumes));
+    status
 }
 
 /// A replica that can't be used stays in the set while nobody can take it out, as when both sites meet one limit.

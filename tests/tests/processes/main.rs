@@ -29,4 +29,5 @@ mod released;
 mod rounds;
 mod rows;
 mod service;
+mod verdict;
 mod walkthrough;
