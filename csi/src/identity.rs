@@ -1,9 +1,9 @@
 //! Who this is, what it can do, and whether it can do it now.
 
-use crate::attach::kernel;
 use crate::cluster::Cluster;
 use crate::contact::Contact;
 use crate::log;
+use isthmus_attach::device::kernel;
 use isthmus_csi_interface::v1::identity_server::Identity;
 use isthmus_csi_interface::v1::plugin_capability::{
     Service, Type, VolumeExpansion, service, volume_expansion,

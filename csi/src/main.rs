@@ -1,16 +1,15 @@
 //! `isthmus-csi`: the CSI driver, as controller, as node service, or both, on one Unix socket.
 //!
-//! Reading order: [`server`], [`identity`], [`controller`], [`node`], [`attach`]; what they share: [`cluster`] (the admin API),
-//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`mounts`], [`programs`], [`log`].
+//! Reading order: [`server`], [`identity`], [`controller`], [`node`], [`attachment`]; what they share: [`cluster`] (the admin API),
+//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`log`].
 
-mod attach;
+mod attachment;
 mod capabilities;
 mod cluster;
 mod contact;
 mod controller;
 mod identity;
 mod log;
-mod mounts;
 mod names;
 mod node;
 mod parameters;
@@ -53,7 +52,7 @@ enum Command {
     Run(server::Options),
     /// Keep one volume attached to this machine; started automatically by the driver
     #[command(hide = true)]
-    Attach(attach::process::Options),
+    Attach(attachment::Options),
 }
 
 fn main() -> ExitCode {
@@ -71,7 +70,7 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
     start_log(arguments.log_format)?;
     match arguments.command {
         Command::Run(options) => server::run(options),
-        Command::Attach(options) => attach::process::run(options),
+        Command::Attach(options) => attachment::run(options),
     }
 }
 

@@ -11,12 +11,13 @@ mod publish;
 mod stage;
 mod stats;
 
-use crate::attach::{AttachError, Attachments};
+use crate::attachment::Attacher;
 use crate::controller::describe;
 use crate::identity::Driver;
 use crate::log;
 use crate::names;
 use crate::refusals::{needed, no_such_volume, status};
+use isthmus_attach::{AttachError, Attachments};
 use isthmus_csi_interface::v1::node_server::Node;
 use isthmus_csi_interface::v1::node_service_capability::rpc::Type as Ability;
 use isthmus_csi_interface::v1::node_service_capability::{Rpc, Type};
@@ -42,6 +43,7 @@ const ABILITIES: [Ability; 5] = [
 pub struct Machine {
     driver: Arc<Driver>,
     attachments: Attachments,
+    attacher: Attacher,
     /// The name of its isthmusd; none to ask it.
     name: Option<String>,
     /// Volumes with a call under way.
@@ -70,10 +72,16 @@ impl Drop for Claim<'_> {
 
 impl Machine {
     /// With the attachments in `folder`.
-    pub fn new(driver: Arc<Driver>, attachments: Attachments, name: Option<String>) -> Machine {
+    pub fn new(
+        driver: Arc<Driver>,
+        attachments: Attachments,
+        attacher: Attacher,
+        name: Option<String>,
+    ) -> Machine {
         Machine {
             driver,
             attachments,
+            attacher,
             name,
             busy: Mutex::new(BTreeSet::new()),
         }
@@ -157,12 +165,11 @@ fn path(field: &str, text: &str) -> Result<PathBuf, Status> {
     Ok(path.to_owned())
 }
 
-impl From<AttachError> for Status {
-    fn from(error: AttachError) -> Status {
-        match error {
-            AttachError::NotServed(text) => Status::failed_precondition(text),
-            AttachError::System(text) => Status::internal(text),
-        }
+/// The answer to a call whose attachment failed.
+fn unattached(error: AttachError) -> Status {
+    match error {
+        AttachError::NotServed(text) => Status::failed_precondition(text),
+        AttachError::System(text) => Status::internal(text),
     }
 }
 

@@ -2,13 +2,15 @@
 
 mod authority;
 
-use crate::attach::{self, Attachments};
+use crate::attachment::Attacher;
 use crate::cluster::Cluster;
 use crate::contact::Contact;
 use crate::controller::ControllerService;
 use crate::identity::{Driver, IdentityService};
 use crate::node::{Machine, NodeService, filesystem};
 use anyhow::{Context, bail};
+use isthmus_attach::Attachments;
+use isthmus_attach::device::kernel;
 use isthmus_csi_interface::v1::controller_server::ControllerServer;
 use isthmus_csi_interface::v1::identity_server::IdentityServer;
 use isthmus_csi_interface::v1::node_server::NodeServer;
@@ -214,7 +216,7 @@ fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
         Some(program) => program.clone(),
         None => std::env::current_exe().context("can't find this program's path")?,
     };
-    match attach::kernel::find() {
+    match kernel::find() {
         Ok(()) => info!("volumes are attached by the kernel's NBD client"),
         Err(reason) => {
             info!(%reason, "volumes are attached by FUSE and loop devices, not by the kernel's NBD client");
@@ -227,6 +229,8 @@ fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
     }
     let attachments = Attachments {
         folder: options.attach_dir.canonicalize()?,
+    };
+    let attacher = Attacher {
         launcher: options
             .attach_launcher
             .split_whitespace()
@@ -238,6 +242,7 @@ fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
     Ok(Machine::new(
         Arc::clone(driver),
         attachments,
+        attacher,
         options.node_name.clone(),
     ))
 }

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 20] = [
+const ARROWS: [(&str, &[&str]); 21] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -55,7 +55,11 @@ const ARROWS: [(&str, &[&str]); 20] = [
     ("isthmus-manual", &[]),
     ("domain-ctl", &["isthmus-api", "isthmus-manual"]),
     ("isthmus-csi-interface", &[]),
-    ("isthmus-csi", &["isthmus-api", "isthmus-csi-interface"]),
+    ("isthmus-attach", &[]),
+    (
+        "isthmus-csi",
+        &["isthmus-api", "isthmus-attach", "isthmus-csi-interface"],
+    ),
     (
         "isthmus-simulated-disk",
         &["isthmus-journal", "isthmus-engine"],

@@ -3,8 +3,8 @@
 
 mod traces;
 
-use crate::attach::nbd::allocation::{Allocation, Run};
 use crate::programs;
+use isthmus_attach::nbd::allocation::{Allocation, Run};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io;

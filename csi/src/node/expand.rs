@@ -1,11 +1,11 @@
 //! Lets the device of a volume that was made larger, and its file system, grow while they are used.
 
 use super::stage::unlisted;
-use super::{Machine, filesystem, volume_id};
+use super::{Machine, filesystem, unattached, volume_id};
 use crate::capabilities;
-use crate::mounts;
 use crate::refusals::{needed, status};
 use crate::sizes::{Range, signed};
+use isthmus_attach::mounts;
 use isthmus_csi_interface::v1::{NodeExpandVolumeRequest, NodeExpandVolumeResponse};
 use std::io;
 use std::path::Path;
@@ -25,7 +25,11 @@ pub fn expand(
     let id = volume_id(&request.volume_id)?;
     let _claim = machine.claim(id)?;
     let not_there = || Status::not_found(format!("volume {id} is not at {}", request.volume_path));
-    let device = machine.attachments.device(id)?.ok_or_else(not_there)?;
+    let device = machine
+        .attachments
+        .device(id)
+        .map_err(unattached)?
+        .ok_or_else(not_there)?;
     let is_there = path
         .try_exists()
         .map_err(|error| Status::internal(format!("{}: {error}", request.volume_path)))?;
@@ -42,7 +46,10 @@ pub fn expand(
     let failed =
         |error: io::Error| Status::internal(format!("{}: {error}", device.path().display()));
     if device.bytes().map_err(failed)? < volume.bytes {
-        machine.attachments.grow(id, volume.bytes)?;
+        machine
+            .attachments
+            .grow(id, volume.bytes)
+            .map_err(unattached)?;
     }
     let bytes = device.bytes().map_err(failed)?;
     let mount = mounts::at(path).map_err(|error| unlisted(&error))?;

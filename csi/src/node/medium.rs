@@ -6,11 +6,11 @@
 
 use super::Machine;
 use super::content::{self, Content, Empty};
-use crate::attach::device::Device;
-use crate::attach::nbd::allocation::Allocation;
 use crate::programs;
 use crate::refusals::status;
 use isthmus_api::{Published, Volume};
+use isthmus_attach::device::Device;
+use isthmus_attach::nbd::allocation::Allocation;
 use rustix::ioctl::{self, Setter};
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -1,12 +1,12 @@
 //! Shows a staged volume where its user looks for it.
 
 use super::stage::{hide, is_at, show_device, staged_device, unlisted, untold, users};
-use super::{Machine, filesystem, path, volume_id};
-use crate::attach::device::Device;
+use super::{Machine, filesystem, path, unattached, volume_id};
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
-use crate::mounts;
 use crate::refusals::{needed, status};
+use isthmus_attach::device::Device;
+use isthmus_attach::mounts;
 use isthmus_csi_interface::v1::{
     NodePublishVolumeRequest, NodePublishVolumeResponse, NodeUnpublishVolumeRequest,
     NodeUnpublishVolumeResponse,
@@ -28,7 +28,7 @@ pub fn publish(
     let staging = path("staging_target_path", &request.staging_target_path)?;
     let id = volume_id(&request.volume_id)?;
     let _claim = machine.claim(id)?;
-    let Some(device) = machine.attachments.device(id)? else {
+    let Some(device) = machine.attachments.device(id).map_err(unattached)? else {
         machine.driver.cluster.volume(id).map_err(status)?;
         return Err(not_staged(id, &staging));
     };
@@ -162,7 +162,7 @@ pub fn unpublish(
     let id = needed("volume_id", &request.volume_id)?;
     let target = path("target_path", &request.target_path)?;
     let _claim = machine.claim(id)?;
-    machine.attachments.fail_if_dead(id)?;
+    machine.attachments.fail_if_dead(id).map_err(unattached)?;
     hide(&target)?;
     let removed = match fs::symlink_metadata(&target) {
         Ok(metadata) if metadata.is_dir() => fs::remove_dir(&target),

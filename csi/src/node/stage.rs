@@ -2,14 +2,14 @@
 //! there as the file `volume`: so the kernel's list of mounts says what is staged, and where.
 
 use super::medium::{self, Medium, Note, published_to};
-use super::{Machine, filesystem, path, volume_id};
-use crate::attach::Wanted;
-use crate::attach::device::Device;
+use super::{Machine, filesystem, path, unattached, volume_id};
+use crate::attachment::Wanted;
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
-use crate::mounts;
 use crate::parameters::{self, FS_TYPE};
 use crate::refusals::status;
+use isthmus_attach::device::Device;
+use isthmus_attach::mounts;
 use isthmus_csi_interface::v1::{
     NodeStageVolumeRequest, NodeStageVolumeResponse, NodeUnstageVolumeRequest,
     NodeUnstageVolumeResponse,
@@ -59,7 +59,10 @@ pub fn stage(
         nbd: &node.nbd,
         since_ms,
     };
-    let (device, was_there) = machine.attachments.attach(&wanted)?;
+    let (device, was_there) = machine
+        .attacher
+        .attach(&machine.attachments, &wanted)
+        .map_err(unattached)?;
     let medium = Medium {
         volume: id,
         nbd: &node.nbd,
@@ -78,10 +81,14 @@ pub fn stage(
 
 /// What a dead attachment, or one of an earlier publication, left mounted can't be brought back to life below those who use it.
 fn check_not_over(machine: &Machine, id: &str, since_ms: u64) -> Result<(), Status> {
-    let Some(device) = machine.attachments.device(id)? else {
+    let Some(device) = machine.attachments.device(id).map_err(unattached)? else {
         return Ok(());
     };
-    if machine.attachments.serves(id, since_ms)? {
+    if machine
+        .attachments
+        .serves(id, since_ms)
+        .map_err(unattached)?
+    {
         return Ok(());
     }
     let users = users(device)?;
@@ -203,8 +210,8 @@ pub fn unstage(
         return Ok(done);
     };
     let _claim = machine.claim(id)?;
-    machine.attachments.fail_if_dead(id)?;
-    let device = machine.attachments.device(id)?;
+    machine.attachments.fail_if_dead(id).map_err(unattached)?;
+    let device = machine.attachments.device(id).map_err(unattached)?;
     let staged = staged_device(&staging);
     if let Some(device) = device {
         let mount = mounts::at(&staging).map_err(|error| unlisted(&error))?;
@@ -227,7 +234,7 @@ pub fn unstage(
         hide(&staging)?;
         remove_staged_device(&staged)?;
     }
-    machine.attachments.detach(id)?;
+    machine.attachments.detach(id).map_err(unattached)?;
     Ok(done)
 }
 

@@ -1,12 +1,12 @@
 //! How full a volume is, and whether it is well.
 
 use super::stage::{is_at, staged_device, unlisted, untold};
-use super::{Machine, volume_id};
-use crate::attach::device::Device;
+use super::{Machine, unattached, volume_id};
 use crate::controller::describe;
-use crate::mounts;
 use crate::refusals::needed;
 use crate::sizes::signed;
+use isthmus_attach::device::Device;
+use isthmus_attach::mounts;
 use isthmus_csi_interface::v1::volume_usage::Unit;
 use isthmus_csi_interface::v1::{
     NodeGetVolumeStatsRequest, NodeGetVolumeStatsResponse, VolumeCondition, VolumeUsage,
@@ -24,8 +24,12 @@ pub fn stats(
     let id = volume_id(&request.volume_id)?;
     let not_there = || Status::not_found(format!("volume {id} is not at {}", request.volume_path));
     // Asked regularly: so a process that waits for a dead attachment can end.
-    machine.attachments.fail_if_dead(id)?;
-    let device = machine.attachments.device(id)?.ok_or_else(not_there)?;
+    machine.attachments.fail_if_dead(id).map_err(unattached)?;
+    let device = machine
+        .attachments
+        .device(id)
+        .map_err(unattached)?
+        .ok_or_else(not_there)?;
     let mount = mounts::at(path).map_err(|error| unlisted(&error))?;
     let number = device.major_minor().map_err(|error| untold(&error))?;
     let usage = if mount.is_some_and(|mount| mount.device == number) {
@@ -85,7 +89,7 @@ fn condition(machine: &Machine, id: &str) -> VolumeCondition {
                     .to_owned(),
             );
         }
-        Err(error) => return abnormal(Status::from(error).message().to_owned()),
+        Err(error) => return abnormal(unattached(error).message().to_owned()),
     }
     match machine.driver.cluster.volume(id) {
         Ok(volume) => describe::condition(&volume),

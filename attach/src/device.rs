@@ -1,7 +1,10 @@
 //! The block device of an attachment: what the kernel says of it, whichever way it came to be.
 
-use super::kernel::NbdDevice;
-use super::loop_device::LoopDevice;
+pub mod kernel;
+pub mod loop_device;
+
+use kernel::NbdDevice;
+use loop_device::LoopDevice;
 use rustix::ioctl::{self, Setter};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

@@ -119,8 +119,8 @@ fn answer(replies: &Mutex<UnixStream>, cookie: [u8; 8], result: Result<Vec<u8>, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attach::nbd::Export;
-    use crate::attach::requests::Dialed;
+    use crate::nbd::Export;
+    use crate::requests::Dialed;
     use std::net::{TcpListener, TcpStream};
     use std::sync::mpsc;
 

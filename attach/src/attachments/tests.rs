@@ -1,14 +1,12 @@
 use super::*;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 
 const VOLUME: &str = "data";
 
 fn attachments(folder: &Path) -> Attachments {
     Attachments {
         folder: folder.to_owned(),
-        launcher: Vec::new(),
-        program: PathBuf::new(),
-        api: Vec::new(),
     }
 }
 

@@ -1,58 +1,22 @@
-//! Attachments: a volume as a block device of this machine.
-//!
-//! A process of its own, `isthmus-csi attach`, takes the volume's requests to the NBD server of the local node ([`requests`], [`nbd`]).
-//! It gets them from the kernel's NBD client ([`kernel`], [`transmission`]) where there is one; else it serves the volume as one file by FUSE
-//! ([`export`]), and a loop device ([`loop_device`]) makes a block device of that. The process outlives the driver's, and waits through
-//! restarts of `isthmusd`: I/O pauses meanwhile.
-//!
-//! Nothing is written down: what is attached is asked of the kernel (mounts, loop devices, a lock that only a living process holds).
-//!
-//! An attachment is of *one* publication. After each interruption the process asks the cluster whether the volume is still the one that was
-//! published to this node at that time; if it was unpublished meanwhile, another node may have written to it, and all that waits here
-//! fails instead of being written over that.
+//! Starts, finds and ends the attachments of this machine.
 
-pub mod device;
-pub mod export;
-pub mod kernel;
-pub mod loop_device;
-pub mod nbd;
-pub mod process;
-pub mod requests;
-pub mod transmission;
-
-use crate::mounts;
-use device::Device;
-use kernel::NbdDevice;
-use loop_device::LoopDevice;
+use crate::device::Device;
+use crate::device::kernel::NbdDevice;
+use crate::device::loop_device::LoopDevice;
+use crate::{export, mounts};
 use rustix::fs::FlockOperation;
 use rustix::mount::UnmountFlags;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
-/// How long a volume may take until it can be opened: the local replica may have to be made, or to be promoted.
-const OPEN_LIMIT: Duration = Duration::from_secs(20);
 /// How long an attachment may take to begin, or to end.
 const PROCESS_LIMIT: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(50);
-const HASH_DIGITS: usize = 48;
-
-/// Names an attachment's file in what the kernel keeps of its device.
-fn mark(file: &Path) -> String {
-    let hash = blake3::hash(file.as_os_str().as_bytes()).to_hex();
-    format!("isthmus:{}", &hash[..HASH_DIGITS])
-}
-
-/// The logical block size of the device of an export.
-fn device_block_bytes(export: nbd::Export) -> u32 {
-    export.block_bytes.clamp(512, 4096)
-}
 
 /// Why something was not attached or detached.
 #[derive(Debug)]
@@ -63,17 +27,13 @@ pub enum AttachError {
     System(String),
 }
 
-/// What to attach.
-#[derive(Clone, Debug)]
-pub struct Wanted<'a> {
-    /// The volume.
-    pub volume: &'a str,
-    /// This node's name.
-    pub node: &'a str,
-    /// Its NBD server.
-    pub nbd: &'a str,
-    /// Since when it is published to this node.
-    pub since_ms: u64,
+/// Starts an attachment's process.
+#[derive(Debug)]
+pub struct Launch {
+    /// The command.
+    pub command: Command,
+    /// Whether it only has another program start the process, and may end as soon as it has.
+    pub is_indirect: bool,
 }
 
 /// The attachments of this machine.
@@ -81,16 +41,11 @@ pub struct Wanted<'a> {
 pub struct Attachments {
     /// Holds a folder for each.
     pub folder: PathBuf,
-    /// Words before the command that starts an attachment's process.
-    pub launcher: Vec<String>,
-    /// The program that it runs.
-    pub program: PathBuf,
-    /// The cluster's API.
-    pub api: Vec<String>,
 }
 
 impl Attachments {
-    fn mount_point(&self, volume: &str) -> PathBuf {
+    /// Where the process mounts FUSE.
+    pub fn mount_point(&self, volume: &str) -> PathBuf {
         self.folder.join(volume)
     }
 
@@ -98,7 +53,8 @@ impl Attachments {
         self.mount_point(volume).join(export::FILE)
     }
 
-    fn lock(&self, volume: &str) -> PathBuf {
+    /// The file that the process locks.
+    pub fn lock(&self, volume: &str) -> PathBuf {
         self.folder.join(format!("{volume}.lock"))
     }
 
@@ -166,20 +122,16 @@ impl Attachments {
         }
     }
 
-    /// Attaches a volume, or finds it attached; whether it was.
-    pub fn attach(&self, wanted: &Wanted<'_>) -> Result<(Device, bool), AttachError> {
-        let volume = wanted.volume;
-        if let Some(device) = self.device(volume)? {
-            if self.serves(volume, wanted.since_ms)? {
-                return Ok((device, true));
-            }
-            warn!(volume, "this attachment has ended: reattaching");
-            self.detach(volume)?;
-        }
-        let block_bytes = self.wait_until_served(wanted)?;
+    /// Attaches a volume whose blocks have so many bytes. A process that lives is kept.
+    pub fn attach(
+        &self,
+        volume: &str,
+        block_bytes: u32,
+        launch: Launch,
+    ) -> Result<Device, AttachError> {
         if !self.lives(volume)? {
             self.clear(volume)?;
-            self.start(wanted)?;
+            self.start(volume, launch)?;
         }
         let device = match self.device(volume)? {
             Some(device) => device,
@@ -188,65 +140,16 @@ impl Attachments {
                 .map_err(|error| system("a loop device", &error))?,
         };
         info!(volume, device = %device.path().display(), "attached");
-        Ok((device, false))
+        Ok(device)
     }
 
-    /// Asks the node for the volume, as the attachment will: its refusal says why, better than a process that ends.
-    fn wait_until_served(&self, wanted: &Wanted<'_>) -> Result<u32, AttachError> {
-        let end = Instant::now() + OPEN_LIMIT;
-        loop {
-            match nbd::open(wanted.nbd, wanted.volume) {
-                Ok((mut stream, export)) => {
-                    let goodbye = nbd::header(nbd::command::DISCONNECT, 0, 0, 0, 0);
-                    // The connection ends either way.
-                    let _ = io::Write::write_all(&mut stream, &goodbye);
-                    return Ok(device_block_bytes(export));
-                }
-                Err(error) if Instant::now() > end => {
-                    return Err(AttachError::NotServed(format!(
-                        "volume {} can't be opened at node {}: {error}",
-                        wanted.volume, wanted.node
-                    )));
-                }
-                Err(_) => thread::sleep(PAUSE),
-            }
-        }
-    }
-
-    fn start(&self, wanted: &Wanted<'_>) -> Result<(), AttachError> {
-        let volume = wanted.volume;
+    fn start(&self, volume: &str, launch: Launch) -> Result<(), AttachError> {
+        let Launch {
+            mut command,
+            is_indirect,
+        } = launch;
         let folder = self.mount_point(volume);
         fs::create_dir_all(&folder).map_err(|error| system("the attachment's folder", &error))?;
-        let mut words = self
-            .launcher
-            .iter()
-            .map(|word| word.replace("{volume}", volume));
-        let mut command = match words.next() {
-            Some(first) => {
-                let mut command = Command::new(first);
-                command.args(words).arg(&self.program);
-                command
-            }
-            None => Command::new(&self.program),
-        };
-        command
-            .arg("attach")
-            .args([
-                "--volume",
-                volume,
-                "--node",
-                wanted.node,
-                "--nbd",
-                wanted.nbd,
-            ])
-            .arg("--at")
-            .arg(&folder)
-            .arg("--lock")
-            .arg(self.lock(volume))
-            .args(["--published-since", &wanted.since_ms.to_string()])
-            .args(["--api", &self.api.join(",")]);
-        // Signals to the driver's process group are not for it.
-        command.process_group(0);
         command.stdin(Stdio::null()).stdout(Stdio::null());
         let mut child = command
             .spawn()
@@ -256,7 +159,7 @@ impl Attachments {
         while !self.lives(volume).unwrap_or(false) {
             match child.try_wait() {
                 // A launcher may end well as soon as it has launched.
-                Ok(Some(status)) if !status.success() || self.launcher.is_empty() => {
+                Ok(Some(status)) if !status.success() || !is_indirect => {
                     return Err(AttachError::System(format!(
                         "the process that attaches {volume} ended ({status}); see its log"
                     )));

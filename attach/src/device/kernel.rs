@@ -2,17 +2,17 @@
 //!
 //! The kernel is given sockets and uses them as a client that has shaken hands already. Ours lead to the attachment's process, never
 //! to a server: the kernel leaves a connection on which something is unanswered for too long, and sends that again on another one. What
-//! lies unread in the old one would then be written over what came after it. The process keeps the order ([`super::requests`]).
+//! lies unread in the old one would then be written over what came after it. The process keeps the order ([`crate::requests`]).
 
-use super::device::Device;
-use super::mark;
-use crate::programs;
+use super::Device;
+use crate::mark::mark;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 use tracing::warn;
@@ -62,8 +62,15 @@ pub fn find() -> io::Result<()> {
     let Err(error) = Client::open() else {
         return Ok(());
     };
-    match programs::attempt("modprobe", &["nbd"]) {
-        Ok(ended) if ended.code == Some(0) => Client::open().map(drop),
+    // A service's or a user's own PATH may lack it.
+    let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin".to_owned());
+    let loaded = Command::new("modprobe")
+        .arg("nbd")
+        .env("PATH", format!("{path}:/usr/sbin:/sbin"))
+        .stdin(Stdio::null())
+        .output();
+    match loaded {
+        Ok(ended) if ended.status.success() => Client::open().map(drop),
         _ if error.kind() == io::ErrorKind::NotFound => {
             Err(io::Error::new(error.kind(), "the kernel has none"))
         }

@@ -1,7 +1,7 @@
 //! Loop devices: a block device over a file.
 
-use super::device::Device;
-use super::mark;
+use super::Device;
+use crate::mark::mark;
 use crate::mounts;
 use rustix::ioctl::{self, Getter, IntegerSetter, NoArg, Setter};
 use std::fs::File;

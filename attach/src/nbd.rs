@@ -50,6 +50,13 @@ pub struct Export {
     pub flags: u16,
 }
 
+impl Export {
+    /// The logical block size of its device.
+    pub fn device_block_bytes(self) -> u32 {
+        self.block_bytes.clamp(512, 4096)
+    }
+}
+
 /// Why an export could not be opened.
 #[derive(Debug)]
 pub enum OpenError {

@@ -1,0 +1,20 @@
+//! A volume as a block device of this machine.
+//!
+//! A process of its own ([`process`]) takes the volume's requests to an NBD server ([`requests`], [`nbd`]). It gets them from the kernel's
+//! NBD client ([`device::kernel`], [`transmission`]) where there is one; else it serves the volume as one file by FUSE ([`export`]), and a loop device
+//! ([`device::loop_device`]) makes a block device of that. The process outlives the one that started it ([`attachments`]), and waits through restarts of
+//! `isthmusd`: I/O pauses meanwhile.
+//!
+//! What is attached is asked of the kernel: [`mounts`], [`device`]s, and a lock that only a living process holds.
+
+pub mod attachments;
+pub mod device;
+pub mod export;
+mod mark;
+pub mod mounts;
+pub mod nbd;
+pub mod process;
+pub mod requests;
+pub mod transmission;
+
+pub use attachments::{AttachError, Attachments, Launch};

@@ -1,0 +1,122 @@
+//! The process of one attachment.
+
+use super::device::kernel::{self, NbdDevice};
+use super::export::{self, ExportFolder};
+use super::nbd::Export;
+use super::requests::{Dial, Requests};
+use super::transmission;
+use anyhow::Context;
+use fuser::MountOption;
+use rustix::fs::FlockOperation;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::thread::JoinHandle;
+use tracing::{info, warn};
+
+/// Sockets between the kernel's NBD client and this process: it has a queue for each.
+const SOCKETS: usize = 4;
+
+/// Makes this the process of an attachment, for as long as the file stays open. `since_ms` tells which one.
+///
+/// # Errors
+/// When another process is.
+pub fn begin(lock: &Path, volume: &str, since_ms: u64) -> anyhow::Result<File> {
+    // What is there belongs to whoever holds the lock.
+    let mut lock = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(lock)
+        .with_context(|| format!("{} can't be created", lock.display()))?;
+    rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive)
+        .with_context(|| format!("volume {volume} is already attached"))?;
+    lock.set_len(0)?;
+    lock.write_all(since_ms.to_string().as_bytes())?;
+    survive_lack_of_memory();
+    Ok(lock)
+}
+
+/// Runs until the kernel's NBD client lets go, or the folder `at` is unmounted.
+///
+/// # Errors
+/// When the volume can't be attached.
+pub fn serve(
+    volume: &str,
+    at: &Path,
+    (stream, export): (TcpStream, Export),
+    dial: Dial,
+) -> anyhow::Result<()> {
+    let (requests, sender) = Requests::start(stream, export, dial)?;
+    let served = match attach_by_kernel(&requests, export, at) {
+        Ok(sockets) => {
+            info!(
+                volume,
+                bytes = export.bytes,
+                "attached by the kernel's NBD client"
+            );
+            // One that panicked has ended, too.
+            sockets.into_iter().for_each(|socket| _ = socket.join());
+            Ok(())
+        }
+        Err(reason) => {
+            info!(volume, bytes = export.bytes, at = %at.display(), %reason, "attached by FUSE, not by the kernel's NBD client");
+            serve_by_fuse(&requests, export, volume, at)
+        }
+    };
+    requests.stop();
+    let ended = sender.join().is_ok();
+    info!(volume, ended, "detached");
+    served
+}
+
+/// A device of the kernel's NBD client; what serves its requests.
+fn attach_by_kernel(
+    requests: &Requests,
+    export: Export,
+    at: &Path,
+) -> io::Result<Vec<JoinHandle<()>>> {
+    kernel::find()?;
+    let mut serving = Vec::new();
+    let mut theirs = Vec::new();
+    for _ in 0..SOCKETS {
+        let (kernels, ours) = UnixStream::pair()?;
+        serving.push(transmission::serve(ours, requests.clone())?);
+        theirs.push(kernels);
+    }
+    let block_bytes = export.device_block_bytes();
+    NbdDevice::over(&theirs, export.bytes, block_bytes, &at.join(export::FILE))?;
+    Ok(serving)
+}
+
+fn serve_by_fuse(
+    requests: &Requests,
+    export: Export,
+    volume: &str,
+    at: &Path,
+) -> anyhow::Result<()> {
+    let mut config = fuser::Config::default();
+    config.mount_options = vec![
+        MountOption::FSName(format!("isthmus:{volume}")),
+        MountOption::DefaultPermissions,
+        MountOption::NoDev,
+        MountOption::NoSuid,
+        MountOption::NoExec,
+    ];
+    config.n_threads = Some(2);
+    let folder = ExportFolder::new(requests.clone(), export.block_bytes);
+    fuser::mount(folder, at, &config)
+        .with_context(|| format!("{} can't be served by FUSE", at.display()))
+}
+
+/// The kernel may need this process to free memory, so it must not wait for memory that only it can free, nor be killed for it.
+fn survive_lack_of_memory() {
+    if let Err(error) = rustix::process::configure_io_flusher_behavior(true) {
+        warn!(%error, "no IO flusher: this attachment may hang if memory runs low");
+    }
+    if let Err(error) = fs::write("/proc/self/oom_score_adj", "-1000") {
+        warn!(%error, "this process may be killed if memory runs out");
+    }
+}
