@@ -7,6 +7,7 @@
 //! [`failovers`], [`events`], [`recovery`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
 //! compare what is said with what is described.
 
+mod attachments;
 pub mod authority;
 pub mod caller;
 pub mod client;
@@ -31,6 +32,7 @@ pub mod upgrade;
 pub mod verdict;
 pub mod volumes;
 
+pub use attachments::{AttachVolume, Attachment, DetachVolume};
 pub use caller::CALLER_HEADER;
 pub use client::REQUEST_ID_HEADER;
 pub use comparison::{ByteRange, Comparison, MendVolume};

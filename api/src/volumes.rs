@@ -1,5 +1,6 @@
 //! Volumes and their replicas.
 
+use crate::attachments::Attachment;
 use crate::domains::SyncStatus;
 use crate::nodes::DiskState;
 use crate::observed::Observed;
@@ -129,6 +130,9 @@ pub struct Volume {
     /// The nodes on which an orchestrator has it in use: where there is one, clients come there only.
     #[serde(default)]
     pub published: Vec<Published>,
+    /// The machines that have it as a block device.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attachments: Vec<Attachment>,
     /// Where its primary is being moved; none while it is not.
     #[serde(default)]
     pub relocating: Option<Relocating>,

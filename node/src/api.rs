@@ -4,10 +4,11 @@
 //! and says so. What is changed is a command for kvdb, applied once per request id.
 //!
 //! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`listeners`] and [`server`] (sockets), [`guard`] (rights), [`intake`] (memory), [`routes`]
-//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
+//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`attachments`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
 //! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
 
 pub mod access;
+mod attachments;
 mod causes;
 mod changes;
 mod credentials;

@@ -215,6 +215,19 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             ),
         ));
     }
+    for attachment in &volume.attachments {
+        let shared = if attachment.shared { ", shared" } else { "" };
+        let read_only = if attachment.read_only {
+            ", read-only"
+        } else {
+            ""
+        };
+        let age = timestamp::age(now_ms, attachment.since_ms);
+        lines.push((
+            "Attached",
+            format!("at {}{shared}{read_only}, for {age}", attachment.node),
+        ));
+    }
     if let Some(relocating) = &volume.relocating {
         lines.push((
             "Moving",

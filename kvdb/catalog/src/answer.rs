@@ -183,6 +183,18 @@ pub enum Refusal {
         /// The names of those of them that do not answer.
         silent: Vec<String>,
     },
+    /// Machines have the volume as a block device.
+    #[error(
+        "volume {volume} is attached at {}: unmount it and run isthmusd detach {volume} there. If that \
+         machine is lost, run isthmusd detach {volume} --node {} --force on another",
+        nodes.join(", "), nodes.first().map_or("NAME", String::as_str)
+    )]
+    Attached {
+        /// Its name.
+        volume: String,
+        /// The names of their nodes.
+        nodes: Vec<String>,
+    },
 }
 
 impl Refusal {

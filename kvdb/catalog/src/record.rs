@@ -1,9 +1,10 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `access` (who may reach the cluster), and the `audit` trail.
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `access` (who may reach the cluster), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
 
 mod access;
+mod attachment;
 mod audit;
 mod cluster;
 mod domain;
@@ -15,6 +16,7 @@ mod volumes;
 pub use access::{
     Access, AccessRole, Credential, CredentialKind, Denial, Fingerprint, Rotation, RotationStep,
 };
+pub use attachment::{Attachment, AttachmentId, AttachmentState};
 pub use audit::{AuditDigest, AuditRecord};
 pub use cluster::{Catalog, Lineage};
 pub use domain::{

@@ -1,6 +1,7 @@
 //! A small cluster to apply commands to, and the tests by topic.
 
 mod access;
+mod attachments;
 mod codec;
 mod configuration;
 mod diskless;

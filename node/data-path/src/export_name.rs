@@ -1,7 +1,7 @@
-//! What an export's name says: which volume, and how its client uses it. It is `VOLUME`, or `VOLUME?shared` where the client knows that others use the
-//! volume at the same time. No volume's name has a `?`.
+//! What an export's name says: which volume, and how its client uses it. It is `VOLUME`, `VOLUME?shared` where the client knows that others use the
+//! volume at the same time, or `VOLUME?attachment=ID` for the device of `isthmusd attach`. No volume's name has a `?`.
 
-use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, VolumeRecord};
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_engine::VolumeId;
 use isthmus_nbd::ExportEntry;
@@ -9,13 +9,24 @@ use isthmus_nbd::ExportInfo;
 use isthmus_nbd::{Refusal, RefusalKind};
 
 const SHARED: &str = "shared";
+const ATTACHMENT: &str = "attachment=";
+
+/// How a client uses a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Manner {
+    /// It believes that it is alone.
+    Alone,
+    /// It knows that others use the volume, too.
+    Shared,
+    /// As this attachment, and only while that lasts.
+    Attachment(AttachmentId),
+}
 
 /// A volume that was asked for by name.
 pub struct Found<'a> {
     pub volume: VolumeId,
     pub record: &'a VolumeRecord,
-    /// The client knows that others use the volume, too.
-    pub shares: bool,
+    pub manner: Manner,
 }
 
 /// What this name stands for.
@@ -27,15 +38,32 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         Some((volume_name, manner)) => (volume_name, Some(manner)),
         None => (name, None),
     };
-    let Some((volume, record)) = catalog.volumes.named(volume_name) else {
+    let named = catalog.volumes.named(volume_name);
+    let attachment =
+        manner.and_then(|manner| AttachmentId::parse(manner.strip_prefix(ATTACHMENT)?));
+    // An attachment takes this kind of refusal as final, so it gets it only with proof.
+    if attachment.is_some_and(|id| {
+        catalog.attachment(named.map(|(_, record)| record), id) == AttachmentState::Ended
+    }) {
         return Err(Refusal {
             kind: RefusalKind::Unknown,
+            message: format!(
+                "this attachment of volume {volume_name} has ended: it was detached or taken over, or the volume was recovered from an older replica"
+            ),
+        });
+    }
+    let Some((volume, record)) = named else {
+        return Err(Refusal {
+            kind: match attachment {
+                Some(_) => RefusalKind::Policy,
+                None => RefusalKind::Unknown,
+            },
             message: format!(
                 "there is no volume {volume_name} (as far as this node knows); `domain-ctl get volumes` lists them"
             ),
         });
     };
-    if let Some(unknown) = manner.filter(|manner| *manner != SHARED) {
+    if let Some(unknown) = manner.filter(|manner| *manner != SHARED && attachment.is_none()) {
         return Err(Refusal {
             kind: RefusalKind::Unknown,
             message: format!(
@@ -46,7 +74,11 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
     Ok(Found {
         volume,
         record,
-        shares: manner.is_some(),
+        manner: match (attachment, manner) {
+            (Some(id), _) => Manner::Attachment(id),
+            (None, Some(_)) => Manner::Shared,
+            (None, None) => Manner::Alone,
+        },
     })
 }
 
@@ -106,9 +138,9 @@ mod tests {
     #[test]
     fn a_volume_is_opened_by_its_name_alone_or_with_what_is_known() {
         let catalog = catalog();
-        let shares = |name| find(&catalog, name).map(|found| (found.volume, found.shares));
-        assert_eq!(shares("db"), Ok((VolumeId(7), false)));
-        assert_eq!(shares("db?shared"), Ok((VolumeId(7), true)));
+        let shares = |name| find(&catalog, name).map(|found| (found.volume, found.manner));
+        assert_eq!(shares("db"), Ok((VolumeId(7), Manner::Alone)));
+        assert_eq!(shares("db?shared"), Ok((VolumeId(7), Manner::Shared)));
         for (name, said) in [
             ("db?", "open db, or db?shared"),
             ("db?shraed", "?shraed after the volume name"),
@@ -120,5 +152,16 @@ mod tests {
             assert_eq!(refusal.kind, RefusalKind::Unknown);
             assert!(refusal.message.contains(said), "{name}: {refusal:?}");
         }
+    }
+
+    #[test]
+    fn an_attachment_is_refused_for_good_only_by_a_catalog_that_would_hold_it() {
+        let mut catalog = catalog();
+        catalog.revision = 5;
+        let refusal = |name| find(&catalog, name).err().map(|refusal| refusal.kind);
+        assert_eq!(refusal("db?attachment=5-1"), Some(RefusalKind::Unknown));
+        assert_eq!(refusal("gone?attachment=5-1"), Some(RefusalKind::Unknown));
+        assert_eq!(refusal("db?attachment=6-1"), None, "the host decides");
+        assert_eq!(refusal("new?attachment=6-1"), Some(RefusalKind::Policy));
     }
 }

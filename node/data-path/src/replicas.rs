@@ -3,6 +3,7 @@
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
 //! wants done outside), `questions` and `proposals` (kvdb), `exports` (NBD), `taking` (forwarded clients), `freezes` and `report` (what it says about itself).
 
+mod attachments;
 mod exports;
 mod freezes;
 mod host_loop;

@@ -4,8 +4,8 @@ use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
 use crate::api::guard::{self, Entrance, Guard};
 use crate::api::{
-    changes, credentials, differences, input, intake, login, members, modify, places, reads,
-    recovery, upgrade,
+    attachments, changes, credentials, differences, input, intake, login, members, modify, places,
+    reads, recovery, upgrade,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
@@ -96,6 +96,8 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .route("/v1/volumes/{name}/policy", post(modify::policy::<A>))
         .route("/v1/volumes/{name}/publish", post(places::publish::<A>))
         .route("/v1/volumes/{name}/unpublish", post(places::unpublish::<A>))
+        .route("/v1/volumes/{name}/attach", post(attachments::attach::<A>))
+        .route("/v1/volumes/{name}/detach", post(attachments::detach::<A>))
         .route(
             "/v1/volumes/{name}/relocate",
             post(places::relocate_volume::<A>),

@@ -3,8 +3,8 @@
 use crate::api::facts::Facts;
 use crate::api::{causes, differences, majority, replicas};
 use isthmus_api::{
-    Durability, OnPeerLoss, Published, Relocating, Replica, ServiceState, SyncStatus, Volume,
-    VolumeList, VolumeRole,
+    Attachment, Durability, OnPeerLoss, Published, Relocating, Replica, ServiceState, SyncStatus,
+    Volume, VolumeList, VolumeRole,
 };
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
@@ -79,6 +79,15 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
                 read_only: published.read_only,
             })
             .into_iter()
+            .collect(),
+        attachments: (record.attachments.iter())
+            .map(|(node, attachment)| Attachment {
+                id: attachment.id.to_string(),
+                node: facts.node_name(*node),
+                since_ms: attachment.id.since_ms,
+                shared: attachment.shared,
+                read_only: attachment.read_only,
+            })
             .collect(),
         relocating: facts.catalog.relocation(id).map(|relocation| Relocating {
             to: facts.node_name(relocation.to),

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //!   client's node ── Client (not where one of them is of the first version) ──► primary
+//!   client's node ── Holds (only for an attachment, which needs level 2) ──► primary
 //!   client's node ── Attach ──► primary
 //!   client's node ◄── Attached, or Refused (and the end) ── primary
 //!   client's node ── Begin ──► primary
@@ -47,6 +48,13 @@ pub enum Message {
         shares: bool,
         /// Where it runs, as its node sees it: equal for clients on the same machine.
         machine: String,
+    },
+    /// The client is the attachment with this id.
+    Holds {
+        /// The catalog's revision that began it.
+        revision: u64,
+        /// When, in ms since 1970.
+        since_ms: u64,
     },
     /// A client wants to open a volume.
     Attach {
@@ -107,6 +115,7 @@ impl Message {
             Message::Refused { .. } => 3,
             Message::Begin { .. } => 4,
             Message::Client { .. } => 5,
+            Message::Holds { .. } => 6,
         }
     }
 
@@ -118,6 +127,10 @@ impl Message {
             Message::Attach { volume, epoch } => {
                 bytes.extend(volume.0.to_le_bytes());
                 put_epoch(&mut bytes, *epoch);
+            }
+            Message::Holds { revision, since_ms } => {
+                bytes.extend(revision.to_le_bytes());
+                bytes.extend(since_ms.to_le_bytes());
             }
             Message::Attached {
                 epoch,
@@ -206,6 +219,10 @@ impl Message {
                     machine: machine.to_owned(),
                 })
             }
+            (6, 16) => Ok(Message::Holds {
+                revision: u64_at(content, 0),
+                since_ms: u64_at(content, 8),
+            }),
             _ => Err(Violation::Header),
         }
     }
@@ -291,6 +308,10 @@ mod tests {
             kind,
             reason: "é".repeat(9),
         }));
+        samples.push(Message::Holds {
+            revision: 7,
+            since_ms: u64::MAX,
+        });
         samples.extend([false, true].map(|shares| Message::Client {
             number: u64::MAX - 1,
             shares,

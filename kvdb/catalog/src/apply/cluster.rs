@@ -125,6 +125,9 @@ impl Catalog {
     /// A node is no member any more: it holds no replica, and nothing is in use there.
     pub(super) fn remove_node(&mut self, id: NodeId) -> Result<Outcome, Refusal> {
         let record = self.nodes.get(&id).ok_or(Refusal::UnknownNode(id))?;
+        for volume in self.volumes.values() {
+            self.check_unattached(volume, |holder, _| holder == id)?;
+        }
         let needs_it = self.volumes.values().find(|volume| {
             volume.replicas.contains(&id) || volume.published.is_some_and(|it| it.node == id)
         });

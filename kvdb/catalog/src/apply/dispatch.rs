@@ -5,7 +5,7 @@ use super::domains::Manner;
 use crate::answer::Refusal;
 use crate::command::{ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, VolumeCommand};
 use crate::level::Level;
-use crate::record::Catalog;
+use crate::record::{Attachment, AttachmentId, Catalog};
 
 impl Catalog {
     pub(super) fn on_cluster(
@@ -138,6 +138,25 @@ impl Catalog {
             VolumeCommand::Unpublish { volume, node, idle } => {
                 self.unpublish(*volume, *node, *idle)
             }
+            VolumeCommand::Attach {
+                volume,
+                node,
+                shared,
+                read_only,
+                replaces,
+            } => {
+                let id = AttachmentId {
+                    revision: self.revision + 1,
+                    since_ms: at_ms,
+                };
+                let attachment = Attachment {
+                    id,
+                    shared: *shared,
+                    read_only: *read_only,
+                };
+                self.attach(*volume, *node, attachment, replaces)
+            }
+            VolumeCommand::Detach { volume, attachment } => self.detach(*volume, *attachment),
             VolumeCommand::Relocate { volume, to } => self.relocate(*volume, *to, at_ms),
             VolumeCommand::EndRelocation { volume, to } => self.end_relocation(*volume, *to),
             VolumeCommand::Mend { volume, from } => self.mend_volume(*volume, *from),

@@ -192,6 +192,8 @@ impl Catalog {
             volume.opened = true;
             volume.drop_mark();
             volume.rebooted.clear();
+            // A mounted file system would corrupt a volume that went back in time.
+            volume.attachments.clear();
         }
         self.note_protection(volume_id, at_ms);
     }

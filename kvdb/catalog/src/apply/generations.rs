@@ -87,6 +87,8 @@ impl Catalog {
         volume.granted_set.clear();
         volume.rebooted.clear();
         volume.is_set_void = false;
+        // A mounted file system would corrupt a volume that went back in time.
+        volume.attachments.clear();
         volume.drop_mark();
         self.note_protection(id, at_ms);
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))

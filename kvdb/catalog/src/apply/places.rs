@@ -19,6 +19,7 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
+        self.check_unattached(volume, |_, _| true)?;
         let forwards = self.forwards(volume, node);
         if forwards {
             self.check_active(node)?;

@@ -252,6 +252,7 @@ impl Catalog {
         idle: Option<Epoch>,
     ) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
+        self.check_unattached(volume, |_, _| true)?;
         let is_idle = volume.opened && idle == Some(volume.epoch);
         if volume.primary.is_some() && !is_idle {
             return Err(Refusal::InUse(volume.name.clone()));

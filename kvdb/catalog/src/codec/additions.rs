@@ -2,7 +2,7 @@
 
 use super::released::column;
 use crate::level::Level;
-use crate::record::{Access, Catalog, Holdings, LockId, Mark, Rollback};
+use crate::record::{Access, Attachment, Catalog, Holdings, LockId, Mark, Rollback};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,7 @@ pub(super) struct Additions {
     rulings: BTreeMap<VolumeId, (ReplicaId, u64)>,
     // Schema 9.
     access: Access,
+    attachments: BTreeMap<VolumeId, BTreeMap<NodeId, Attachment>>,
 }
 
 impl Additions {
@@ -45,6 +46,9 @@ impl Additions {
                 .collect(),
             rulings: column(volumes, |it| it.ruling),
             access: catalog.access.clone(),
+            attachments: column(volumes, |it| {
+                (!it.attachments.is_empty()).then(|| it.attachments.clone())
+            }),
         }
     }
 
@@ -63,6 +67,7 @@ impl Additions {
                 volume.promotion = self.promotions.remove(&id);
                 volume.stranded = self.stranded.remove(&id);
                 volume.ruling = self.rulings.remove(&id);
+                volume.attachments = self.attachments.remove(&id).unwrap_or_default();
             }
         }
         for report in catalog.failovers.iter_mut() {

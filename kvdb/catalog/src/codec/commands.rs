@@ -10,8 +10,8 @@ use crate::command::{
 };
 use crate::level::{Level, NodeReport, NodeTerms};
 use crate::record::{
-    BootId, Committed, Credential, DomainRecord, Durability, Fingerprint, NodeEntry, OnPeerLoss,
-    RotationStep, VolumePolicy,
+    AttachmentId, BootId, Committed, Credential, DomainRecord, Durability, Fingerprint, NodeEntry,
+    OnPeerLoss, RotationStep, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -201,6 +201,10 @@ forms! {
             = [Access(A::AdvanceRotation { number, to })];
         AgreeOnTime(at_ms: u64)
             = [Access(A::AgreeOnTime { at_ms })];
+        Attach(volume: VolumeId, node: NodeId, shared: bool, read_only: bool, replaces: BTreeSet<AttachmentId>)
+            = [Volume(V::Attach { volume, node, shared, read_only, replaces })];
+        Detach(volume: VolumeId, attachment: AttachmentId)
+            = [Volume(V::Detach { volume, attachment })];
     }
 }
 

@@ -1,7 +1,8 @@
 //! Commands about a volume: what it is, and where it is used.
 
-use crate::record::{Durability, OnPeerLoss, VolumePolicy};
+use crate::record::{AttachmentId, Durability, OnPeerLoss, VolumePolicy};
 use isthmus_engine::{DomainId, Epoch, NodeId, VolumeId};
+use std::collections::BTreeSet;
 
 /// What may be done with a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +61,27 @@ pub enum VolumeCommand {
         /// The node says that it has no client of the volume (it may be primary to bring another replica back); of a node without a
         /// replica, the volume's primary says so.
         idle: bool,
+    },
+    /// The node's machine will use the volume as a block device. This ends the node's earlier attachment, if any. Refused while the volume is
+    /// published, or has another attachment, unless both are shared. Needs level 2.
+    Attach {
+        /// Which volume.
+        volume: VolumeId,
+        /// Whose machine.
+        node: NodeId,
+        /// Whether it admits other shared attachments.
+        shared: bool,
+        /// Whether it only reads.
+        read_only: bool,
+        /// These attachments end in the same step.
+        replaces: BTreeSet<AttachmentId>,
+    },
+    /// Ends an attachment: no primary serves it once it has heard of this. Ended already: fine. Needs level 2.
+    Detach {
+        /// Which volume.
+        volume: VolumeId,
+        /// Which attachment.
+        attachment: AttachmentId,
     },
     /// Moves the primary of a volume to a node whose replica is in sync, in an active domain. Refused for a volume that is published to
     /// another node with a replica.

@@ -1,9 +1,10 @@
 //! A volume: what was chosen for it, who serves it, and where it is used.
 
+use super::attachment::Attachment;
 use super::replica::{Holdings, Mark};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A volume and its replicated configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,6 +64,8 @@ pub struct VolumeRecord {
     pub stranded: Option<Holdings>,
     /// The replica that an operator last named as right where replicas differ, and the revision before that word.
     pub ruling: Option<(ReplicaId, u64)>,
+    /// The nodes whose machines have it as a block device. Several only if all are shared; none while it is published.
+    pub attachments: BTreeMap<NodeId, Attachment>,
 }
 
 /// What an operator chose for a volume.

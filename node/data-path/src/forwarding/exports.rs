@@ -3,7 +3,7 @@
 use super::clients::{Clients, Place};
 use super::places::{Places, places};
 use crate::peers::Outlet;
-use isthmus_catalog::{Catalog, DomainState, VolumeRecord};
+use isthmus_catalog::{AttachmentId, Catalog, DomainState, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_nbd::{
     Agreement, BoxFuture, Connection, Elsewhere, Errno, Export, ExportEntry, ExportInfo, Exports,
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use crate::export_name::entries;
 use crate::export_name::info;
-use crate::export_name::{self, Found};
+use crate::export_name::{self, Found, Manner};
 
 /// How often a client is forwarded anew because the two nodes did not know of the same epoch, or the other one went away meanwhile.
 const TRIES_MAX: usize = 40;
@@ -45,8 +45,7 @@ struct Comer {
     place: Place,
     /// Where it runs.
     machine: String,
-    /// It knows that others use the volume, too.
-    shares: bool,
+    manner: Manner,
 }
 
 /// Why a client was not forwarded to a place.
@@ -142,10 +141,14 @@ impl ForwardedExports {
         if tunnel.tells_of_clients() {
             let who = Message::Client {
                 number: comer.place.number,
-                shares: comer.shares,
+                shares: comer.manner != Manner::Alone,
                 machine: comer.machine.clone(),
             };
             who.write(&mut tunnel).await.map_err(unreached)?;
+        }
+        if let Manner::Attachment(AttachmentId { revision, since_ms }) = comer.manner {
+            let holds = Message::Holds { revision, since_ms };
+            holds.write(&mut tunnel).await.map_err(unreached)?;
         }
         let epoch = record.epoch;
         let asked = Message::Attach { volume, epoch };
@@ -173,9 +176,10 @@ impl ForwardedExports {
                 RefusedKind::OtherEpoch => NotThere::OtherEpoch(reason),
                 RefusedKind::Stopping => NotThere::Unreached(reason),
             }),
-            Message::Client { .. } | Message::Attach { .. } | Message::Begin { .. } => {
-                Err(NotThere::Told("invalid response".to_owned()))
-            }
+            Message::Client { .. }
+            | Message::Holds { .. }
+            | Message::Attach { .. }
+            | Message::Begin { .. } => Err(NotThere::Told("invalid response".to_owned())),
         }
     }
 }
@@ -247,9 +251,9 @@ impl Exports for ForwardedExports {
                 let Found {
                     volume,
                     record,
-                    shares,
+                    manner,
                 } = find(&catalog, self.me, name)?;
-                comer.shares = shares;
+                comer.manner = manner;
                 tries += 1;
                 let (reason, last) = match self.forward(&catalog, (volume, record), &comer).await {
                     Ok((info, tunnel)) => {
@@ -306,7 +310,7 @@ impl ForwardedExports {
         Ok(Comer {
             place,
             machine,
-            shares: false,
+            manner: Manner::Alone,
         })
     }
 }

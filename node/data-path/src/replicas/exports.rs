@@ -2,6 +2,7 @@
 
 use super::inputs::{Attached, Input, Inputs, Served, Ticket};
 use crate::export_name;
+use crate::export_name::Manner;
 use crate::export_name::entries;
 use crate::export_name::info;
 use crate::forwarding::ForwardedExports;
@@ -29,6 +30,7 @@ struct Found {
     info: ExportInfo,
     /// Whether this node holds a replica.
     is_held: bool,
+    manner: Manner,
 }
 
 impl NodeExports {
@@ -54,6 +56,7 @@ impl NodeExports {
             volume: found.volume,
             info: info(found.record),
             is_held: found.record.replicas.contains(&self.node),
+            manner: found.manner,
         })
     }
 }
@@ -78,14 +81,17 @@ impl Exports for NodeExports {
                 volume,
                 info,
                 is_held,
+                manner,
             } = self.find(name)?;
             if !is_held {
                 return self.forwarded.open(name, client).await;
             }
+            let fenced = matches!(manner, Manner::Attachment(_)).then(|| client.clone());
             let (answer, answered) = oneshot::channel();
             self.inputs.send(Input::Attach {
                 volume,
                 connection: client,
+                manner,
                 forwarded: None,
                 answer,
             });
@@ -102,7 +108,7 @@ impl Exports for NodeExports {
                     let export: Arc<dyn Export> = Arc::new(VolumeExport {
                         info,
                         attached,
-                        forwarded: None,
+                        fenced,
                     });
                     Ok(export)
                 }
@@ -123,8 +129,8 @@ impl Exports for NodeExports {
 pub struct VolumeExport {
     info: ExportInfo,
     attached: Attached,
-    /// Of a client that another node forwards: its connection.
-    forwarded: Option<Connection>,
+    /// Of a client that another node forwards, or of an attachment: its connection.
+    fenced: Option<Connection>,
 }
 
 impl VolumeExport {
@@ -133,7 +139,7 @@ impl VolumeExport {
         VolumeExport {
             info,
             attached,
-            forwarded: Some(client),
+            fenced: Some(client),
         }
     }
 }
@@ -145,7 +151,7 @@ impl Export for VolumeExport {
 
     fn submit(&self, request: Request, reply: Reply) {
         // The attachment, and with it the epoch under which the client came, is over: what was on its way is not taken any more.
-        if self.forwarded.as_ref().is_some_and(Connection::is_closing) {
+        if self.fenced.as_ref().is_some_and(Connection::is_closing) {
             return reply.error(Errno::Shutdown, "the attachment is over");
         }
         let Request {

@@ -6,12 +6,13 @@ use super::proposals::Proposals;
 use super::report;
 use crate::alarm::{Alarm, Alarms};
 use crate::clock;
+use crate::export_name::Manner;
 use crate::peers::Outlet;
 use crate::serve::FiguresPage;
 use isthmus_catalog::{Catalog, Command, Finding};
 use isthmus_disk::FileDisk;
 use isthmus_engine::{Epoch, NodeId, Standing, Time, VolumeId};
-use isthmus_host::{Host, Lane, Outputs};
+use isthmus_host::{ClientError, Host, Lane, Outputs};
 use isthmus_journal::Disk;
 use isthmus_kvdb::{Detour, Kvdb};
 use isthmus_nbd::Connection;
@@ -255,9 +256,10 @@ impl HostLoop {
             Input::Attach {
                 volume,
                 connection,
+                manner,
                 forwarded,
                 answer,
-            } => self.attach(now, volume, connection, forwarded, answer),
+            } => self.attach(now, volume, (connection, manner), forwarded, answer),
             Input::Detach { volume, connection } => {
                 let known = self
                     .clients
@@ -299,7 +301,7 @@ impl HostLoop {
         &mut self,
         now: Time,
         volume: VolumeId,
-        connection: Connection,
+        (connection, manner): (Connection, Manner),
         forwarded: Option<Forwarded>,
         answer: oneshot::Sender<Attachment>,
     ) {
@@ -316,7 +318,14 @@ impl HostLoop {
         let client = Client {
             connection,
             came_to,
+            manner,
         };
+        // Before it can make this replica primary.
+        if let Some(reason) = self.why_not_attached(volume, &client) {
+            // Whoever asked may have gone.
+            let _ = answer.send(Err(AttachError::Client(ClientError::NotServed(reason))));
+            return;
+        }
         let ticket = Ticket::Attach {
             volume,
             client,

@@ -1,5 +1,6 @@
 //! Everything that reaches the host's loop.
 
+use crate::export_name::Manner;
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
@@ -49,6 +50,7 @@ pub enum Input {
     Attach {
         volume: VolumeId,
         connection: Connection,
+        manner: Manner,
         /// Where it came, if not here.
         forwarded: Option<Forwarded>,
         answer: oneshot::Sender<Attachment>,
@@ -93,6 +95,7 @@ pub struct Client {
     pub connection: Connection,
     /// The node that it came to: this one, or one that forwards it.
     pub came_to: NodeId,
+    pub manner: Manner,
 }
 
 /// What comes of a client that opens a volume.

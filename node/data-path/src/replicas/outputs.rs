@@ -88,7 +88,7 @@ impl HostLoop {
         }
     }
 
-    fn clients_of(&self, volume: VolumeId) -> impl Iterator<Item = &Client> {
+    pub(super) fn clients_of(&self, volume: VolumeId) -> impl Iterator<Item = &Client> {
         let clients = self.clients.get(&volume);
         clients.into_iter().flat_map(|clients| clients.values())
     }
@@ -105,6 +105,8 @@ impl HostLoop {
             for client in self.clients_of(*volume) {
                 if !self.is_welcome(*volume, client.came_to) {
                     client.connection.close(self.unwelcome(client.came_to));
+                } else if let Some(reason) = self.why_attachment_is_void(*volume, client) {
+                    client.connection.close(reason);
                 }
             }
         }
@@ -202,6 +204,14 @@ impl HostLoop {
         match outcome {
             Outcome::Attached => {
                 let number = client.connection.number();
+                // The catalog that forbids it may have come in the same round, behind the request to be let in.
+                let unwelcome = match self.is_welcome(volume, client.came_to) {
+                    true => self.why_not_attached(volume, &client),
+                    false => Some(self.unwelcome(client.came_to)),
+                };
+                if unwelcome.is_none() {
+                    self.close_earlier_connections(volume, &client);
+                }
                 let others: Vec<(NodeId, Connection)> = self
                     .clients_of(volume)
                     .map(|other| (other.came_to, other.connection.clone()))
@@ -210,18 +220,13 @@ impl HostLoop {
                 let succeeds = Box::pin(succeed(client.connection.clone(), doubted));
                 // Whoever of the two ends has it last detaches the client.
                 let attached = Attached::new(volume, number, self.inputs.clone());
-                // The catalog that forbids it may have come in the same round, behind the request to be let in.
-                let unwelcome =
-                    (!self.is_welcome(volume, client.came_to)).then_some(client.came_to);
                 self.clients
                     .entry(volume)
                     .or_default()
                     .insert(number, client);
                 let replica = self.host.replicas().get(&volume);
                 let answered = match unwelcome {
-                    Some(node) => Err(AttachError::Client(ClientError::NotServed(
-                        self.unwelcome(node),
-                    ))),
+                    Some(reason) => Err(AttachError::Client(ClientError::NotServed(reason))),
                     None => Ok(Served {
                         bytes: replica.map_or(0, isthmus_host::replica::Replica::bytes),
                         epoch: replica.map_or_else(Epoch::default, |replica| {

@@ -1,10 +1,11 @@
 //! The primary's side: clients that other nodes forward become clients of this node's NBD server.
 
-use crate::export_name::info;
+use crate::export_name::{Manner, info};
 use crate::forwarding::ForwardedEnd;
 use crate::peers::Outlet;
 use crate::replicas::exports::VolumeExport;
 use crate::replicas::inputs::{AttachError, Forwarded, Input, Inputs, Served};
+use isthmus_catalog::AttachmentId;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::ClientError;
 use isthmus_kvdb::Kvdb;
@@ -81,7 +82,7 @@ async fn adopted(
 ) -> io::Result<Option<Adopted<Tunnel>>> {
     let mut message = said(&mut tunnel).await?;
     // One of whom nothing is told, by an older node, is let in beside all others, as it was.
-    let mut is_alone = false;
+    let mut manner = Manner::Shared;
     if tunnel.tells_of_clients()
         && let Message::Client {
             number,
@@ -92,7 +93,13 @@ async fn adopted(
         let end = ForwardedEnd::new(way.outlet.clone(), peer, number);
         // Many machines call themselves 127.0.0.1.
         client.is_forwarded(format!("{machine} at {peer}"), Arc::new(end));
-        is_alone = !shares;
+        if !shares {
+            manner = Manner::Alone;
+        }
+        message = said(&mut tunnel).await?;
+    }
+    if let Message::Holds { revision, since_ms } = message {
+        manner = Manner::Attachment(AttachmentId { revision, since_ms });
         message = said(&mut tunnel).await?;
     }
     let Message::Attach { volume, epoch } = message else {
@@ -102,7 +109,7 @@ async fn adopted(
     let attaching = async {
         match no_room {
             Some(reason) => Err((RefusedKind::Told, reason)),
-            None => attach(way, volume, (forwarded, is_alone), client).await,
+            None => attach(way, volume, (forwarded, manner), client).await,
         }
     };
     let attached = tokio::select! {
@@ -157,13 +164,14 @@ fn out_of_turn() -> io::Error {
 async fn attach(
     way: Way,
     volume: VolumeId,
-    (forwarded, is_alone): (Forwarded, bool),
+    (forwarded, manner): (Forwarded, Manner),
     client: Connection,
 ) -> Result<(VolumeExport, Epoch), Refused> {
     let (answer, answered) = oneshot::channel();
     way.inputs.send(Input::Attach {
         volume,
         connection: client.clone(),
+        manner,
         forwarded: Some(forwarded),
         answer,
     });
@@ -190,7 +198,9 @@ async fn attach(
     succeeds.await;
     let catalog = way.kvdb.catalog();
     let record = catalog.volumes.get(&volume);
-    if is_alone && let Some(node) = rival(&client, [way.me, forwarded.by], &others).await {
+    if manner == Manner::Alone
+        && let Some(node) = rival(&client, [way.me, forwarded.by], &others).await
+    {
         let name = record.map_or_else(|| volume.to_string(), |record| record.name.clone());
         let node = catalog.node_name(node);
         let reason = format!(

@@ -1,0 +1,98 @@
+//! Which machines have a volume as a block device.
+//!
+//! Unlike a publication, an attachment does not say where the primary is. Ending one needs no proof: a primary admits an attachment only by
+//! a catalog that holds it, and by the same catalog it has already closed the connections of those that ended before.
+
+use super::Outcome;
+use crate::answer::{Answer, Refusal};
+use crate::record::{Attachment, AttachmentId, AttachmentState, Catalog, VolumeRecord};
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeSet;
+
+impl Catalog {
+    pub(super) fn attach(
+        &mut self,
+        id: VolumeId,
+        node: NodeId,
+        new: Attachment,
+        replaces: &BTreeSet<AttachmentId>,
+    ) -> Result<Outcome, Refusal> {
+        let volume = self.volume(id)?;
+        if !self.nodes.contains_key(&node) {
+            return Err(Refusal::UnknownNode(node));
+        }
+        if let Some(published) = volume.published {
+            return Err(Refusal::Published {
+                volume: volume.name.clone(),
+                node: self.node_name(published.node),
+            });
+        }
+        let ends = |holder: NodeId, old: &Attachment| holder == node || replaces.contains(&old.id);
+        self.check_unattached(volume, |holder, old| {
+            !(ends(holder, old) || old.shared && new.shared)
+        })?;
+        let mut what = format!(
+            "attached volume {} at {}",
+            volume.name,
+            self.node_name(node)
+        );
+        let displaced = self.holders(volume, |holder, old| holder != node && ends(holder, old));
+        if !displaced.is_empty() {
+            what.push_str(&format!(", taking it from {}", displaced.join(", ")));
+        }
+        let attachments = &mut self.volume_mut(id)?.attachments;
+        attachments.retain(|holder, old| !ends(*holder, old));
+        attachments.insert(node, new);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn detach(&mut self, id: VolumeId, ended: AttachmentId) -> Result<Outcome, Refusal> {
+        let volume = self.volume(id)?;
+        let Some(holder) = self.holders(volume, |_, it| it.id == ended).pop() else {
+            return Ok(Outcome::Unchanged(Answer::Done));
+        };
+        let what = format!("detached volume {} at {holder}", volume.name);
+        self.volume_mut(id)?
+            .attachments
+            .retain(|_, it| it.id != ended);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    /// Refuses while the volume has an attachment that is in the way.
+    pub(super) fn check_unattached(
+        &self,
+        volume: &VolumeRecord,
+        is_in_the_way: impl Fn(NodeId, &Attachment) -> bool,
+    ) -> Result<(), Refusal> {
+        let nodes = self.holders(volume, is_in_the_way);
+        if nodes.is_empty() {
+            return Ok(());
+        }
+        Err(Refusal::Attached {
+            volume: volume.name.clone(),
+            nodes,
+        })
+    }
+
+    fn holders(
+        &self,
+        volume: &VolumeRecord,
+        counts: impl Fn(NodeId, &Attachment) -> bool,
+    ) -> Vec<String> {
+        let all = volume.attachments.iter();
+        all.filter(|(node, it)| counts(**node, it))
+            .map(|(node, _)| self.node_name(*node))
+            .collect()
+    }
+
+    /// What this catalog knows of an attachment of a volume, which it may not have.
+    #[must_use]
+    pub fn attachment(&self, volume: Option<&VolumeRecord>, id: AttachmentId) -> AttachmentState {
+        let mut all = volume.into_iter().flat_map(|it| it.attachments.values());
+        match all.find(|it| it.id == id) {
+            Some(found) => AttachmentState::Valid(*found),
+            None if self.revision < id.revision => AttachmentState::Unheard,
+            None => AttachmentState::Ended,
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Who has a volume as a block device.
+
+use super::*;
+use crate::{AttachmentId, AttachmentState};
+
+fn upgraded() -> Cluster {
+    let mut cluster = Cluster::with_volume();
+    cluster.refused(attach(1, false, &[]));
+    cluster.done(levels::raise(levels::reports()));
+    cluster
+}
+
+fn attach(node: u32, shared: bool, replaces: &[AttachmentId]) -> Command {
+    Command::Volume(VolumeCommand::Attach {
+        volume: DEMO,
+        node: NodeId(node),
+        shared,
+        read_only: false,
+        replaces: replaces.iter().copied().collect(),
+    })
+}
+
+fn detach(attachment: AttachmentId) -> Command {
+    Command::Volume(VolumeCommand::Detach {
+        volume: DEMO,
+        attachment,
+    })
+}
+
+fn id_at(cluster: &Cluster, node: u32) -> AttachmentId {
+    cluster.demo().attachments[&NodeId(node)].id
+}
+
+fn state(catalog: &Catalog, id: AttachmentId) -> AttachmentState {
+    catalog.attachment(catalog.volumes.get(&DEMO), id)
+}
+
+#[test]
+fn attachments_stand_side_by_side_only_if_all_are_shared() {
+    for (first, second) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut cluster = upgraded();
+        cluster.done(attach(1, first, &[]));
+        let answer = cluster.apply(attach(3, second, &[]));
+        assert_eq!(answer == Answer::Done, first && second, "{answer:?}");
+        let bytes = cluster.catalog.encode().unwrap();
+        assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
+    }
+}
+
+#[test]
+fn an_attachment_that_was_replaced_has_ended_and_ends_no_other() {
+    let mut cluster = upgraded();
+    let before = cluster.catalog.clone();
+    cluster.done(attach(1, false, &[]));
+    let first = id_at(&cluster, 1);
+    assert_eq!(state(&before, first), AttachmentState::Unheard);
+    cluster.done(attach(1, false, &[]));
+    assert_eq!(state(&cluster.catalog, first), AttachmentState::Ended);
+    cluster.done(detach(first));
+    cluster.refused(attach(2, false, &[first]));
+    let second = id_at(&cluster, 1);
+    cluster.done(attach(2, false, &[second]));
+    assert_eq!(state(&cluster.catalog, second), AttachmentState::Ended);
+}
+
+#[test]
+fn what_is_attached_is_neither_published_nor_deleted_and_keeps_its_node() {
+    let publish = Command::Volume(VolumeCommand::Publish {
+        volume: DEMO,
+        node: NodeId(1),
+        read_only: false,
+    });
+    let delete = Command::Volume(VolumeCommand::Delete {
+        volume: DEMO,
+        idle: None,
+    });
+    let remove = Command::Node(NodeCommand::Remove { node: NodeId(3) });
+    let mut cluster = upgraded();
+    cluster.done(attach(3, true, &[]));
+    for command in [publish.clone(), delete, remove] {
+        assert!(matches!(cluster.refused(command), Refusal::Attached { .. }));
+    }
+    cluster.done(detach(id_at(&cluster, 3)));
+    cluster.done(publish);
+    assert!(matches!(
+        cluster.refused(attach(1, false, &[])),
+        Refusal::Published { .. }
+    ));
+}
+
+#[test]
+fn a_failover_ends_an_attachment_only_if_it_loses_writes() {
+    for loses in [false, true] {
+        let mut cluster = upgraded();
+        cluster.done(attach(1, false, &[]));
+        cluster.serve(1);
+        if loses {
+            cluster.done(cluster.shrink(1, &[2]));
+        }
+        cluster.done(Command::Domain(DomainCommand::Deactivate {
+            domain: A,
+            answering: nodes(&[2, 3]),
+            accepted_loss: Some(Newest::new()),
+            name: None,
+        }));
+        assert_eq!(cluster.demo().attachments.is_empty(), loses);
+    }
+}
