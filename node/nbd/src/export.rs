@@ -52,6 +52,11 @@ pub trait Export: Send + Sync {
     fn elsewhere(&self, _agreement: Agreement) -> Option<Elsewhere> {
         None
     }
+
+    /// The name of that other server, for people.
+    fn upstream(&self) -> Option<String> {
+        None
+    }
 }
 
 /// What a client and a server have agreed on besides the export.

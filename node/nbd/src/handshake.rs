@@ -20,6 +20,7 @@ const OPTION_BYTES_MAX: u32 = 64 << 10;
 const OPTION_DISCARDED_BYTES_MAX: u32 = 1 << 20;
 /// Options of one connection at most: what a client asks once for each of very many exports.
 const OPTIONS_MAX: u32 = 16_384;
+const SERVER_FLAGS: u16 = handshake_flag::FIXED_NEWSTYLE | handshake_flag::NO_ZEROES;
 
 /// The outcome of a handshake: what the transmission phase needs.
 pub(crate) struct Agreed {
@@ -47,13 +48,49 @@ pub(crate) enum HandshakeEnd {
     Socket(#[from] io::Error),
 }
 
-/// Greets the client and answers its options until one opens an export.
+/// What a client answers to the greeting.
+#[derive(Clone, Copy)]
+pub(crate) struct Flags {
+    /// It knows the fixed newstyle.
+    pub(crate) fixed: bool,
+    no_zeroes: bool,
+}
+
+impl Flags {
+    pub(crate) fn parse(flags: u32) -> Result<Flags, HandshakeEnd> {
+        if flags & !u32::from(SERVER_FLAGS) != 0 {
+            return Err(HandshakeEnd::Nonsense("unknown client flags"));
+        }
+        Ok(Flags {
+            fixed: flags & u32::from(handshake_flag::FIXED_NEWSTYLE) != 0,
+            no_zeroes: flags & u32::from(handshake_flag::NO_ZEROES) != 0,
+        })
+    }
+}
+
+/// What a server says first.
+pub(crate) fn greeting() -> Vec<u8> {
+    let magics = [wire::NBDMAGIC, wire::IHAVEOPT].map(u64::to_be_bytes);
+    [magics.as_flattened(), &SERVER_FLAGS.to_be_bytes()].concat()
+}
+
+/// Appends a reply to an option.
+pub(crate) fn put_reply(bytes: &mut Vec<u8>, number: u32, kind: u32, data: &[u8]) {
+    bytes.extend(wire::OPTION_REPLY_MAGIC.to_be_bytes());
+    bytes.extend(number.to_be_bytes());
+    bytes.extend(kind.to_be_bytes());
+    bytes.extend((data.len() as u32).to_be_bytes());
+    bytes.extend(data);
+}
+
+/// Greets the client and answers its options until one opens an export. One that has begun TLS was greeted before, and answered `secured`.
 pub(crate) async fn run<R, W>(
     inbound: &mut Inbound<R>,
     write: &mut W,
     exports: &dyn Exports,
     limits: &Limits,
     connection: &Connection,
+    secured: Option<Flags>,
 ) -> Result<Agreed, HandshakeEnd>
 where
     R: AsyncRead + Unpin,
@@ -65,12 +102,17 @@ where
         exports,
         limits,
         connection,
+        is_secured: secured.is_some(),
         no_zeroes: false,
         structured: false,
         allocation_of: None,
         replies: Vec::new(),
     };
-    let fixed = handshake.greet().await?;
+    let Flags { fixed, no_zeroes } = match secured {
+        Some(flags) => flags,
+        None => handshake.greet().await?,
+    };
+    handshake.no_zeroes = no_zeroes;
     for _ in 0..OPTIONS_MAX {
         let (number, data) = handshake.read_option().await?;
         if !fixed && number != option::EXPORT_NAME {
@@ -97,6 +139,7 @@ struct Handshake<'a, R, W> {
     exports: &'a dyn Exports,
     limits: &'a Limits,
     connection: &'a Connection,
+    is_secured: bool,
     no_zeroes: bool,
     structured: bool,
     /// The export for which base:allocation was chosen last.
@@ -106,23 +149,14 @@ struct Handshake<'a, R, W> {
 }
 
 impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
-    /// Both sides' flags. Gives whether the client knows the fixed newstyle.
-    async fn greet(&mut self) -> Result<bool, HandshakeEnd> {
-        self.replies.extend(wire::NBDMAGIC.to_be_bytes());
-        self.replies.extend(wire::IHAVEOPT.to_be_bytes());
-        self.replies
-            .extend((handshake_flag::FIXED_NEWSTYLE | handshake_flag::NO_ZEROES).to_be_bytes());
+    /// Both sides' flags.
+    async fn greet(&mut self) -> Result<Flags, HandshakeEnd> {
+        self.replies = greeting();
         self.send().await?;
-        let flags = match timeout(self.limits.handshake, self.inbound.header::<4>()).await {
-            Err(_) => return Err(HandshakeEnd::TooSlow),
-            Ok(header) => u32::from_be_bytes(header?.ok_or(HandshakeEnd::Left)?),
-        };
-        let known = u32::from(handshake_flag::FIXED_NEWSTYLE | handshake_flag::NO_ZEROES);
-        if flags & !known != 0 {
-            return Err(HandshakeEnd::Nonsense("unknown client flags"));
+        match timeout(self.limits.handshake, self.inbound.header::<4>()).await {
+            Err(_) => Err(HandshakeEnd::TooSlow),
+            Ok(header) => Flags::parse(u32::from_be_bytes(header?.ok_or(HandshakeEnd::Left)?)),
         }
-        self.no_zeroes = flags & u32::from(handshake_flag::NO_ZEROES) != 0;
-        Ok(flags & u32::from(handshake_flag::FIXED_NEWSTYLE) != 0)
     }
 
     /// The next option's number and data; no data when it was too long and thrown away.
@@ -178,8 +212,11 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
                 self.structured = true;
                 self.reply(number, option_reply::ACK, &[]);
             }
+            option::STARTTLS if self.is_secured => {
+                self.refuse(number, option_reply::ERR_INVALID, "TLS has begun already")
+            }
             option::STARTTLS => {
-                self.refuse(number, option_reply::ERR_POLICY, "this server has no TLS")
+                self.refuse(number, option_reply::ERR_POLICY, "this port has no TLS")
             }
             _ => self.refuse(number, option_reply::ERR_UNSUP, "unknown option"),
         }
@@ -405,17 +442,17 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
     }
 
     fn reply(&mut self, number: u32, kind: u32, data: &[u8]) {
-        self.replies.extend(wire::OPTION_REPLY_MAGIC.to_be_bytes());
-        self.replies.extend(number.to_be_bytes());
-        self.replies.extend(kind.to_be_bytes());
-        self.replies.extend((data.len() as u32).to_be_bytes());
-        self.replies.extend(data);
+        put_reply(&mut self.replies, number, kind, data);
     }
 
     async fn send(&mut self) -> Result<(), HandshakeEnd> {
         let life = self.connection.life();
         life.begins(self.replies.len());
-        match timeout(self.limits.handshake, self.write.write_all(&self.replies)).await {
+        let written = async {
+            self.write.write_all(&self.replies).await?;
+            self.write.flush().await
+        };
+        match timeout(self.limits.handshake, written).await {
             Err(_) => return Err(HandshakeEnd::TooSlow),
             Ok(written) => written?,
         }

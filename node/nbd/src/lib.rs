@@ -1,4 +1,4 @@
-//! The NBD server: any block device behind the small trait [`Exports`], served to NBD clients over TCP and Unix sockets.
+//! The NBD server: any block device behind the small trait [`Exports`], served to NBD clients over TCP, TLS and Unix sockets.
 //!
 //! It speaks the fixed newstyle of the public NBD protocol document
 //! (<https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md>), with structured replies and `base:allocation`,
@@ -20,14 +20,16 @@
 //! Reading order: [`export`] (the seam), [`reply`], then `wire` (numbers), `options` and `request` (pure parsers),
 //! `limits`, `room`, `budget` and `window` (what clients may take), `client_end`, `life` and `connection` (what is known of one),
 //! `doubt` (whether it still lives), `handshake`, `writer`, `transmission`, `passing` (for what is served elsewhere), `serving`
-//! (these in turn), `no_room`, [`server`].
+//! (these in turn), `attendance`, `no_room`, [`server`]. For TLS: [`gate`] (the seam), `stranger`, `sealed`, and the server's [`Entrance`].
 
+mod attendance;
 mod budget;
 mod client_end;
 mod connection;
 mod doubt;
 pub mod export;
 mod future;
+pub mod gate;
 mod handshake;
 mod inbound;
 mod life;
@@ -38,13 +40,16 @@ mod passing;
 pub mod reply;
 mod request;
 mod room;
+mod sealed;
 pub mod server;
 mod serving;
+mod stranger;
 mod transmission;
 mod window;
 mod wire;
 mod writer;
 
+pub use attendance::{Attendance, Attendee};
 pub use client_end::{ClientEnd, Seen};
 pub use connection::Connection;
 pub use doubt::succeed;
@@ -52,7 +57,8 @@ pub use export::{
     Agreement, BoxFuture, Command, Elsewhere, Export, ExportEntry, ExportInfo, Exports,
     PAYLOAD_BYTES_MAX, Refusal, RefusalKind, Request, Stream,
 };
+pub use gate::{Admitted, Gate, Visitor};
 pub use reply::{Errno, Extent, Reply};
 pub use request::PAYLOAD_DISCARDED_BYTES_MAX;
 pub use room::Room;
-pub use server::{Address, Adopted, Adopter, Limits, Server};
+pub use server::{Address, Adopted, Adopter, Entrance, Limits, Server};

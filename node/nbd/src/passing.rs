@@ -77,7 +77,11 @@ where
             Ok(0) => break None,
             Ok(bytes) => {
                 connection.life().begins(bytes);
-                if let Err(error) = write.write_all(&buffer[..bytes]).await {
+                let written = async {
+                    write.write_all(&buffer[..bytes]).await?;
+                    write.flush().await
+                };
+                if let Err(error) = written.await {
                     tracing::debug!(%error, "NBD replies not passed back");
                     return TransmissionEnd::Unwritable;
                 }

@@ -1,5 +1,8 @@
 //! The server: listens, bounds how many clients there are, and stops.
 
+mod entrance;
+
+use crate::attendance::Attendance;
 use crate::budget::Budget;
 use crate::client_end::TcpEnd;
 use crate::connection::Connection;
@@ -8,7 +11,7 @@ use crate::future::BoxFuture;
 use crate::life::End;
 use crate::no_room::NoRoom;
 use crate::room::{Room, Unlimited};
-use crate::serving;
+use crate::serving::{self, Common};
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
@@ -26,6 +29,7 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
 pub use crate::limits::Limits;
 pub use crate::serving::Adopted;
+pub use entrance::Entrance;
 
 /// After an accept failed (for want of file descriptors, say) the next is not tried at once.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -89,9 +93,9 @@ impl Adopter {
         };
         let connection = shared.connection(peer, String::new(), End::Hidden);
         let opening = open(connection.clone());
-        let (limits, budget) = (shared.limits, shared.budget.clone());
+        let common = shared.common.clone();
         let served = Box::pin(async move {
-            serving::adopt(opening, limits, budget, connection).await;
+            serving::adopt(opening, common, connection).await;
             drop(counted);
         });
         // Fails when the server has stopped: then the client is dropped.
@@ -103,9 +107,8 @@ impl Adopter {
 #[derive(Clone)]
 struct Shared {
     exports: Arc<dyn Exports>,
-    limits: Limits,
+    common: Common,
     room: Arc<dyn Room>,
-    budget: Arc<Budget>,
     connections: Arc<AtomicUsize>,
     numbers: Arc<AtomicU64>,
     stops: watch::Receiver<bool>,
@@ -131,8 +134,12 @@ impl Server {
         let (_server, stops) = watch::channel(false);
         let peer = "a stream".to_owned();
         let connection = Connection::new(0, peer.clone(), peer, End::Here, stops);
-        let budget = Budget::new(Arc::new(Unlimited));
-        serving::serve(read, write, exports, limits, budget, connection).await;
+        let common = Common {
+            limits,
+            budget: Budget::new(Arc::new(Unlimited)),
+            attendance: Attendance::default(),
+        };
+        serving::serve(read, write, exports, common, connection, None).await;
     }
 
     /// Listens at all the addresses and serves until stopped. Must be called inside a tokio runtime.
@@ -174,8 +181,11 @@ impl Server {
         let connections = Arc::new(AtomicUsize::new(0));
         let shared = Shared {
             exports,
-            limits,
-            budget: Budget::new(room.clone()),
+            common: Common {
+                limits,
+                budget: Budget::new(room.clone()),
+                attendance: Attendance::default(),
+            },
             room,
             connections: connections.clone(),
             numbers: Arc::default(),
@@ -206,6 +216,12 @@ impl Server {
     #[must_use]
     pub fn adopter(&self) -> Adopter {
         self.adopter.clone()
+    }
+
+    /// The way in for clients over TLS.
+    #[must_use]
+    pub fn entrance(&self) -> Entrance {
+        Entrance(self.adopter())
     }
 
     /// How many clients are connected.
@@ -252,16 +268,7 @@ impl Listener {
 /// that never comes.
 async fn listen(address: &Address, backlog: u32) -> io::Result<Listener> {
     match address {
-        Address::Tcp(address) => {
-            let socket = match address {
-                SocketAddr::V4(_) => TcpSocket::new_v4()?,
-                SocketAddr::V6(_) => TcpSocket::new_v6()?,
-            };
-            // Or a restarted server would have to wait for connections of the one before to be forgotten.
-            socket.set_reuseaddr(true)?;
-            socket.bind(*address)?;
-            Ok(Listener::Tcp(socket.listen(backlog)?))
-        }
+        Address::Tcp(address) => listen_tcp(*address, backlog).map(Listener::Tcp),
         Address::Unix(path) => {
             let bound = UnixListener::bind(path);
             let listener = match bound {
@@ -274,6 +281,17 @@ async fn listen(address: &Address, backlog: u32) -> io::Result<Listener> {
             Ok(Listener::Unix(listener, path.clone()))
         }
     }
+}
+
+fn listen_tcp(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    // Or a restarted server would have to wait for connections of the one before to be forgotten.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(backlog)
 }
 
 /// Whether a socket's file is all that is left of its listener.
@@ -328,7 +346,7 @@ async fn accept_all(listener: Listener, shared: Shared) {
     until_over(&shared, clients).await;
 }
 
-/// Serves the clients that another server hands on.
+/// Serves the clients that another server, or the entrance, hands on.
 async fn adopt_all(mut adopted: UnboundedReceiver<BoxFuture<'static, ()>>, shared: Shared) {
     let mut clients = JoinSet::new();
     let mut stops = shared.stops.clone();
@@ -353,7 +371,7 @@ async fn until_over(shared: &Shared, mut clients: JoinSet<()>) {
             report(ended);
         }
     };
-    if tokio::time::timeout(shared.limits.drain + STOP_MARGIN, all_over)
+    if tokio::time::timeout(shared.common.limits.drain + STOP_MARGIN, all_over)
         .await
         .is_err()
     {
@@ -387,10 +405,10 @@ impl Shared {
 
     /// Counts one more connection, if there is room.
     fn count(&self) -> Option<Counted> {
-        let counted = Counted::new(&self.connections, self.limits.connections);
+        let counted = Counted::new(&self.connections, self.common.limits.connections);
         if counted.is_none() {
             tracing::warn!(
-                connections = self.limits.connections,
+                connections = self.common.limits.connections,
                 "NBD client turned away: too many connections"
             );
         }
@@ -407,8 +425,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
     let Some(counted) = shared.count() else {
         return;
     };
-    let (exports, limits) = (shared.exports.clone(), shared.limits);
-    let budget = shared.budget.clone();
+    let (exports, common) = (shared.exports.clone(), shared.common.clone());
     match socket {
         Socket::Tcp(stream, peer) => {
             let end = match prepare(&stream) {
@@ -421,7 +438,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
             let connection = shared.connection(peer.to_string(), peer.ip().to_string(), end);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
-                serving::serve(read, write, exports, limits, budget, connection).await;
+                serving::serve(read, write, exports, common, connection, None).await;
                 drop(counted);
             });
         }
@@ -430,7 +447,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
             let connection = shared.connection(here.clone(), here, End::Here);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
-                serving::serve(read, write, exports, limits, budget, connection).await;
+                serving::serve(read, write, exports, common, connection, None).await;
                 drop(counted);
             });
         }
@@ -446,15 +463,7 @@ async fn refuse(socket: Socket, shared: Shared, reason: String) {
     let connection = shared.connection(peer, String::new(), End::Hidden);
     let (read, write) = tokio::io::split(stream);
     let exports = Arc::new(NoRoom(reason));
-    serving::serve(
-        read,
-        write,
-        exports,
-        shared.limits,
-        shared.budget,
-        connection,
-    )
-    .await;
+    serving::serve(read, write, exports, shared.common, connection, None).await;
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<TcpEnd> {

@@ -1,16 +1,17 @@
 //! A connection's task, from the greeting to the end.
 
+use crate::attendance::{Attendance, Attendee};
 use crate::budget::Budget;
 use crate::connection::{Connection, TransmissionEnd};
 use crate::export::{Agreement, Export, Exports, Stream};
-use crate::handshake::{self, Agreed, HandshakeEnd};
+use crate::handshake::{self, Agreed, Flags, HandshakeEnd};
 use crate::inbound::Inbound;
 use crate::limits::Limits;
 use crate::passing;
 use crate::request::Rules;
 use crate::transmission;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -29,22 +30,38 @@ pub struct Adopted<S> {
     pub agreement: Agreement,
 }
 
+/// What the connections of one server have in common.
+#[derive(Clone)]
+pub(crate) struct Common {
+    pub(crate) limits: Limits,
+    pub(crate) budget: Arc<Budget>,
+    pub(crate) attendance: Attendance,
+}
+
+/// What is known of a client that has begun TLS.
+pub(crate) struct Introduced {
+    pub(crate) flags: Flags,
+    pub(crate) holder: String,
+}
+
 /// Serves one client from the greeting to the end.
 pub(crate) async fn serve<R, W>(
     read: R,
     mut write: W,
     exports: Arc<dyn Exports>,
-    limits: Limits,
-    budget: Arc<Budget>,
+    common: Common,
     connection: Connection,
+    introduced: Option<Introduced>,
 ) where
     R: AsyncRead + Unpin + Send + 'static,
     W: AsyncWrite + Unpin + Send + 'static,
 {
     let _over = Over(&connection);
+    let (limits, budget) = (common.limits, common.budget);
     let mut inbound = Inbound::new(read);
+    let (flags, holder) = introduced.map(|it| (it.flags, it.holder)).unzip();
     let agreed = tokio::select! {
-        agreed = handshake::run(&mut inbound, &mut write, &*exports, &limits, &connection) => agreed,
+        agreed = handshake::run(&mut inbound, &mut write, &*exports, &limits, &connection, flags) => agreed,
         end = connection.closed() => Err(HandshakeEnd::Closed(end.to_string())),
     };
     let agreed = match agreed {
@@ -67,6 +84,14 @@ pub(crate) async fn serve<R, W>(
         structured: rules.structured,
         allocation: rules.allocation,
     };
+    let attendee = Attendee {
+        export: name.clone(),
+        peer: connection.peer().to_owned(),
+        holder,
+        upstream: export.upstream(),
+        since: SystemTime::now(),
+    };
+    let entry = common.attendance.enter(connection.number(), Some(attendee));
     let end = match export.elsewhere(agreement) {
         Some(elsewhere) => passing::run(&mut inbound, write, elsewhere, &limits, &connection).await,
         None => {
@@ -82,6 +107,7 @@ pub(crate) async fn serve<R, W>(
             .await
         }
     };
+    drop(entry);
     detach(export);
     tracing::debug!(?connection, %name, %end, "NBD client detached");
     end_socket(&mut inbound, &end, &connection).await;
@@ -90,11 +116,11 @@ pub(crate) async fn serve<R, W>(
 /// Serves a client whose handshake another server has made.
 pub(crate) async fn adopt<S: Stream + 'static>(
     opening: impl Future<Output = Option<Adopted<S>>>,
-    limits: Limits,
-    budget: Arc<Budget>,
+    common: Common,
     connection: Connection,
 ) {
     let _over = Over(&connection);
+    let (limits, budget) = (common.limits, common.budget);
     let adopted = tokio::select! {
         adopted = opening => adopted,
         _ = connection.closed() => None,
@@ -114,6 +140,7 @@ pub(crate) async fn adopt<S: Stream + 'static>(
         structured: agreement.structured,
         allocation: agreement.allocation,
     };
+    let entry = common.attendance.enter(connection.number(), None);
     let (read, write) = tokio::io::split(stream);
     let mut inbound = Inbound::new(read);
     let end = transmission::run(
@@ -126,6 +153,7 @@ pub(crate) async fn adopt<S: Stream + 'static>(
         &connection,
     )
     .await;
+    drop(entry);
     detach(export);
     tracing::debug!(?connection, %end, "forwarded NBD client detached");
     end_socket(&mut inbound, &end, &connection).await;
