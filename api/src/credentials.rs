@@ -58,6 +58,25 @@ impl CreateCredential {
     pub const LIFETIME_SECONDS_MAX: u64 = 3650 * 86_400;
 }
 
+/// Asks for a client certificate from the cluster's authority. It allows nothing until it is registered with [`CreateCredential`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignCertificate {
+    /// The client's public key, as PEM.
+    pub public_key: String,
+    /// From 1 to [`CreateCredential::LIFETIME_SECONDS_MAX`].
+    pub lifetime_seconds: u64,
+}
+
+/// What a client needs beside its key, as PEM.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignedCertificate {
+    /// Its certificate, then any between that and the authority.
+    pub certificate: String,
+    /// The cluster's authority.
+    pub authority: String,
+}
+
 /// Whether a credential is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CredentialState {

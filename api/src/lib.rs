@@ -11,6 +11,7 @@ mod attachments;
 pub mod authority;
 pub mod caller;
 pub mod client;
+pub mod clients;
 pub mod comparison;
 pub mod credentials;
 pub mod description;
@@ -35,10 +36,11 @@ pub mod volumes;
 pub use attachments::{AttachVolume, Attachment, DetachVolume};
 pub use caller::CALLER_HEADER;
 pub use client::REQUEST_ID_HEADER;
+pub use clients::{NbdClient, NbdClientList};
 pub use comparison::{ByteRange, Comparison, MendVolume};
 pub use credentials::{
     AccessRole, ApiEndpoint, ApiEndpointList, CreateCredential, Credential, CredentialKind,
-    CredentialList, CredentialState, Identity,
+    CredentialList, CredentialState, Identity, SignCertificate, SignedCertificate,
 };
 pub use domains::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,

@@ -52,6 +52,15 @@ pub struct Node {
     pub api_address: String,
     /// Where its NBD server is; none on a witness.
     pub nbd_address: Option<String>,
+    /// Where others reach its NBD server over TLS, as `HOST:PORT`; none if it has none, or was not heard since the answering node started.
+    #[serde(default)]
+    pub nbds_address: Option<String>,
+    /// Its program's version, as it last said.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// The NBD connections that it serves or forwards; none if it does not answer, or its version does not tell.
+    #[serde(default)]
+    pub clients: Option<u32>,
     /// The incarnation of its store, in hex; none before its first start.
     pub incarnation: Option<String>,
     /// How often that store was started.
@@ -153,6 +162,12 @@ pub struct NodeRuntime {
     /// Where it serves the admin API over HTTPS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https_url: Option<String>,
+    /// Where it serves NBD over TLS, as `HOST:PORT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nbds_address: Option<String>,
+    /// The NBD connections that it serves or forwards; left out by the first release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<u32>,
     /// Its replicas, in the order of their volumes' ids.
     pub volumes: Vec<VolumeRuntime>,
     /// The ids of the nodes with which it has a session now; none where its version does not say.

@@ -138,6 +138,9 @@ pub struct Volume {
     pub relocating: Option<Relocating>,
     /// `nbd://` addresses where it may be opened now.
     pub nbd: Vec<String>,
+    /// The same as `nbds://` addresses, at those of the nodes that serve TLS.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nbds: Vec<String>,
     /// Why it is not simply serving (or idle) and in sync; empty when it is.
     pub reason: String,
     /// What to do about it; empty when there is nothing.

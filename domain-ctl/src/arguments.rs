@@ -8,7 +8,7 @@ mod volumes;
 #[cfg(test)]
 mod tests;
 
-pub use access::{ContextAction, CreateToken, Login, Revoke};
+pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use upgrade::Upgrade;
 pub use volumes::{
@@ -335,6 +335,16 @@ pub enum Get {
     /// Nodes
     #[command(alias = "node", after_help = "Example:\n  domain-ctl get nodes")]
     Nodes(Wanted),
+    /// NBD connections that have a volume open: who, from where, since when
+    #[command(
+        alias = "client",
+        after_help = "Examples:\n  domain-ctl get clients\n  domain-ctl get clients --volume vm1 -o json"
+    )]
+    Clients {
+        /// Only those of this volume
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+    },
     /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,

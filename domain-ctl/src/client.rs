@@ -149,6 +149,18 @@ impl Client {
         self.change_at(Route::InTurn, method, path, body)
     }
 
+    /// Like [`Client::change`], for an answer that is saved and not shown: its line breaks stay.
+    ///
+    /// # Errors
+    /// When the cluster refuses, or no node can do it.
+    pub fn fetch<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Failure> {
+        parse(self.send(Route::AwakeFirst, Method::POST, path, Some(body))?)
+    }
+
     fn change_at<T: DeserializeOwned>(
         &self,
         route: Route,
@@ -156,6 +168,16 @@ impl Client {
         path: &str,
         body: Option<&impl Serialize>,
     ) -> Result<T, Failure> {
+        decode(self.send(route, method, path, body)?)
+    }
+
+    fn send(
+        &self,
+        route: Route,
+        method: Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<serde_json::Value, Failure> {
         let body = body
             .map(serde_json::to_string)
             .transpose()
@@ -163,7 +185,7 @@ impl Client {
         let answer = self.cluster.change(route, method, path, body);
         let answer = answer.map_err(|error| failure(path, &error))?;
         self.keep_up(true);
-        decode(answer)
+        Ok(answer)
     }
 }
 
@@ -213,7 +235,11 @@ fn unknown(path: &str) -> String {
 }
 
 fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Failure> {
-    serde_json::from_value(output::fit_to_show(value)).map_err(|error| {
+    parse(output::fit_to_show(value))
+}
+
+fn parse<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Failure> {
+    serde_json::from_value(value).map_err(|error| {
         Failure::Plain(format!(
             "error: domain-ctl can't parse the answer \
             ({error}); check that it is the same version as isthmusd"

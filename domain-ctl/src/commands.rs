@@ -1,5 +1,7 @@
 //! The commands, a file for each kind of thing.
 
+mod client_certificate;
+mod clients;
 mod context;
 mod credentials;
 mod domains;
@@ -53,6 +55,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::ClusterDomains(wanted) => domains::get_domains(&client, &wanted),
             Get::Volumes(wanted) => volumes::get(&client, &wanted),
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
+            Get::Clients { volume } => clients::get(&client, volume.as_deref()),
             Get::Links => links::get(&client),
             Get::Events { follow } => events::get(&client, follow),
             Get::Credentials(wanted) => credentials::get(&client, &wanted),
@@ -144,6 +147,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Create {
             what: Create::Token(wanted),
         } => credentials::create_token(&client, wanted),
+        Command::Create {
+            what: Create::Certificate(wanted),
+        } => client_certificate::create(&client, &wanted),
         Command::Revoke(wanted) => credentials::revoke(&client, &wanted),
         Command::Completion { shell } => {
             manual::completion(shell);

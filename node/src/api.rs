@@ -11,6 +11,7 @@ pub mod access;
 mod attachments;
 mod causes;
 mod changes;
+mod clients;
 mod credentials;
 mod differences;
 mod domains;

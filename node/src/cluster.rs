@@ -1,5 +1,6 @@
 //! The cluster as this node reaches it: kvdb and its peers behind [`ClusterAccess`].
 
+pub mod errands;
 pub mod placing;
 
 use crate::api::access::Objections;
@@ -8,6 +9,7 @@ use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable};
 use crate::generation::Change;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
+use crate::visitors::errand::{Errand, Outcome};
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::NodeId;
@@ -16,7 +18,7 @@ use isthmusd_data_path::counters;
 use isthmusd_data_path::pages::{self, Span};
 use isthmusd_data_path::peers::{Outlet, SERVICE_RUNTIME};
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -182,6 +184,10 @@ impl ClusterAccess for Cluster {
 
     async fn objections(&self, nodes: BTreeSet<NodeId>, question: Question) -> Objections {
         placing::ask(&self.own, nodes, question).await
+    }
+
+    async fn errand(&self, nodes: Vec<NodeId>, errand: Errand) -> BTreeMap<NodeId, Outcome> {
+        errands::ask(&self.own, nodes, errand).await
     }
 
     fn link_action(&self) -> LinkAction {

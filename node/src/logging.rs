@@ -35,9 +35,10 @@ pub fn start(format: LogFormat) -> anyhow::Result<()> {
     let text = std::env::var("RUST_LOG")
         .ok()
         .filter(|text| !text.is_empty());
+    // `rustls::msgs` warns of each client that sends an address as the server's name, which libnbd does.
     let text = text
         .as_deref()
-        .unwrap_or("info,openraft=error,quinn=warn,rustls=warn");
+        .unwrap_or("info,openraft=error,quinn=warn,rustls=warn,rustls::msgs=error");
     let filter =
         EnvFilter::try_new(text).map_err(|error| anyhow::anyhow!("RUST_LOG '{text}': {error}"))?;
     let lines = tracing_subscriber::fmt()

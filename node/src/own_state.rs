@@ -27,6 +27,10 @@ pub struct OwnState {
     pub name: String,
     /// Where it serves HTTPS.
     pub https_url: Option<String>,
+    /// Where it serves NBD over TLS.
+    pub nbds_address: Option<String>,
+    /// The file of its certificate authority.
+    pub authority_file: PathBuf,
     /// Its way to the others.
     pub outlet: Outlet,
     /// The others.
@@ -64,6 +68,8 @@ impl OwnState {
     pub async fn runtime(&self, span: Span) -> NodeRuntime {
         let state = self.data_path.state(span).await;
         let space = self.space.now();
+        let front = self.data_path.front();
+        let clients = front.map_or(0, |it| it.entrance.attendance().count());
         NodeRuntime {
             node: self.store.node.0,
             name: self.name.clone(),
@@ -75,6 +81,8 @@ impl OwnState {
             kvdb: self.kvdb_view(),
             acted_on_revision: state.acted_on_revision,
             https_url: self.https_url.clone(),
+            nbds_address: self.nbds_address.clone(),
+            clients: u32::try_from(clients).ok(),
             volumes: state.volumes,
             freezes: state.freezes,
             sessions: Some(self.sessions()),

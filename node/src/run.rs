@@ -26,7 +26,7 @@ use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
 use crate::updates_waiting::UpdatesWaiting;
-use crate::visitors::Visitors;
+use crate::visitors::{self, Visitors};
 use crate::{control, membership, prerequisites};
 use anyhow::Context;
 use isthmus_api::LinkAction;
@@ -153,6 +153,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         neighbours: neighbours.clone(),
         name: config.node.clone(),
         https_url: https_url(config),
+        nbds_address: (config.listen.nbds).map(|it| visitors::reached_at(config, it).to_string()),
+        authority_file: config.tls.authority.clone(),
         store: store.clone(),
         generation: generation.clone(),
         founding: Arc::clone(&founding),
@@ -189,6 +191,9 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         "the socket for peers",
         async move { watched.failed().await },
     );
+    if let Some(serving) = visitors::nbd::listen(config, data_path.front(), &visitors, &outlet)? {
+        parts.run("the listener for NBD over TLS", serving);
+    }
     let metrics = start_metrics(config, &own, noted, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 

@@ -1,6 +1,6 @@
 //! Who gets what peers send.
 
-use crate::cluster::placing;
+use crate::cluster::{errands, placing};
 use crate::own_state::OwnState;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
@@ -11,7 +11,7 @@ use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::{
     SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_FOUNDING, SERVICE_KVDB,
-    SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
+    SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME, SERVICE_VISITORS,
 };
 use isthmusd_data_path::serve::DataPath;
 use std::sync::Arc;
@@ -83,6 +83,7 @@ impl Handler for Switchboard {
                 SERVICE_CATALOG => detour::newer_catalog(&kvdb, &request),
                 SERVICE_CONFIRM => kvdb.confirmed_catalog().await,
                 SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,
+                SERVICE_VISITORS => errands::answer(own, &request).await.unwrap_or_default(),
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }

@@ -1,9 +1,11 @@
 //! Those who reach a node over TLS and are not nodes: callers of the admin API, and NBD clients.
 //!
-//! Reading order: [`judgement`] (whether a credential counts), [`denials`] (the record of refusals).
+//! Reading order: [`judgement`] (whether a credential counts), [`denials`] (the record of refusals), [`nbd`] (NBD over TLS), [`errand`] (what nodes ask each other).
 
 pub mod denials;
+pub mod errand;
 pub mod judgement;
+pub mod nbd;
 
 use crate::prerequisites;
 use denials::Denials;
@@ -11,6 +13,7 @@ use isthmus_config::Config;
 use isthmus_kvdb::Kvdb;
 use isthmus_transport::visitors::VisitorTls;
 use std::io;
+use std::net::SocketAddr;
 
 /// What the listeners for visitors share.
 #[derive(Clone, Debug)]
@@ -32,4 +35,13 @@ impl Visitors {
         tokio::spawn(denials::record(attempts, kvdb.clone(), config.node.clone()));
         Ok(Visitors { tls, denials })
     }
+}
+
+/// Where others reach a listener of this node.
+pub fn reached_at(config: &Config, listens: SocketAddr) -> SocketAddr {
+    // Behind NAT, the address at which it listens for peers is not the one that others use.
+    let is_beside_peers = listens.ip().is_unspecified() || listens.ip() == config.listen.peer.ip();
+    let member = config.this_member().peer_address;
+    let host = if is_beside_peers { member } else { listens };
+    SocketAddr::new(host.ip(), listens.port())
 }

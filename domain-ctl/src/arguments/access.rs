@@ -1,6 +1,6 @@
-//! Tokens, logging in, and contexts.
+//! Tokens, client certificates, logging in, and contexts.
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use isthmus_api::{AccessRole, CreateCredential};
 use std::path::PathBuf;
 
@@ -18,6 +18,39 @@ pub struct CreateToken {
     /// How long it is valid, e.g. 12h or 90d
     #[arg(long, value_name = "DURATION", value_parser = lifetime_seconds, default_value = "90d")]
     pub expires: u64,
+    /// Accept it only from this network or address; can be repeated
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    pub from_network: Vec<String>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// `create certificate`.
+#[derive(Debug, Args)]
+#[command(
+    group = ArgGroup::new("source").required(true),
+    group = ArgGroup::new("rights").required(true).multiple(true),
+    after_help = "Examples:\n  domain-ctl create certificate kvm1 --volume 'vm-*' --directory kvm1\n  domain-ctl create certificate deploy --role operator --expires 30d --directory deploy\n  domain-ctl create certificate backup --volume db --existing backup.pem"
+)]
+pub struct CreateCertificate {
+    /// Its holder, as the audit trail will name them
+    pub name: String,
+    /// A volume that it may read and write over NBD, or a prefix followed by *; can be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', group = "rights")]
+    pub volume: Vec<String>,
+    /// Its role at the admin API: viewer, operator or admin
+    #[arg(long, group = "rights")]
+    pub role: Option<AccessRole>,
+    /// Make a key, and write client-key.pem, client-cert.pem and ca-cert.pem here
+    #[arg(short, long, value_name = "DIR", group = "source")]
+    pub directory: Option<PathBuf>,
+    /// Register this certificate (PEM) instead, whoever issued it
+    #[arg(long, value_name = "FILE", group = "source")]
+    pub existing: Option<PathBuf>,
+    /// How long it is valid, e.g. 12h or 90d [default: 365d; an existing one until its own end]
+    #[arg(long, value_name = "DURATION", value_parser = lifetime_seconds)]
+    pub expires: Option<u64>,
     /// Accept it only from this network or address; can be repeated
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     pub from_network: Vec<String>,

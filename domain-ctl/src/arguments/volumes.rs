@@ -39,6 +39,8 @@ pub enum Create {
     },
     /// A token for the admin API over HTTPS; prints it once
     Token(super::CreateToken),
+    /// A client certificate, for NBD over TLS or the admin API
+    Certificate(super::CreateCertificate),
 }
 
 /// What to describe.

@@ -6,11 +6,12 @@ use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, timestamp};
 use isthmus_api::client::Method;
-use isthmus_api::{ApiError, FenceNode, Node, NodeFenced, NodeList};
+use isthmus_api::{ApiError, FenceNode, Node, NodeFenced, NodeList, size};
 
 const NODES: Kind<Node> = Kind {
     headers: &[
-        "NAME", "ID", "DOMAIN", "ROLE", "STATE", "HEARD", "KVDB", "STARTS", "API", "NBD",
+        "NAME", "ID", "DOMAIN", "ROLE", "STATE", "HEARD", "KVDB", "STARTS", "API", "NBD", "NBDS",
+        "VERSION", "CLIENTS", "ROOM",
     ],
     name: |node| &node.name,
     row,
@@ -40,6 +41,11 @@ fn row(node: &Node, now_ms: u64) -> Vec<String> {
         (false, true) => "voter",
         (false, false) => "learner",
     };
+    let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    // `--watch` compares rows as of time 0. Like an age, the room changes all the time, and is no news.
+    let room = (node.store_bytes_free.zip(node.store_bytes_total))
+        .filter(|_| now_ms > 0)
+        .map(|(free, total)| format!("{} free of {}", size::format(free), size::format(total)));
     vec![
         node.name.clone(),
         node.id.to_string(),
@@ -50,7 +56,11 @@ fn row(node: &Node, now_ms: u64) -> Vec<String> {
         kvdb.to_owned(),
         node.starts.to_string(),
         node.api_address.clone(),
-        node.nbd_address.clone().unwrap_or_else(|| "-".to_owned()),
+        known(node.nbd_address.clone()),
+        known(node.nbds_address.clone()),
+        known(node.version.clone()),
+        known(node.clients.map(|count| count.to_string())),
+        known(room),
     ]
 }
 

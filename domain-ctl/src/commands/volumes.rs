@@ -196,11 +196,16 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             "NBD",
             if volume.nbd.is_empty() {
                 "-".to_owned()
+            } else if is_only_local(volume) {
+                format!("{} (only on the node itself)", volume.nbd.join(", "))
             } else {
                 volume.nbd.join(", ")
             },
         ),
     ];
+    if !volume.nbds.is_empty() {
+        lines.push(("NBD over TLS", volume.nbds.join(", ")));
+    }
     for published in &volume.published {
         let mode = match published.read_only {
             true => "read-only",
@@ -363,4 +368,10 @@ pub fn progress(
         ));
     }
     text + ")"
+}
+
+/// Whether its plain addresses are on loopback, beside others that work from anywhere.
+fn is_only_local(volume: &Volume) -> bool {
+    let is_loopback = |it: &String| it.starts_with("nbd://127.") || it.starts_with("nbd://[::1]");
+    !volume.nbds.is_empty() && volume.nbd.iter().all(is_loopback)
 }

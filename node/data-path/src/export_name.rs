@@ -22,6 +22,22 @@ pub enum Manner {
     Attachment(AttachmentId),
 }
 
+/// The name of the volume that an export's name means.
+pub fn volume_of(export: &str) -> &str {
+    export.split_once('?').map_or(export, |(volume, _)| volume)
+}
+
+/// Whether an export's name says that others use the volume, too.
+pub fn is_shared(export: &str) -> bool {
+    export.split_once('?').is_some_and(|(_, it)| it == SHARED)
+}
+
+/// Whether an export's name claims to be an attachment's.
+pub fn is_attachment(export: &str) -> bool {
+    let manner = export.split_once('?');
+    manner.is_some_and(|(_, it)| it.starts_with(ATTACHMENT))
+}
+
 /// A volume that was asked for by name.
 pub struct Found<'a> {
     pub volume: VolumeId,

@@ -17,3 +17,5 @@ pub mod process;
 pub mod random;
 pub mod replicas;
 pub mod serve;
+
+pub use export_name::{is_attachment, is_shared, volume_of};

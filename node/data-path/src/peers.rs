@@ -21,6 +21,8 @@ pub const SERVICE_CONFIRM: u8 = 4;
 pub const SERVICE_PROBE: u8 = 5;
 /// The end of a client that the node forwards (its number, 8 bytes, little-endian). Asked only through whose tunnel a client was told of.
 pub const SERVICE_CLIENT: u8 = 6;
+/// About clients and their certificates: JSON of the node's `visitors::errand::Errand`. Earlier versions answer nothing.
+pub const SERVICE_VISITORS: u8 = 15;
 /// About certificates: JSON of the node's `certificates::errand::Errand`. Earlier versions answer nothing.
 pub const SERVICE_CERTIFICATES: u8 = 12;
 /// About a new replica: JSON of the node's `api::access::Question`. Earlier versions answer nothing.

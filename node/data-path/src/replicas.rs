@@ -21,7 +21,7 @@ use crate::pages::Span;
 use crate::process::{Process, Starting};
 use crate::replicas::taking::Taker;
 use crate::serve::CLIENTS_MAX;
-use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage};
+use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage, Front};
 use anyhow::Context;
 use bytes::Bytes;
 use exports::NodeExports;
@@ -55,6 +55,7 @@ pub struct Replicas {
     clients: Clients,
     /// Takes clients that other nodes forward; none where there is no NBD server.
     taker: Option<Taker>,
+    front: Option<Front>,
     server: Mutex<Option<Server>>,
     living: Mutex<Option<JoinHandle<()>>>,
 }
@@ -166,7 +167,7 @@ impl Replicas {
         );
         let living = data.spawn(host_loop.live(completions, alarms.clone()));
         let forwarded = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
-        let clients = forwarded.clients();
+        let (clients, catalogs) = (forwarded.clients(), forwarded.catalogs());
         let (host, forwarding) = (inputs.clone(), Arc::clone(&forwarded));
         detour::follow(kvdb, detour, life, move |catalog| {
             host.send(Input::Catalog(Arc::clone(&catalog)));
@@ -197,6 +198,10 @@ impl Replicas {
             inputs,
             clients,
             taker,
+            front: server.as_ref().map(|server| Front {
+                entrance: server.entrance(),
+                catalogs,
+            }),
             server: Mutex::new(server),
             living: Mutex::new(Some(living)),
         })
@@ -229,6 +234,10 @@ impl DataPath for Replicas {
 
     fn client(&self, number: u64) -> BoxFuture<'_, Bytes> {
         Box::pin(self.clients.tell(number))
+    }
+
+    fn front(&self) -> Option<Front> {
+        self.front.clone()
     }
 
     fn slow_peers(&self, slow: BTreeSet<NodeId>) {

@@ -3,12 +3,16 @@
 use crate::pages::Span;
 use bytes::Bytes;
 use isthmus_api::VolumeRuntime;
+use isthmus_catalog::Catalog;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_host::VolumeFigures;
 use isthmus_kvdb::Kvdb;
+use isthmus_nbd::Entrance;
 use isthmus_transport::{Lane, SessionId, Tunnel};
 use std::collections::BTreeSet;
 use std::pin::Pin;
+use std::sync::Arc;
+use tokio::sync::watch;
 
 /// A boxed future, as trait objects need it.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -34,6 +38,15 @@ pub struct FiguresPage {
     pub closed: u64,
 }
 
+/// The side of a data path that faces NBD clients.
+#[derive(Clone)]
+pub struct Front {
+    /// The way into its NBD server over TLS.
+    pub entrance: Entrance,
+    /// The newest catalog that it has heard of; of revision 0 until kvdb has noted this start of the node.
+    pub catalogs: watch::Receiver<Arc<Catalog>>,
+}
+
 /// The data path of a node. The first three methods are called on the transport's thread, in the order that
 /// [`isthmus_transport::Handler`] promises, and must not block.
 pub trait DataPath: Send + Sync + 'static {
@@ -53,6 +66,10 @@ pub trait DataPath: Send + Sync + 'static {
     /// What is known of the end of a client that this node forwards, by the number that it told the primary: as `forwarding` encodes it.
     fn client(&self, _number: u64) -> BoxFuture<'_, Bytes> {
         Box::pin(async { Bytes::new() })
+    }
+    /// None where it has no NBD server.
+    fn front(&self) -> Option<Front> {
+        None
     }
     /// The links to these peers are too slow for replicas behind them to stay in sync, those to all others are not. Must not block.
     fn slow_peers(&self, _slow: BTreeSet<NodeId>) {}

@@ -2,6 +2,7 @@
 
 use crate::generation::Change;
 use crate::reports::{process, report};
+use crate::visitors::errand::{Errand, Outcome};
 use isthmus_api::NodeProblem;
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
@@ -112,6 +113,15 @@ pub trait ClusterAccess: Send + Sync + 'static {
     /// The same where only some replicas matter: others may be left out.
     fn observe_some(&self, _span: Span) -> impl Future<Output = Observations> + Send {
         self.observe()
+    }
+
+    /// Asks these nodes about clients. Those that do not answer are left out.
+    fn errand(
+        &self,
+        _nodes: Vec<NodeId>,
+        _errand: Errand,
+    ) -> impl Future<Output = BTreeMap<NodeId, Outcome>> + Send {
+        async { BTreeMap::new() }
     }
 
     /// What this node tells Prometheus.

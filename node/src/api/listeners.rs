@@ -6,11 +6,10 @@ use crate::api::guard::local_users::LocalUsers;
 use crate::api::guard::{Audience, Entrance};
 use crate::api::routes::router;
 use crate::api::server::{self, Reception};
-use crate::visitors::Visitors;
+use crate::visitors::{Visitors, reached_at};
 use anyhow::Context;
 use isthmus_config::Config;
 use isthmusd_data_path::random;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
@@ -81,12 +80,6 @@ impl Listeners {
 
 /// Where others reach this node's HTTPS listener.
 pub fn https_url(config: &Config) -> Option<String> {
-    let (listens, member) = (config.listen.https?, config.this_member().peer_address);
-    // Behind NAT, the address at which it listens for peers is not the one that others use.
-    let is_beside_peers = listens.ip().is_unspecified() || listens.ip() == config.listen.peer.ip();
-    let host = if is_beside_peers { member } else { listens };
-    Some(format!(
-        "https://{}",
-        SocketAddr::new(host.ip(), listens.port())
-    ))
+    let address = reached_at(config, config.listen.https?);
+    Some(format!("https://{address}"))
 }

@@ -27,6 +27,7 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
     let said = observation
         .filter(|_| answers)
         .and_then(|observation| observation.runtime.as_ref());
+    let last = observation.and_then(|observation| observation.runtime.as_ref());
     let (reason, next) = if record.incarnation.is_none() {
         (
             "it has never been started".to_owned(),
@@ -64,6 +65,9 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
         peer_address: record.peer_address.clone(),
         api_address: record.api_address.clone(),
         nbd_address: record.nbd_address.clone(),
+        nbds_address: last.and_then(|last| last.nbds_address.clone()),
+        version: last.map(|last| last.version.clone()),
+        clients: said.and_then(|said| said.clients),
         incarnation: record
             .incarnation
             .map(|incarnation| incarnation.to_string()),

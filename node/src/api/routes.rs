@@ -4,8 +4,8 @@ use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
 use crate::api::guard::{self, Entrance, Guard};
 use crate::api::{
-    attachments, changes, credentials, differences, input, intake, login, members, modify, places,
-    reads, recovery, upgrade,
+    attachments, changes, clients, credentials, differences, input, intake, login, members, modify,
+    places, reads, recovery, upgrade,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
@@ -121,6 +121,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .route("/v1/failovers", get(reads::failover_list::<A>))
         .route("/v1/events", get(reads::events::<A>))
         .route("/v1/nodes", get(reads::node_list::<A>))
+        .route("/v1/clients", get(clients::list::<A>))
         .route("/v1/links", get(reads::link_list::<A>))
         .route("/v1/node", get(reads::node::<A>))
         .route("/v1/status", get(reads::status::<A>))
@@ -133,6 +134,10 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
             get(credentials::list::<A>).post(credentials::create::<A>),
         )
         .route("/v1/credentials/{name}", delete(credentials::revoke::<A>))
+        .route(
+            "/v1/credentials/{name}/certificate",
+            post(clients::sign::<A>),
+        )
         .route("/v1/whoami", get(login::whoami::<A>))
         .route("/v1/endpoints", get(login::endpoints::<A>))
         .route("/ca.pem", get(login::authority::<A>))

@@ -66,6 +66,8 @@ pub fn runtime(node: u32) -> NodeRuntime {
         kvdb: KvdbView::default(),
         acted_on_revision: u64::MAX,
         https_url: None,
+        nbds_address: None,
+        clients: None,
         volumes: Vec::new(),
         sessions: Some(Vec::new()),
         updates_waiting: Vec::new(),

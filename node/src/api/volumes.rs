@@ -40,6 +40,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
     let (difference, answer) = differences::problem(facts, id, record);
     let (reason, next) = (joined(reason, difference), joined(next, answer));
     let (sync_reason, sync_next) = lack(facts, id, record, sync_status, &replicas);
+    let places = places(facts, id, record);
     Volume {
         name: record.name.clone(),
         id: id.0,
@@ -93,10 +94,10 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             to: facts.node_name(relocation.to),
             since_ms: relocation.since_ms,
         }),
-        nbd: places(facts, id, record)
-            .into_iter()
-            .map(|(_, address)| address)
+        nbds: (places.iter())
+            .filter_map(|(node, _)| over_tls(facts, *node, record))
             .collect(),
+        nbd: places.into_iter().map(|(_, address)| address).collect(),
         reason: joined(joined(reason, catching_up(facts, id)), sync_reason),
         next: joined(next, sync_next),
     }
@@ -305,6 +306,16 @@ fn lack(
         ),
         SyncStatus::SyncStatusUnknown => (String::new(), String::new()),
     }
+}
+
+/// The volume's address at a node that serves TLS. Its plain one is mostly on loopback, where no other machine reaches it.
+pub fn over_tls(facts: &Facts, node: NodeId, record: &VolumeRecord) -> Option<String> {
+    let said = facts.observations.get(&node)?.runtime.as_ref()?;
+    Some(format!(
+        "nbds://{}/{}",
+        said.nbds_address.as_ref()?,
+        record.name
+    ))
 }
 
 /// Where a client may open the volume now: at the node that forwards if it is published to one, else at its primary, or while there is none at

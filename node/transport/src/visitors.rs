@@ -3,20 +3,35 @@
 //! The handshake proves only that a visitor holds the key of the certificate it shows, if it shows one. Whether that certificate counts
 //! is the catalog's to say, by its [`fingerprint`]. So a refusal can give its reason, and revocation needs no lists.
 
+use crate::certificates::ISSUED_MIN;
 use crate::credentials::{CertificateFiles, Credentials};
 use crate::identity::Identity;
+use crate::trust::is_node;
+use isthmus_engine::NodeId;
 use parking_lot::Mutex;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, ServerConfig,
+    SignatureScheme,
+};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What a node shows to visitors. Clones share it.
 #[derive(Clone, Debug)]
-pub struct VisitorTls(Arc<Mutex<Arc<ServerConfig>>>);
+pub struct VisitorTls(Arc<Mutex<InForce>>);
+
+#[derive(Debug)]
+struct InForce {
+    server: Arc<ServerConfig>,
+    /// Trusts the cluster's authority.
+    nodes: Arc<dyn ClientCertVerifier>,
+}
 
 impl VisitorTls {
     /// Shows the certificate in these files.
@@ -40,8 +55,37 @@ impl VisitorTls {
     /// For one new connection.
     #[must_use]
     pub fn current(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.0.lock())
+        Arc::clone(&self.0.lock().server)
     }
+
+    /// Whether the cluster's authority vouches for a node's certificate, so many seconds after 1970.
+    ///
+    /// # Errors
+    /// What is wrong with it, in words.
+    pub fn verify_node(
+        &self,
+        chain: &[CertificateDer<'_>],
+        seconds: u64,
+    ) -> Result<(), &'static str> {
+        use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
+        let (own, between) = chain.split_first().ok_or("is empty")?;
+        let verifier = Arc::clone(&self.0.lock().nodes);
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(seconds).max(ISSUED_MIN));
+        let verified = verifier.verify_client_cert(own, between, at);
+        verified.map(drop).map_err(|error| match error {
+            Error::InvalidCertificate(Expired | ExpiredContext { .. }) => "has expired",
+            Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. }) => {
+                "is not valid yet"
+            }
+            _ => "was not issued by this cluster's authority",
+        })
+    }
+}
+
+/// Whether the first certificate claims to be this node's. [`VisitorTls::verify_node`] tells whether that is true.
+#[must_use]
+pub fn names_node(chain: &[CertificateDer<'_>], cluster: u64, node: NodeId) -> bool {
+    is_node(chain, cluster, node)
 }
 
 /// SHA-256 of a certificate's DER form, or of a token.
@@ -51,10 +95,12 @@ pub fn fingerprint(bytes: &[u8]) -> [u8; 32] {
     std::array::from_fn(|index| digest.as_ref()[index])
 }
 
-fn configuration(credentials: &Credentials) -> io::Result<Arc<ServerConfig>> {
-    let provider = rustls::crypto::ring::default_provider();
+fn configuration(credentials: &Credentials) -> io::Result<InForce> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let roots = Arc::clone(&credentials.roots);
+    let nodes = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
     let verifier = HoldsItsKey(provider.signature_verification_algorithms);
-    let mut server = ServerConfig::builder_with_provider(Arc::new(provider))
+    let mut server = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .map_err(io::Error::other)?
         .with_client_cert_verifier(Arc::new(verifier))
@@ -62,7 +108,10 @@ fn configuration(credentials: &Credentials) -> io::Result<Arc<ServerConfig>> {
         .map_err(io::Error::other)?;
     server.send_tls13_tickets = 0;
     server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-    Ok(Arc::new(server))
+    Ok(InForce {
+        server: Arc::new(server),
+        nodes: nodes.build().map_err(io::Error::other)?,
+    })
 }
 
 #[derive(Debug)]

@@ -20,6 +20,7 @@ mod intake;
 mod limits;
 mod members;
 mod moves;
+mod nbds;
 mod open_files;
 mod operating;
 mod parts;

@@ -5,7 +5,7 @@ use crate::detour;
 use crate::pages::Span;
 use crate::process::{Process, Starting};
 use crate::serve::CLIENTS_MAX;
-use crate::serve::{BoxFuture, DataPath, DataPathState};
+use crate::serve::{BoxFuture, DataPath, DataPathState, Front};
 use anyhow::Context;
 use bytes::Bytes;
 use isthmus_config::Config;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 pub struct Diskless {
     server: Mutex<Option<Server>>,
     exports: Arc<ForwardedExports>,
+    front: Front,
 }
 
 impl Diskless {
@@ -70,6 +71,10 @@ impl Diskless {
             format!("can't listen for NBD clients on {address}: is another program using the port?")
         })?;
         Ok(Diskless {
+            front: Front {
+                entrance: server.entrance(),
+                catalogs: exports.catalogs(),
+            },
             server: Mutex::new(Some(server)),
             exports,
         })
@@ -81,6 +86,10 @@ impl DataPath for Diskless {
 
     fn client(&self, number: u64) -> BoxFuture<'_, Bytes> {
         Box::pin(self.exports.clients().tell(number))
+    }
+
+    fn front(&self) -> Option<Front> {
+        Some(self.front.clone())
     }
 
     fn state(&self, _span: Span) -> BoxFuture<'_, DataPathState> {

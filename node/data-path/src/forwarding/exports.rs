@@ -75,6 +75,11 @@ impl ForwardedExports {
         self.clients.clone()
     }
 
+    /// The newest catalog that is known here, from now on.
+    pub fn catalogs(&self) -> watch::Receiver<Arc<Catalog>> {
+        self.catalogs.subscribe()
+    }
+
     /// Takes news of the catalog, and sends all clients away while this node may forward none.
     pub fn hear(&self, newer: Arc<Catalog>) {
         let is_newer = self.catalogs.send_if_modified(|kept| {
@@ -108,12 +113,12 @@ impl ForwardedExports {
         catalog: &Catalog,
         (volume, record): (VolumeId, &VolumeRecord),
         comer: &Comer,
-    ) -> Result<(ExportInfo, Tunnel), NotThere> {
+    ) -> Result<(NodeId, ExportInfo, Tunnel), NotThere> {
         let Places { first, others } = places(catalog, volume, self.me);
         let mut not_there = None;
         for place in first.into_iter().chain(others) {
             match self.ask(place, (volume, record), comer).await {
-                Ok(opened) => return Ok(opened),
+                Ok((info, tunnel)) => return Ok((place, info, tunnel)),
                 Err(NotThere::Unreached(why)) => {
                     let reason = format!("{} is unreachable: {why}", catalog.node_name(place));
                     not_there.get_or_insert(NotThere::Unreached(reason));
@@ -256,11 +261,12 @@ impl Exports for ForwardedExports {
                 comer.manner = manner;
                 tries += 1;
                 let (reason, last) = match self.forward(&catalog, (volume, record), &comer).await {
-                    Ok((info, tunnel)) => {
+                    Ok((place, info, tunnel)) => {
                         // The domain may have been deactivated before the client had its place, from which it is told.
                         find(&self.newest(), self.me, name)?;
                         let export: Arc<dyn Export> = Arc::new(ForwardedExport {
                             info,
+                            primary: catalog.node_name(place),
                             tunnel: Mutex::new(Some(tunnel)),
                             _place: comer.place,
                         });
@@ -318,6 +324,8 @@ impl ForwardedExports {
 /// A volume as one forwarded client sees it.
 struct ForwardedExport {
     info: ExportInfo,
+    /// The name of the node that serves it.
+    primary: String,
     /// Until the client and this node have agreed.
     tunnel: Mutex<Option<Tunnel>>,
     _place: Place,
@@ -330,6 +338,10 @@ impl Export for ForwardedExport {
 
     fn submit(&self, _request: Request, reply: Reply) {
         reply.error(Errno::Io, "lost the connection to the primary");
+    }
+
+    fn upstream(&self) -> Option<String> {
+        Some(self.primary.clone())
     }
 
     fn elsewhere(&self, agreement: Agreement) -> Option<Elsewhere> {

@@ -206,7 +206,8 @@ impl Story<'_> {
         let places = volumes::places(self.facts, self.id, self.record).into_iter();
         let (able, unable): (Vec<_>, Vec<_>) =
             places.partition(|(node, _)| self.facts.can_serve(*node, self.id));
-        let open = able.into_iter().map(|(_, address)| {
+        let open = able.into_iter().map(|(node, plain)| {
+            let address = volumes::over_tls(self.facts, node, self.record).unwrap_or(plain);
             remedy(
                 format!("open {address}"),
                 "that node's replica becomes primary",

@@ -1,0 +1,44 @@
+//! The NBD clients that have a volume open.
+
+use crate::client::{Client, segment};
+use crate::commands::NOTHING_FOUND;
+use crate::failure::Failure;
+use crate::{output, table, timestamp};
+use isthmus_api::{NbdClient, NbdClientList};
+
+const HEADERS: [&str; 7] = [
+    "VOLUME", "NODE", "VIA", "ADDRESS", "HOLDER", "SHARED", "SINCE",
+];
+
+/// `get clients [--volume NAME]`.
+pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
+    let query = volume.map_or_else(String::new, |name| format!("?volume={}", segment(name)));
+    let list: NbdClientList = client.get(&format!("/v1/clients{query}"))?;
+    output::print(&list, |list| match list.items.as_slice() {
+        [] => NOTHING_FOUND.to_owned(),
+        items => table::render(&HEADERS, &items.iter().map(row).collect::<Vec<_>>()),
+    })?;
+    if list.omitted > 0 {
+        let more = list.omitted;
+        output::complain(&format!("warning: {more} more are not shown: use --volume"));
+    }
+    if !list.unknown_at.is_empty() {
+        output::complain(&format!(
+            "warning: clients connected to {} are not shown: no answer, or an older version",
+            list.unknown_at.join(", ")
+        ));
+    }
+    Ok(())
+}
+
+fn row(client: &NbdClient) -> Vec<String> {
+    vec![
+        client.volume.clone(),
+        client.node.clone(),
+        client.via.as_deref().unwrap_or("-").to_owned(),
+        client.address.clone(),
+        client.holder.as_deref().unwrap_or("(plain)").to_owned(),
+        if client.shared { "yes" } else { "no" }.to_owned(),
+        timestamp::to_the_second(client.since_ms),
+    ]
+}
