@@ -19,11 +19,13 @@ const PROCESS_LIMIT: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Why something was not attached or detached.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum AttachError {
     /// The local node does not serve the volume now.
+    #[error("{0}")]
     NotServed(String),
     /// Something of this machine does not work.
+    #[error("{0}")]
     System(String),
 }
 
@@ -99,7 +101,8 @@ impl Attachments {
         Ok(made_for.is_empty() || made_for == since_ms.to_string())
     }
 
-    fn is_locked(&self, volume: &str) -> Result<bool, AttachError> {
+    /// Whether a process holds the lock, without a word to that process.
+    pub fn is_locked(&self, volume: &str) -> Result<bool, AttachError> {
         let lock = match File::open(self.lock(volume)) {
             Ok(lock) => lock,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -203,6 +206,12 @@ impl Attachments {
 
     /// Detaches a volume; nothing may use its device any more.
     pub fn detach(&self, volume: &str) -> Result<(), AttachError> {
+        self.free_device(volume)?;
+        self.clear(volume)
+    }
+
+    /// The first half of that: the process may live on.
+    pub fn free_device(&self, volume: &str) -> Result<(), AttachError> {
         self.fail_if_dead(volume)?;
         if let Some(device) = self.device(volume)? {
             let freed = match device {
@@ -218,7 +227,7 @@ impl Attachments {
                 Ok(()) => {}
             }
         }
-        self.clear(volume)
+        Ok(())
     }
 
     /// Ends the process, and leaves nothing behind.

@@ -5,16 +5,22 @@
 //! ([`device::loop_device`]) makes a block device of that. The process outlives the one that started it ([`attachments`]), and waits through restarts of
 //! `isthmusd`: I/O pauses meanwhile.
 //!
-//! What is attached is asked of the kernel: [`mounts`], [`device`]s, and a lock that only a living process holds.
+//! The CSI driver stays with the local node. `isthmusd attach` follows the primary ([`route`]), to other machines over TLS ([`link`], [`tls`]).
+//!
+//! What is attached is asked of the kernel: [`mounts`], [`device`]s, their [`users`], and a lock that only a living process holds.
 
 pub mod attachments;
 pub mod device;
 pub mod export;
+pub mod link;
 mod mark;
 pub mod mounts;
 pub mod nbd;
 pub mod process;
 pub mod requests;
+pub mod route;
+pub mod tls;
 pub mod transmission;
+pub mod users;
 
 pub use attachments::{AttachError, Attachments, Launch};

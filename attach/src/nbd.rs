@@ -1,13 +1,21 @@
-//! A small NBD client: fixed newstyle, GO, simple replies. It blocks.
+//! A small NBD client: fixed newstyle, STARTTLS, GO, simple replies. It blocks.
 
 pub mod allocation;
 
+use crate::link::Link;
+use rustix::net::sockopt;
+use rustls::ClientConnection;
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// For each step before GO. A stopped process accepts connections, and then says nothing.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
+/// An idle connection is probed so often, and given up after so many probes without an answer.
+const PROBE_EVERY: Duration = Duration::from_secs(3);
+const PROBES_MAX: u32 = 5;
 /// A server may have to promote its replica before it answers.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 const OPTION_REPLY_BYTES_MAX: u32 = 64 << 10;
@@ -19,9 +27,11 @@ const REQUEST_MAGIC: u32 = 0x2560_9513;
 const SIMPLE_REPLY_MAGIC: u32 = 0x6744_6698;
 const FIXED_NEWSTYLE: u16 = 1;
 const NO_ZEROES: u16 = 2;
+const OPTION_STARTTLS: u32 = 5;
 const OPTION_GO: u32 = 7;
 const REPLY_ACK: u32 = 1;
 const REPLY_INFO: u32 = 3;
+const REPLY_UNKNOWN: u32 = 1 << 31 | 6;
 const INFO_EXPORT: u16 = 0;
 const INFO_BLOCK_SIZE: u16 = 3;
 
@@ -64,6 +74,8 @@ pub enum OpenError {
     Unreachable(io::Error),
     /// The server refused, in words.
     Refused(String),
+    /// The server knows no such export, in words.
+    Unknown(String),
 }
 
 impl fmt::Display for OpenError {
@@ -72,7 +84,9 @@ impl fmt::Display for OpenError {
             OpenError::Unreachable(error) => {
                 write!(out, "the NBD server can't be reached: {error}")
             }
-            OpenError::Refused(message) => write!(out, "the NBD server refused: {message}"),
+            OpenError::Refused(message) | OpenError::Unknown(message) => {
+                write!(out, "the NBD server refused: {message}")
+            }
         }
     }
 }
@@ -87,14 +101,57 @@ impl From<io::Error> for OpenError {
 ///
 /// # Errors
 /// No connection, or a refusal.
-pub fn open(address: &str, name: &str) -> Result<(TcpStream, Export), OpenError> {
+pub fn open(address: &str, name: &str) -> Result<(Link, Export), OpenError> {
+    go(connect(address)?.into(), name)
+}
+
+/// The same over TLS. It never goes on without.
+///
+/// # Errors
+/// No connection, no TLS, or a refusal.
+pub fn open_secured(
+    address: &str,
+    tls: ClientConnection,
+    name: &str,
+) -> Result<(Link, Export), OpenError> {
     let mut stream = connect(address)?;
-    ask_to_go(&mut stream, name)?;
-    let export = hear(&mut stream)?;
+    let option = [
+        &IHAVEOPT.to_be_bytes()[..],
+        &OPTION_STARTTLS.to_be_bytes(),
+        &[0; 4],
+    ];
+    stream.write_all(&option.concat())?;
+    let header = (
+        u64(&mut stream)?,
+        u32(&mut stream)?,
+        u32(&mut stream)?,
+        u32(&mut stream)?,
+    );
+    if header != (OPTION_REPLY_MAGIC, OPTION_STARTTLS, REPLY_ACK, 0) {
+        return Err(nonsense("the server does not offer TLS").into());
+    }
+    go(Link::secured(stream, tls)?, name)
+}
+
+/// Whether an NBD server answers there.
+pub fn answers(address: &str) -> bool {
+    connect(address).is_ok()
+}
+
+/// Leaves a connection on which nothing is unanswered.
+pub fn leave(link: &mut impl Write) {
+    // The connection ends either way.
+    let _ = link.write_all(&header(command::DISCONNECT, 0, 0, 0, 0));
+}
+
+fn go(mut link: Link, name: &str) -> Result<(Link, Export), OpenError> {
+    link.socket().set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
+    ask_to_go(&mut link, name)?;
+    let export = hear(&mut link)?;
     // From now on a silent server is one whose volume is frozen: it is waited for.
-    stream.set_read_timeout(None)?;
-    stream.set_write_timeout(None)?;
-    Ok((stream, export))
+    link.socket().set_read_timeout(None)?;
+    link.socket().set_write_timeout(None)?;
+    Ok((link, export))
 }
 
 /// A connection whose server takes options.
@@ -105,7 +162,11 @@ fn connect(address: &str) -> io::Result<TcpStream> {
         .ok_or_else(|| io::Error::other(format!("{address} has no address")))?;
     let mut stream = TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
+    sockopt::set_socket_keepalive(&stream, true)?;
+    sockopt::set_tcp_keepidle(&stream, PROBE_EVERY)?;
+    sockopt::set_tcp_keepintvl(&stream, PROBE_EVERY)?;
+    sockopt::set_tcp_keepcnt(&stream, PROBES_MAX)?;
+    stream.set_read_timeout(Some(GREETING_TIMEOUT))?;
     stream.set_write_timeout(Some(HANDSHAKE_TIMEOUT))?;
     greet(&mut stream)?;
     Ok(stream)
@@ -120,7 +181,7 @@ fn greet(stream: &mut TcpStream) -> io::Result<()> {
     stream.write_all(&ours.to_be_bytes())
 }
 
-fn ask_to_go(stream: &mut TcpStream, name: &str) -> io::Result<()> {
+fn ask_to_go(stream: &mut impl Write, name: &str) -> io::Result<()> {
     let name_bytes = u32::try_from(name.len()).map_err(|_| nonsense("the name is too long"))?;
     let mut message = Vec::new();
     message.extend_from_slice(&IHAVEOPT.to_be_bytes());
@@ -133,7 +194,7 @@ fn ask_to_go(stream: &mut TcpStream, name: &str) -> io::Result<()> {
     stream.write_all(&message)
 }
 
-fn hear(stream: &mut TcpStream) -> Result<Export, OpenError> {
+fn hear(stream: &mut impl Read) -> Result<Export, OpenError> {
     let mut size = None;
     let mut block_bytes = 1;
     loop {
@@ -156,7 +217,10 @@ fn hear(stream: &mut TcpStream) -> Result<Export, OpenError> {
             }
             _ if kind & (1 << 31) != 0 => {
                 let text = String::from_utf8_lossy(&data).trim().to_owned();
-                return Err(OpenError::Refused(text));
+                return Err(match kind {
+                    REPLY_UNKNOWN => OpenError::Unknown(text),
+                    _ => OpenError::Refused(text),
+                });
             }
             _ => {}
         }
@@ -200,7 +264,17 @@ fn nonsense(text: &str) -> io::Error {
 
 fn bytes<const N: usize>(input: &mut impl Read) -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    input.read_exact(&mut bytes)?;
+    input
+        .read_exact(&mut bytes)
+        .map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => {
+                io::Error::new(io::ErrorKind::TimedOut, "it does not answer")
+            }
+            io::ErrorKind::UnexpectedEof => {
+                io::Error::new(error.kind(), "it closed the connection")
+            }
+            _ => error,
+        })?;
     Ok(bytes)
 }
 

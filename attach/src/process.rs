@@ -3,21 +3,24 @@
 use super::device::kernel::{self, NbdDevice};
 use super::export::{self, ExportFolder};
 use super::nbd::Export;
-use super::requests::{Dial, Requests};
+use super::requests::Requests;
 use super::transmission;
 use anyhow::Context;
 use fuser::MountOption;
 use rustix::fs::FlockOperation;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::thread::JoinHandle;
+use std::time::Duration;
 use tracing::{info, warn};
 
 /// Sockets between the kernel's NBD client and this process: it has a queue for each.
 const SOCKETS: usize = 4;
+/// Whoever looks whether the lock is taken holds it for a moment.
+const LOCK_TRIES_MAX: u32 = 10;
+const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
 /// Makes this the process of an attachment, for as long as the file stays open. `since_ms` tells which one.
 ///
@@ -31,8 +34,15 @@ pub fn begin(lock: &Path, volume: &str, since_ms: u64) -> anyhow::Result<File> {
         .truncate(false)
         .open(lock)
         .with_context(|| format!("{} can't be created", lock.display()))?;
-    rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive)
-        .with_context(|| format!("volume {volume} is already attached"))?;
+    let mut tries = 1;
+    while let Err(error) = rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
+        anyhow::ensure!(
+            tries < LOCK_TRIES_MAX,
+            "volume {volume} is already attached: {error}"
+        );
+        tries += 1;
+        std::thread::sleep(LOCK_PAUSE);
+    }
     lock.set_len(0)?;
     lock.write_all(since_ms.to_string().as_bytes())?;
     survive_lack_of_memory();
@@ -46,10 +56,9 @@ pub fn begin(lock: &Path, volume: &str, since_ms: u64) -> anyhow::Result<File> {
 pub fn serve(
     volume: &str,
     at: &Path,
-    (stream, export): (TcpStream, Export),
-    dial: Dial,
+    export: Export,
+    (requests, sender): (Requests, JoinHandle<()>),
 ) -> anyhow::Result<()> {
-    let (requests, sender) = Requests::start(stream, export, dial)?;
     let served = match attach_by_kernel(&requests, export, at) {
         Ok(sockets) => {
             info!(

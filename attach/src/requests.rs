@@ -1,18 +1,19 @@
-//! Requests on their way to the local node, over as many connections as it takes: what was not answered when a connection was lost is
+//! Requests on their way to a node, over as many connections as it takes: what was not answered when a connection was lost is
 //! sent again on the next one, in the old order, for as long as it takes.
 //!
 //! Repeating a write is harmless as long as nothing newer was written there in between. Two rules see to it:
 //! * A change is not sent while an older one that overlaps it is unanswered.
 //! * This side never leaves a connection on which something is unanswered: the server would still read what lies in its socket, and
 //!   do it after what the next connection brought. (When the server leaves, it does what it has admitted in its order, and no more.)
+//!   Only [`crate::route`] cuts such a connection, and only where the cluster refuses what is left in it.
 //!
 //! Threads: the *sender* owns the connection and makes the next one; a *receiver* for each connection takes the replies.
 
+use super::link::Link;
 use super::nbd::{self, Export, command};
 use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read, Write};
-use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
@@ -73,7 +74,7 @@ impl Request {
 /// What came of an attempt to connect.
 pub enum Dialed {
     /// It is open, and may be used.
-    Open(TcpStream, Export),
+    Open(Link, Export),
     /// Not now; why.
     NotNow(String),
     /// Never again; why.
@@ -94,6 +95,8 @@ struct State {
     /// Those that it answered so that they must be tried again, on the next one.
     refused: BTreeSet<u64>,
     next_cookie: u64,
+    /// Rises with each reply and each connection.
+    steps: u64,
     bytes: u64,
     /// The present connection is gone.
     lost: bool,
@@ -124,7 +127,7 @@ impl Requests {
     /// # Errors
     /// The system has no more threads.
     pub fn start(
-        stream: TcpStream,
+        stream: Link,
         export: Export,
         dial: Dial,
     ) -> io::Result<(Requests, JoinHandle<()>)> {
@@ -170,6 +173,12 @@ impl Requests {
         self.shared.state.lock().bytes
     }
 
+    /// While the present connection owes a reply: a number that stays the same until one comes.
+    pub fn awaited(&self) -> Option<u64> {
+        let state = self.shared.state.lock();
+        (!state.lost && !state.sent.is_empty()).then_some(state.steps)
+    }
+
     /// Looks anew how large the export is: by another connection, as soon as all that is under way was answered. Nothing comes once all is over.
     pub fn look_anew(&self) -> mpsc::Receiver<u64> {
         let (sender, receiver) = mpsc::channel();
@@ -197,13 +206,13 @@ enum End {
     Stopped,
 }
 
-fn live(shared: &Arc<Shared>, mut stream: TcpStream, mut dial: Dial) {
+fn live(shared: &Arc<Shared>, mut stream: Link, mut dial: Dial) {
     let mut back_off = BACK_OFF_MIN;
     loop {
-        let answered = match use_up(shared, &stream) {
+        let answered = match use_up(shared, &mut stream) {
             (End::Stopped, _) => return,
             (End::Lost, answered) => {
-                warn!("lost the connection to the local node: I/O waits until it reconnects");
+                warn!("lost the connection to the node: I/O waits until it reconnects");
                 answered
             }
             (End::Left, answered) => answered,
@@ -265,6 +274,7 @@ fn begin_anew(shared: &Shared, export: Export) {
     unsent.append(refused);
     state.bytes = export.bytes;
     state.lost = false;
+    state.steps += 1;
     state.leave = false;
     for waiting in state.growing.drain(..) {
         // Who asked may have stopped waiting.
@@ -288,7 +298,7 @@ fn give_up(shared: &Shared) {
 }
 
 /// Uses a connection to its end; whether anything was answered on it.
-fn use_up(shared: &Arc<Shared>, stream: &TcpStream) -> (End, bool) {
+fn use_up(shared: &Arc<Shared>, stream: &mut Link) -> (End, bool) {
     let receiver = stream.try_clone().and_then(|stream| {
         let shared = Arc::clone(shared);
         thread::Builder::new()
@@ -297,16 +307,14 @@ fn use_up(shared: &Arc<Shared>, stream: &TcpStream) -> (End, bool) {
     });
     let end = send_all(shared, stream);
     if matches!(end, End::Left | End::Stopped) {
-        let header = nbd::header(command::DISCONNECT, 0, 0, 0, 0);
-        // The server may be gone already.
-        let _ = (&mut &*stream).write_all(&header);
+        nbd::leave(stream);
     }
-    let _ = stream.shutdown(Shutdown::Both);
+    stream.cut();
     let answered = receiver.is_ok_and(|thread| thread.join().unwrap_or(false));
     (end, answered)
 }
 
-fn send_all(shared: &Shared, mut stream: &TcpStream) -> End {
+fn send_all(shared: &Shared, stream: &mut Link) -> End {
     loop {
         let (header, data) = {
             let mut state = shared.state.lock();
@@ -362,7 +370,7 @@ fn message(cookie: u64, request: &Request) -> ([u8; 28], Option<Arc<[u8]>>) {
 }
 
 /// Takes replies until the connection ends; whether there was a good one.
-fn receive_all(shared: &Shared, stream: TcpStream) -> bool {
+fn receive_all(shared: &Shared, stream: Link) -> bool {
     let mut input = BufReader::with_capacity(256 << 10, stream);
     let mut answered = false;
     while let Ok((cookie, error)) = nbd::reply(&mut input) {
@@ -375,7 +383,7 @@ fn receive_all(shared: &Shared, stream: TcpStream) -> bool {
         }
     }
     // So that the sender does not wait for a server that makes no sense.
-    let _ = input.get_ref().shutdown(Shutdown::Both);
+    input.get_ref().cut();
     shared.state.lock().lost = true;
     shared.changed.notify_all();
     answered
@@ -389,6 +397,7 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
         if !state.sent.contains(&cookie) {
             return Err(unknown());
         }
+        state.steps += 1;
         let request = state.requests.get_mut(&cookie).ok_or_else(unknown)?;
         request.tries += 1;
         let again = error == ESHUTDOWN

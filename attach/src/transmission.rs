@@ -133,7 +133,8 @@ mod tests {
             let never = |_| Dialed::Never("the test is over".to_owned());
             next.recv().unwrap_or_else(never)
         };
-        let (requests, _) = Requests::start(stream, export(1 << 20), Box::new(dial)).unwrap();
+        let (requests, _) =
+            Requests::start(stream.into(), export(1 << 20), Box::new(dial)).unwrap();
         (requests, dialed, listener)
     }
 
@@ -150,7 +151,7 @@ mod tests {
         let (requests, dialed, listener) = requests();
         let open = |bytes| {
             let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-            Dialed::Open(stream, export(bytes))
+            Dialed::Open(stream.into(), export(bytes))
         };
         // One look is enough, however often the node can't be reached.
         for _ in 0..2 {

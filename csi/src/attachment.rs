@@ -7,9 +7,8 @@
 use crate::cluster::{Cluster, Trouble};
 use isthmus_attach::device::Device;
 use isthmus_attach::nbd::{self, OpenError};
-use isthmus_attach::requests::Dialed;
+use isthmus_attach::requests::{Dialed, Requests};
 use isthmus_attach::{AttachError, Attachments, Launch, process};
-use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -110,9 +109,7 @@ fn wait_until_served(wanted: &Wanted<'_>) -> Result<u32, AttachError> {
     loop {
         match nbd::open(wanted.nbd, wanted.volume) {
             Ok((mut stream, export)) => {
-                let goodbye = nbd::header(nbd::command::DISCONNECT, 0, 0, 0, 0);
-                // The connection ends either way.
-                let _ = io::Write::write_all(&mut stream, &goodbye);
+                nbd::leave(&mut stream);
                 return Ok(export.device_block_bytes());
             }
             Err(error) if Instant::now() > end => {
@@ -159,15 +156,11 @@ pub struct Options {
 pub fn run(options: Options) -> anyhow::Result<()> {
     let _lock = process::begin(&options.lock, &options.volume, options.published_since)?;
     let cluster = Cluster::new(&options.api).map_err(anyhow::Error::msg)?;
-    let first =
+    let (link, export) =
         nbd::open(&options.nbd, &options.volume).map_err(|error| anyhow::anyhow!("{error}"))?;
     let (volume, at) = (options.volume.clone(), options.at.clone());
-    process::serve(
-        &volume,
-        &at,
-        first,
-        Box::new(move || dial(&options, &cluster)),
-    )
+    let requests = Requests::start(link, export, Box::new(move || dial(&options, &cluster)))?;
+    process::serve(&volume, &at, export, requests)
 }
 
 fn dial(options: &Options, cluster: &Cluster) -> Dialed {

@@ -2,11 +2,12 @@
 //!
 //! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`switchboard`], [`own_state`], [`cluster`],
 //! [`isthmusd_data_path`] (a crate of its own), [`api`], [`control`] (what a leader does by itself), [`reports`],
-//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`diagnosis`], [`config_check`], [`setup`], [`new_node`], [`renewal`].
+//! [`generation`], [`links`], [`metrics`], [`quickstart`], [`attach`], [`diagnosis`], [`config_check`], [`setup`], [`new_node`], [`renewal`].
 
 #![allow(rustdoc::private_intra_doc_links)]
 
 mod api;
+mod attach;
 mod boot;
 mod certificates;
 mod cluster;
@@ -76,6 +77,18 @@ enum Command {
     },
     /// Run a trial cluster on this machine: two data nodes and a witness
     Quickstart(quickstart::Options),
+    /// Make a volume a block device of this machine, and print its path
+    Attach(attach::Attach),
+    /// Remove a volume's block device, and let other machines attach it
+    Detach(attach::Detach),
+    /// List the volumes that are attached to this machine
+    Attachments(attach::List),
+    /// Keep one volume attached; started by attach
+    #[command(hide = true)]
+    Attachment {
+        /// The attachment's folder
+        folder: PathBuf,
+    },
     /// List the Prometheus metrics (same as docs/metrics.md)
     #[command(after_help = "Example:\n  isthmusd metrics | grep resync")]
     Metrics,
@@ -161,6 +174,13 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
             run::run(config, &form_without)
         }
         Command::Quickstart(options) => quickstart::run(&options, arguments.log_format),
+        Command::Attach(wanted) => attach::attach(&wanted, arguments.log_format),
+        Command::Detach(wanted) => attach::detach(&wanted),
+        Command::Attachments(wanted) => attach::list(&wanted),
+        Command::Attachment { folder } => {
+            logging::start(arguments.log_format)?;
+            attach::serve(&folder)
+        }
         Command::Config {
             command: ConfigCommand::Check { file },
         } => config_check::check(&or_installed(file)?),

@@ -2,8 +2,8 @@
 //! empty need not be read to know that.
 
 use super::{
-    IHAVEOPT, OPTION_REPLY_BYTES_MAX, OPTION_REPLY_MAGIC, OpenError, REPLY_ACK, ask_to_go, command,
-    connect, header, hear, nonsense, u16, u32, u64,
+    HANDSHAKE_TIMEOUT, IHAVEOPT, OPTION_REPLY_BYTES_MAX, OPTION_REPLY_MAGIC, OpenError, REPLY_ACK,
+    ask_to_go, command, connect, header, hear, nonsense, u16, u32, u64,
 };
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -50,6 +50,7 @@ impl Allocation {
     /// No connection, a refusal, or a server that does not tell.
     pub fn open(address: &str, name: &str) -> Result<Allocation, OpenError> {
         let mut stream = connect(address)?;
+        stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
         choose(&mut stream, OPTION_STRUCTURED_REPLY, &[])?;
         let length = |bytes: &[u8]| (bytes.len() as u32).to_be_bytes();
         let one = 1_u32.to_be_bytes();

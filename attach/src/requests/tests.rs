@@ -1,7 +1,7 @@
 //! The other side is a socket on which each request is seen, and answered by hand.
 
 use super::*;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 
 const LIMIT: Duration = Duration::from_secs(10);
 const BLOCK: u32 = 4096;
@@ -72,13 +72,14 @@ impl World {
         let told = Arc::clone(&bytes);
         let dial = move || match *told.lock() {
             Some(bytes) => match TcpStream::connect(address) {
-                Ok(stream) => Dialed::Open(stream, export(bytes)),
+                Ok(stream) => Dialed::Open(stream.into(), export(bytes)),
                 Err(error) => Dialed::NotNow(error.to_string()),
             },
             None => Dialed::Never("over".to_owned()),
         };
         let stream = TcpStream::connect(address).unwrap();
-        let (requests, _) = Requests::start(stream, export(1 << 30), Box::new(dial)).unwrap();
+        let (requests, _) =
+            Requests::start(stream.into(), export(1 << 30), Box::new(dial)).unwrap();
         let (results_in, results) = mpsc::channel();
         let world = World {
             listener,

@@ -1,0 +1,135 @@
+//! A connection to an NBD server, plain or with TLS. One thread may read while another writes, each through its own clone.
+
+use parking_lot::Mutex;
+use rustls::ClientConnection;
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
+
+/// Bytes that are taken from the socket at once.
+const READ_BYTES: usize = 128 << 10;
+
+/// The connection.
+pub struct Link {
+    socket: TcpStream,
+    /// Never locked while the socket is waited for: the server may not read until its replies are taken.
+    session: Option<Arc<Mutex<Session>>>,
+    incoming: Vec<u8>,
+    outgoing: Vec<u8>,
+}
+
+struct Session {
+    tls: ClientConnection,
+    /// Taken from the socket, and not yet decrypted.
+    received: VecDeque<u8>,
+}
+
+impl From<TcpStream> for Link {
+    fn from(socket: TcpStream) -> Link {
+        Link::new(socket, None)
+    }
+}
+
+impl Link {
+    fn new(socket: TcpStream, session: Option<Arc<Mutex<Session>>>) -> Link {
+        Link {
+            socket,
+            session,
+            incoming: Vec::new(),
+            outgoing: Vec::new(),
+        }
+    }
+
+    /// Shakes hands for TLS.
+    ///
+    /// # Errors
+    /// The connection is gone, or a certificate was refused.
+    pub fn secured(mut socket: TcpStream, mut tls: ClientConnection) -> io::Result<Link> {
+        while tls.is_handshaking() {
+            tls.complete_io(&mut socket)?;
+        }
+        let received = VecDeque::new();
+        Ok(Link::new(
+            socket,
+            Some(Arc::new(Mutex::new(Session { tls, received }))),
+        ))
+    }
+
+    /// The same connection, for another thread.
+    ///
+    /// # Errors
+    /// The process may open no more files.
+    pub fn try_clone(&self) -> io::Result<Link> {
+        Ok(Link::new(self.socket.try_clone()?, self.session.clone()))
+    }
+
+    /// Its socket.
+    pub fn socket(&self) -> &TcpStream {
+        &self.socket
+    }
+
+    /// Ends it, and wakes whoever waits for it.
+    pub fn cut(&self) {
+        // It may have ended already.
+        let _ = self.socket.shutdown(Shutdown::Both);
+    }
+}
+
+impl Session {
+    /// None while more must come from the socket.
+    fn decrypt(&mut self, into: &mut [u8]) -> io::Result<Option<usize>> {
+        loop {
+            match self.tls.reader().read(into) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                other => return other.map(Some),
+            }
+            if self.received.is_empty() {
+                return Ok(None);
+            }
+            self.tls.read_tls(&mut self.received)?;
+            self.tls.process_new_packets().map_err(io::Error::other)?;
+        }
+    }
+}
+
+impl Read for Link {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let Some(session) = &self.session else {
+            return self.socket.read(into);
+        };
+        self.incoming.resize(READ_BYTES, 0);
+        loop {
+            if let Some(count) = session.lock().decrypt(into)? {
+                return Ok(count);
+            }
+            match self.socket.read(&mut self.incoming)? {
+                0 => return Ok(0),
+                count => session.lock().received.extend(&self.incoming[..count]),
+            }
+        }
+    }
+}
+
+impl Write for Link {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(session) = &self.session else {
+            return self.socket.write(bytes);
+        };
+        self.outgoing.clear();
+        let count = {
+            let tls = &mut session.lock().tls;
+            let count = tls.writer().write(bytes)?;
+            while tls.wants_write() {
+                tls.write_tls(&mut self.outgoing)?;
+            }
+            count
+        };
+        self.socket.write_all(&self.outgoing)?;
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

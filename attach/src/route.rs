@@ -1,0 +1,207 @@
+//! Finds the node that serves an attachment, wherever the primary goes.
+//!
+//! Opening a volume makes an idle replica primary. So the node that served last is asked first, and a connection that works is kept: the
+//! primary stays where an operator has moved it.
+//!
+//! A silent connection may lead to a frozen volume or to a lost machine. It is kept while the other replicas are asked. They admit the
+//! attachment only after the old primary has lost its rights, and a primary that admits it again closes its earlier connections. Either way,
+//! what is left in the silent one never takes effect (I14). The cluster does that only for `VOLUME?attachment=ID`.
+
+use crate::link::Link;
+use crate::nbd::{self, Export, OpenError};
+use crate::requests::{Dialed, Requests};
+use crate::tls::TlsFiles;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+/// A connection that answers nothing for so long is silent.
+const SILENCE: Duration = Duration::from_secs(1);
+/// Forwarding costs every request a hop, so the replicas get so many rounds to themselves, if any of them answers.
+const DIRECT_ROUNDS: u32 = 3;
+
+/// A node's NBD server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    /// The node's name.
+    pub node: String,
+    /// HOST:PORT.
+    pub address: String,
+    /// The name in its certificate; none without TLS.
+    pub tls_name: Option<String>,
+    /// Whether it holds a replica. Otherwise it forwards.
+    pub holds_replica: bool,
+}
+
+/// The places, the likeliest first. Whoever hears of changes replaces them.
+pub type Places = Arc<Mutex<Vec<Place>>>;
+
+/// How an attachment stands.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Standing {
+    /// To this node.
+    Connected(String),
+    /// I/O waits; why.
+    Waiting(String),
+    /// All I/O fails from now on; why.
+    Ended(String),
+}
+
+/// The way of one attachment.
+pub struct Route {
+    export: String,
+    tls: Option<TlsFiles>,
+    places: Places,
+    tell: Box<dyn FnMut(Standing) + Send>,
+    /// The node that served last.
+    last: Option<String>,
+    /// Its connection.
+    link: Option<Link>,
+    /// Its server has been unreachable while the connection was silent. TCP may then take minutes to try again.
+    was_away: bool,
+    /// What was found while the connection was silent, for the next dial.
+    spare: Option<Dialed>,
+    failed_rounds: u32,
+}
+
+impl Route {
+    /// To the export of this name. `tell` hears of each attempt's outcome.
+    pub fn new(
+        export: String,
+        tls: Option<TlsFiles>,
+        places: Places,
+        tell: Box<dyn FnMut(Standing) + Send>,
+    ) -> Route {
+        Route {
+            export,
+            tls,
+            places,
+            tell,
+            last: None,
+            link: None,
+            was_away: false,
+            spare: None,
+            failed_rounds: 0,
+        }
+    }
+
+    /// Asks each place once, until one serves the attachment.
+    pub fn dial(&mut self) -> Dialed {
+        if let Some(spare) = self.spare.take() {
+            return spare;
+        }
+        self.link = None;
+        let mut places = self.places.lock().clone();
+        places.sort_by_key(|place| (!self.is_last(place), !place.holds_replica));
+        let (mut reasons, mut is_answered) = (Vec::new(), false);
+        for place in places {
+            let is_direct = place.holds_replica || self.is_last(&place);
+            if !is_direct && is_answered && self.failed_rounds < DIRECT_ROUNDS {
+                continue;
+            }
+            match self.ask(&place) {
+                Ok(dialed) => return dialed,
+                Err(error) => {
+                    is_answered |= !matches!(error, OpenError::Unreachable(_));
+                    reasons.push(format!("{} at {}: {error}", place.node, place.address));
+                }
+            }
+        }
+        self.failed_rounds = self.failed_rounds.saturating_add(1);
+        let reason = reasons.join("; ");
+        (self.tell)(Standing::Waiting(reason.clone()));
+        Dialed::NotNow(reason)
+    }
+
+    /// Sends requests over the connection that [`Route::dial`] gave, and over all later ones.
+    ///
+    /// # Errors
+    /// The system has no more threads.
+    pub fn follow(self, link: Link, export: Export) -> io::Result<(Requests, JoinHandle<()>)> {
+        let route = Arc::new(Mutex::new(self));
+        let watched = Arc::downgrade(&route);
+        let (requests, sender) =
+            Requests::start(link, export, Box::new(move || route.lock().dial()))?;
+        let theirs = requests.clone();
+        let watch = move || {
+            loop {
+                let awaited = theirs.awaited();
+                thread::sleep(SILENCE);
+                let Some(route) = watched.upgrade() else {
+                    return;
+                };
+                // While this is held, the sender gets no other connection.
+                let mut route = route.lock();
+                if awaited.is_some() && theirs.awaited() == awaited {
+                    route.look_around();
+                } else {
+                    route.was_away = false;
+                }
+            }
+        };
+        thread::Builder::new()
+            .name("nbd-watch".to_owned())
+            .spawn(watch)?;
+        Ok((requests, sender))
+    }
+
+    /// The connection is silent: cuts it if a node has a final answer.
+    fn look_around(&mut self) {
+        if self.spare.is_some() {
+            return;
+        }
+        let mut places = self.places.lock().clone();
+        places.sort_by_key(|place| self.is_last(place));
+        for place in places {
+            let is_asked = match self.is_last(&place) {
+                true if !self.was_away => {
+                    self.was_away = !nbd::answers(&place.address);
+                    false
+                }
+                true => true,
+                false => place.holds_replica,
+            };
+            let silent = self.link.take();
+            match is_asked.then(|| self.ask(&place)) {
+                Some(Ok(dialed)) => {
+                    self.spare = Some(dialed);
+                    silent.iter().for_each(Link::cut);
+                    return;
+                }
+                Some(Err(_)) | None => self.link = silent,
+            }
+        }
+    }
+
+    /// A connection, or the word that there will never be one.
+    fn ask(&mut self, place: &Place) -> Result<Dialed, OpenError> {
+        let opened = match (&place.tls_name, &self.tls) {
+            (None, _) => nbd::open(&place.address, &self.export),
+            (Some(name), Some(files)) => {
+                nbd::open_secured(&place.address, files.session(name)?, &self.export)
+            }
+            (Some(_), None) => Err(io::Error::other("there is no certificate for TLS").into()),
+        };
+        match opened {
+            Ok((link, export)) => {
+                self.link = Some(link.try_clone()?);
+                self.last = Some(place.node.clone());
+                (self.was_away, self.failed_rounds) = (false, 0);
+                (self.tell)(Standing::Connected(place.node.clone()));
+                Ok(Dialed::Open(link, export))
+            }
+            Err(OpenError::Unknown(reason)) => {
+                (self.tell)(Standing::Ended(reason.clone()));
+                Ok(Dialed::Never(reason))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn is_last(&self, place: &Place) -> bool {
+        self.last.as_ref() == Some(&place.node)
+    }
+}

@@ -1,0 +1,23 @@
+//! `isthmusd attach`, `detach` and `attachments`: a volume as a block device of a member's machine (decision 43).
+//!
+//! An attachment is a right in the catalog, a folder in `/run`, a process, a device and two links. They are made in that order and removed
+//! in the opposite one, so that either command can clear up after a crash at any point.
+//!
+//! Reading order: the commands [`attaching`], [`detaching`] and [`listing`]; the [`process`]; [`home`] (whose machine this is), [`admin`] (the
+//! API), [`places`] (how nodes are reached), [`local`] (what is on this machine), [`names`] (the links), [`patience`].
+
+mod admin;
+mod attaching;
+mod detaching;
+mod home;
+mod listing;
+mod local;
+mod names;
+mod patience;
+mod places;
+mod process;
+
+pub use attaching::{Attach, attach};
+pub use detaching::{Detach, detach};
+pub use listing::{List, list};
+pub use process::serve;

@@ -1,0 +1,116 @@
+//! What attaching needs of the admin API.
+
+use super::home::Home;
+use super::patience::Setback;
+use isthmus_api::client::{Cause, Client, ClientError, Method, Options, Route};
+use isthmus_api::text::visible;
+use isthmus_api::{AttachVolume, DetachVolume, Node, NodeList, NodeRuntime, Volume};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::time::Duration;
+
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// A client. Volumes' names must be valid ones.
+pub struct Admin {
+    client: Client,
+    /// A node is known to live here, so one that does not answer may be starting.
+    is_expected: bool,
+}
+
+impl Admin {
+    pub fn new(home: &Home) -> anyhow::Result<Admin> {
+        let options = Options {
+            program: "isthmusd",
+            caller: "isthmusd attach".to_owned(),
+            silence_max: SILENCE_MAX,
+        };
+        Ok(Admin {
+            client: Client::new(&home.api, options).map_err(anyhow::Error::msg)?,
+            is_expected: home.configured.is_some(),
+        })
+    }
+
+    /// The name of the first node that answers.
+    pub fn own_node(&self) -> Result<String, Setback> {
+        let answer = self.client.read_at_first("/v1/node");
+        let node: NodeRuntime = self.decode(answer.or_else(|_| self.client.read("/v1/node")))?;
+        Ok(node.name)
+    }
+
+    pub fn volume(&self, name: &str) -> Result<Volume, Setback> {
+        self.decode(self.client.read(&format!("/v1/volumes/{name}")))
+    }
+
+    pub fn nodes(&self) -> Result<Vec<Node>, Setback> {
+        let list: NodeList = self.decode(self.client.read("/v1/nodes"))?;
+        Ok(list.items)
+    }
+
+    pub fn attach(&self, name: &str, wanted: &AttachVolume) -> Result<Volume, Setback> {
+        self.post(&format!("/v1/volumes/{name}/attach"), wanted)
+    }
+
+    pub fn detach(&self, name: &str, id: &str, force: bool) -> Result<Volume, Setback> {
+        let id = id.to_owned();
+        self.post(
+            &format!("/v1/volumes/{name}/detach"),
+            &DetachVolume { id, force },
+        )
+    }
+
+    fn post(&self, path: &str, body: &impl Serialize) -> Result<Volume, Setback> {
+        let body =
+            serde_json::to_string(body).map_err(|error| Setback::Final(error.to_string()))?;
+        self.decode(
+            self.client
+                .change(Route::AwakeFirst, Method::POST, path, Some(body)),
+        )
+    }
+
+    fn decode<T: DeserializeOwned>(
+        &self,
+        answer: Result<Value, ClientError>,
+    ) -> Result<T, Setback> {
+        serde_json::from_value(answer.map_err(|error| self.setback(&error))?).map_err(|error| {
+            Setback::Final(format!(
+                "can't parse the node's response ({error}): check that it runs this version"
+            ))
+        })
+    }
+
+    fn setback(&self, error: &ClientError) -> Setback {
+        let misses = match error {
+            ClientError::Refused(refusal) => {
+                let words = visible(&refusal.error.to_string());
+                return match refusal.error.retry_after_seconds {
+                    Some(_) => Setback::NotYet(words),
+                    None => Setback::Final(words),
+                };
+            }
+            ClientError::Nobody(misses) => misses,
+        };
+        if misses
+            .iter()
+            .any(|miss| matches!(miss.cause, Cause::UnknownPath(_)))
+        {
+            return Setback::Final(
+                "the node runs a version that can't attach volumes: upgrade the cluster first"
+                    .to_owned(),
+            );
+        }
+        if let Some(refusal) = error.refusal() {
+            return Setback::NotYet(visible(&refusal.error.to_string()));
+        }
+        let misses: Vec<String> = misses.iter().map(ToString::to_string).collect();
+        let words = format!(
+            "this machine's node does not answer ({}): start it",
+            visible(&misses.join(", "))
+        );
+        match self.is_expected {
+            true => Setback::NotYet(words),
+            false => Setback::Final(format!("{words}, or name it with --config or --api")),
+        }
+    }
+}

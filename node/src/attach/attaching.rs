@@ -1,0 +1,294 @@
+//! `isthmusd attach`.
+
+use super::admin::Admin;
+use super::home::{Home, HomeOptions};
+use super::local::{self, Local, Record};
+use super::patience::{Setback, note, persist};
+use super::places::{out_of_reach, places};
+use super::{names, process};
+use crate::logging::LogFormat;
+use crate::standard_output::say;
+use anyhow::{Context, anyhow, ensure};
+use isthmus_api::{AttachVolume, DomainState, Node, ServiceState, Volume};
+use isthmus_attach::device::Device;
+use isthmus_attach::route::{Place, Standing};
+use isthmus_attach::{Launch, nbd};
+use parking_lot::Mutex;
+use std::fs::{self, File};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// An attachment at a deactivated site that has not connected for so long counts as lost. A living one tries every two seconds.
+const LOST_AFTER: Duration = Duration::from_secs(10);
+/// `udev` looks at a device for a moment.
+const UNUSED_WITHIN: Duration = Duration::from_secs(2);
+/// How long a client that has left may still be counted.
+const LEFT_WITHIN: Duration = Duration::from_secs(6);
+
+/// The command line of attach.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  isthmusd attach db && mount /dev/isthmus/db /srv/db\n  isthmusd attach db --force\nThe device lasts through restarts, moves and failovers. To attach at every boot: systemctl enable --now isthmus-attach@db"
+)]
+pub struct Attach {
+    /// The volume's name
+    volume: String,
+    /// Let other machines attach it with --shared, too. Only for software that is designed to share a disk: ext4 and XFS would be corrupted
+    #[arg(long)]
+    shared: bool,
+    /// Refuse writes to the device
+    #[arg(long)]
+    read_only: bool,
+    /// Take the volume from the machine that has it. That machine's I/O fails from now on, and it loses what it has not synced
+    #[arg(long)]
+    force: bool,
+    /// How long to wait for the cluster
+    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    timeout: u32,
+    #[command(flatten)]
+    home: HomeOptions,
+}
+
+/// Attaches a volume, or finds it attached, and prints its device.
+///
+/// # Errors
+/// One line for the user. No new attachment is left then.
+pub fn attach(wanted: &Attach, format: LogFormat) -> anyhow::Result<()> {
+    let volume = &wanted.volume;
+    let _turn = local::take_turn(volume)?;
+    let end = Instant::now() + Duration::from_secs(wanted.timeout.into());
+    let mut home = wanted.home.home()?;
+    let admin = Admin::new(&home)?;
+    let locals = Local::all(Some(volume))?;
+    let own = |home: &Home| locals.iter().find(|it| it.record.home.is_same(home));
+    if own(&home).is_none() && home.node.is_none() {
+        home.node = Some(persist(left(end), || admin.own_node())?);
+    }
+    if let Some(old) = own(&home) {
+        if let Some(device) = old.working_device()? {
+            return again(wanted, &admin, old, device);
+        }
+        old.remove(UNUSED_WITHIN)
+            .context("the earlier attachment has ended, and must be removed first")?;
+        home.node.clone_from(&old.record.home.node);
+    }
+    let record = claim(wanted, &admin, home, end)?;
+    let id = record.attachment.id.clone();
+    let made = make(record, &admin, end, format);
+    // If this fails too, the next attach or detach here gives the right back.
+    let device = made.inspect_err(|_| _ = admin.detach(volume, &id, true))?;
+    say(&format!("{}\n", device.path().display()))
+}
+
+/// The volume is attached already. Its device takes the volume's present size.
+fn again(wanted: &Attach, admin: &Admin, local: &Local, device: Device) -> anyhow::Result<()> {
+    let (volume, had) = (&wanted.volume, &local.record.attachment);
+    let path = device.path();
+    ensure!(
+        (had.shared, had.read_only) == (wanted.shared, wanted.read_only),
+        "volume {volume} is already attached as {}, {} --shared and {} --read-only: to change that, detach it first",
+        path.display(),
+        if had.shared { "with" } else { "without" },
+        if had.read_only { "with" } else { "without" },
+    );
+    finish(local, device)?;
+    if let Standing::Waiting(reason) = local.standing()? {
+        note(&format!("warning: its I/O waits: {reason}"));
+    } else if let Ok(now) = admin.volume(volume)
+        && now.attachments.contains(had)
+        && now.bytes > device.bytes()?
+    {
+        local.parts().grow(volume, now.bytes)?;
+    }
+    say(&format!("{}\n", path.display()))
+}
+
+/// Gets this machine's right to the volume from the cluster.
+fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Result<Record> {
+    let name = &wanted.volume;
+    let node = home
+        .node
+        .clone()
+        .context("this machine's node is unknown")?;
+    let (before, nodes, places) = persist(left(end), || {
+        let (volume, nodes) = (admin.volume(name)?, admin.nodes()?);
+        let places = reach(&home, &volume, &nodes)?;
+        Ok((volume, nodes, places))
+    })?;
+    let asked = AttachVolume {
+        node: node.clone(),
+        shared: wanted.shared,
+        read_only: wanted.read_only,
+        replaces: lost(wanted, admin, &node, &before, &nodes),
+        force: wanted.force,
+    };
+    // Only this node's own last connection, from before a reboot, is worth a long wait.
+    let had_it = before.attachments.iter().any(|it| it.node == node);
+    let begun = Instant::now();
+    let volume = persist(left(end), || match admin.attach(name, &asked) {
+        Err(Setback::NotYet(reason))
+            if !had_it && begun.elapsed() > LEFT_WITHIN && is_served(admin, name) =>
+        {
+            Err(Setback::Final(reason))
+        }
+        outcome => outcome,
+    })?;
+    for old in &before.attachments {
+        if old.node != node && !volume.attachments.contains(old) {
+            note(&format!(
+                "took volume {name} over from {}, which can no longer read or write it",
+                old.node
+            ));
+        }
+    }
+    let attachment = volume.attachments.into_iter().find(|it| it.node == node);
+    Ok(Record {
+        volume: name.clone(),
+        attachment: attachment
+            .with_context(|| format!("another machine has just taken volume {name} over"))?,
+        home,
+        places,
+    })
+}
+
+/// The places, if there are any. Warns where a failover would leave the device without one.
+fn reach(home: &Home, volume: &Volume, nodes: &[Node]) -> Result<Vec<Place>, Setback> {
+    let places = places(home, volume, nodes, &[]);
+    let mut beyond = out_of_reach(volume, &places);
+    // A node that is down tells its address later.
+    beyond.retain(|name| nodes.iter().any(|node| node.name == *name && node.answers));
+    let remedy = match home.configured {
+        Some(_) => "set [listen] nbds there",
+        None => "pass --config, so that it can use NBD over TLS",
+    };
+    let words = format!(
+        "this machine can't reach the NBD server of {}",
+        beyond.join(" or ")
+    );
+    match (places.is_empty(), beyond.is_empty()) {
+        (true, true) => Err(Setback::NotYet(
+            "no node with a replica answers: see domain-ctl status".to_owned(),
+        )),
+        (true, false) => Err(Setback::Final(format!("{words}: {remedy}"))),
+        (false, false) if places.iter().all(|place| place.holds_replica) => {
+            note(&format!(
+                "warning: {words}, so I/O waits while the volume is served there: {remedy}"
+            ));
+            Ok(places)
+        }
+        (false, _) => Ok(places),
+    }
+}
+
+fn is_served(admin: &Admin, name: &str) -> bool {
+    admin
+        .volume(name)
+        .is_ok_and(|it| it.service == ServiceState::Serving)
+}
+
+/// The attachments in the way, if their machines went down with a site that is now inactive. One that lives goes on at the other site.
+fn lost(
+    wanted: &Attach,
+    admin: &Admin,
+    node: &str,
+    volume: &Volume,
+    nodes: &[Node],
+) -> Vec<String> {
+    let others = volume.attachments.iter();
+    let others: Vec<_> = others
+        .filter(|it| it.node != node && !(it.shared && wanted.shared))
+        .collect();
+    let is_inactive = |name: &str| {
+        nodes
+            .iter()
+            .any(|it| it.name == name && it.domain_state == DomainState::Inactive)
+    };
+    if wanted.force || others.is_empty() || !others.iter().all(|it| is_inactive(&it.node)) {
+        return Vec::new();
+    }
+    let absent = format!(
+        "{} has the volume, but its site is inactive and it has not reconnected",
+        others[0].node
+    );
+    let watched = persist(LOST_AFTER, || match admin.volume(&volume.name) {
+        Ok(now) if now.service == ServiceState::Idle => Err(Setback::NotYet(absent.clone())),
+        _ => Ok(()),
+    });
+    match watched {
+        Ok(()) => Vec::new(),
+        Err(_) => others.iter().map(|it| it.id.clone()).collect(),
+    }
+}
+
+/// Opens the volume here first: a refusal says why, better than a process that ends.
+fn make(
+    mut record: Record,
+    admin: &Admin,
+    end: Instant,
+    format: LogFormat,
+) -> anyhow::Result<Device> {
+    let known = Arc::new(Mutex::new(record.places.clone()));
+    let mut route = process::route(&record, Arc::clone(&known), Box::new(drop));
+    let (mut link, export) = persist(left(end), || {
+        process::open(&mut route).inspect_err(|_| _ = process::learn(admin, &record, &known))
+    })?;
+    record.places = known.lock().clone();
+    let local = Local::save(record)?;
+    let device = start(&local, export.device_block_bytes(), format);
+    // Only now, so that the primary stays where it is.
+    nbd::leave(&mut link);
+    device.inspect_err(|_| _ = local.remove(UNUSED_WITHIN))
+}
+
+fn start(local: &Local, block_bytes: u32, format: LogFormat) -> anyhow::Result<Device> {
+    let mut command =
+        Command::new(std::env::current_exe().context("can't find this program's path")?);
+    command
+        .args(["--log-format", format.as_str(), "attachment"])
+        .arg(local.folder())
+        .current_dir("/");
+    // A pipe that the process kept would keep its reader waiting.
+    if !logs_to_the_journal() {
+        command.stderr(File::create(local.log())?);
+    }
+    let launch = Launch {
+        command,
+        is_indirect: false,
+    };
+    let device = local
+        .parts()
+        .attach(&local.record.volume, block_bytes, launch);
+    let device = device.map_err(|error| {
+        let log = fs::read_to_string(local.log()).unwrap_or_default();
+        anyhow!("{error} {}", log.lines().last().unwrap_or_default())
+    })?;
+    finish(local, device)?;
+    Ok(device)
+}
+
+/// Gives the device its mode and its names.
+fn finish(local: &Local, device: Device) -> anyhow::Result<()> {
+    let volume = &local.record.volume;
+    device.set_read_only(local.record.attachment.read_only)?;
+    let mut others = Vec::new();
+    for other in local.namesakes()? {
+        others.extend(other.working_device()?.map(Device::path));
+    }
+    if !names::give(volume, &device.path(), &others)? {
+        note(&format!(
+            "warning: /dev/isthmus/{volume} belongs to another attachment on this machine; use the device below"
+        ));
+    }
+    Ok(())
+}
+
+fn logs_to_the_journal() -> bool {
+    let stream =
+        rustix::fs::fstat(std::io::stderr()).map(|it| format!("{}:{}", it.st_dev, it.st_ino));
+    stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream))
+}
+
+fn left(end: Instant) -> Duration {
+    end.saturating_duration_since(Instant::now())
+}

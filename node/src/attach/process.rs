@@ -1,0 +1,108 @@
+//! `isthmusd attachment`: the process behind one device.
+
+use super::admin::Admin;
+use super::local::{Local, Record};
+use super::patience::{Setback, persist};
+use super::places::{out_of_reach, places};
+use anyhow::Context;
+use isthmus_attach::link::Link;
+use isthmus_attach::nbd::Export;
+use isthmus_attach::process;
+use isthmus_attach::requests::Dialed;
+use isthmus_attach::route::{Places, Route, Standing};
+use parking_lot::Mutex;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
+use std::time::Duration;
+
+/// `attach` has just opened the volume, so this takes a moment.
+const OPEN_LIMIT: Duration = Duration::from_secs(15);
+/// How often the nodes' addresses are read while I/O flows, while a replica's is missing, and while I/O waits.
+const REFRESH_EVERY: Duration = Duration::from_secs(60);
+const REFRESH_EVERY_INCOMPLETE: Duration = Duration::from_secs(5);
+const REFRESH_EVERY_WAITING: Duration = Duration::from_secs(2);
+
+/// Runs until the volume is detached.
+///
+/// # Errors
+/// When it can't be attached.
+pub fn serve(folder: &Path) -> anyhow::Result<()> {
+    // The terminal's signals are not for this process. It fails only in one that leads its group already.
+    let _ = rustix::process::setsid();
+    let local =
+        Local::at(folder)?.context("this folder holds no attachment: use isthmusd attach")?;
+    let (record, parts) = (&local.record, local.parts());
+    let volume = &record.volume;
+    let _lock = process::begin(&parts.lock(volume), volume, record.attachment.since_ms)?;
+    local.report(Standing::Waiting("it is starting".to_owned()))?;
+
+    let known: Places = Arc::new(Mutex::new(record.places.clone()));
+    let (waits, hears) = mpsc::sync_channel(1);
+    let (admin, its, theirs) = (Admin::new(&record.home)?, local.clone(), Arc::clone(&known));
+    let refreshing = thread::Builder::new().name("places".to_owned());
+    refreshing.spawn(move || refresh(&admin, &its, &theirs, &hears))?;
+
+    let its = local.clone();
+    let tell = move |standing: Standing| {
+        match &standing {
+            Standing::Connected(node) => {
+                tracing::info!(volume = its.record.volume, "connected to {node}")
+            }
+            // If the channel is full, a refresh is due already.
+            Standing::Waiting(_) => _ = waits.try_send(()),
+            Standing::Ended(_) => {}
+        }
+        if let Err(error) = its.report(standing) {
+            tracing::warn!("isthmusd attachments will show an old state: {error:#}");
+        }
+    };
+    let mut route = route(record, known, Box::new(tell));
+    let (link, export) = persist(OPEN_LIMIT, || open(&mut route))?;
+    process::serve(
+        volume,
+        &parts.mount_point(volume),
+        export,
+        route.follow(link, export)?,
+    )
+}
+
+/// An attachment's way through these places.
+pub fn route(record: &Record, places: Places, tell: Box<dyn FnMut(Standing) + Send>) -> Route {
+    let tls = record.home.configured.as_ref().map(|it| it.tls.clone());
+    Route::new(record.export(), tls, places, tell)
+}
+
+/// One attempt at its first connection.
+pub fn open(route: &mut Route) -> Result<(Link, Export), Setback> {
+    match route.dial() {
+        Dialed::Open(link, export) => Ok((link, export)),
+        Dialed::NotNow(reason) => Err(Setback::NotYet(format!(
+            "no node serves the volume: {reason}"
+        ))),
+        Dialed::Never(reason) => Err(Setback::Final(reason)),
+    }
+}
+
+/// Reads the places anew; whether each replica has one. While the API is down, the last places stay.
+pub fn learn(admin: &Admin, record: &Record, known: &Places) -> Option<bool> {
+    let volume = admin.volume(&record.volume).ok();
+    let volume = volume.filter(|it| it.attachments.contains(&record.attachment))?;
+    let nodes = admin.nodes().ok()?;
+    let mut known = known.lock();
+    *known = places(&record.home, &volume, &nodes, &known);
+    Some(out_of_reach(&volume, &known).is_empty())
+}
+
+/// Follows new nodes and replicas.
+fn refresh(admin: &Admin, local: &Local, known: &Places, waits: &Receiver<()>) {
+    let mut period = REFRESH_EVERY_INCOMPLETE;
+    while waits.recv_timeout(period) != Err(mpsc::RecvTimeoutError::Disconnected) {
+        period = match learn(admin, &local.record, known) {
+            Some(true) => REFRESH_EVERY,
+            Some(false) | None => REFRESH_EVERY_INCOMPLETE,
+        };
+        thread::sleep(REFRESH_EVERY_WAITING);
+    }
+}
