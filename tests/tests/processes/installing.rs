@@ -68,14 +68,16 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
     check_the_installed_files(b1);
     a1.until(HEALTHY);
     a1.run(&page("install", "status"));
-    a1.run(page("install", "volume").lines().next().unwrap());
-    a1.until("qemu-io -f raw -c 'write -P 7 0 1M' nbd://127.0.0.1/db");
+    a1.run(&page("install", "volume"));
+    a1.run("systemd-run --unit load sh -ec 'for n in $(seq 999999); do echo $n >> /srv/db/numbers; sync /srv/db/numbers; sleep 0.02; done'");
     a1.run(&page("install", "token"));
     a2.run("cp ../a1/oncall.token ../a1/prod/ca.pem .");
     assert!(a2.run(&page("install", "login")).contains("w1"));
 
     check_the_sandbox(b1);
+    move_and_fail_over(a1, b1);
     upgrade(a1);
+    detach(a1, w1);
     add_a_node_with_another_data_directory(a1, a2);
     remove_and_keep_the_data(a1, a2);
     if short_or_long(false, true) {
@@ -137,7 +139,44 @@ fn upgrade(a1: &Host) {
     a1.run(restart);
     a1.run("systemctl stop var-lib-isthmus.mount; ! systemctl is-active isthmusd");
     a1.run("systemctl start isthmusd; mountpoint /var/lib/isthmus");
-    a1.until("qemu-io -f raw -c 'read -P 7 0 1M' nbd://127.0.0.1/db");
+    writes_go_on(a1);
+}
+
+fn writes_go_on(a1: &Host) {
+    let before = a1.run("wc -l < /srv/db/numbers");
+    a1.until(&format!(
+        "test $(wc -l < /srv/db/numbers) -gt $(({before} + 2))"
+    ));
+    a1.run("systemctl is-active load");
+}
+
+/// From `a1`, the device reaches `b1` only over TLS.
+fn move_and_fail_over(a1: &Host, b1: &Host) {
+    // Refused while `b1` catches up.
+    a1.until("domain-ctl relocate volume db --to site-b --wait");
+    writes_go_on(a1);
+    a1.run("isthmusd attachments | grep 'Connected to b1'");
+    a1.run("head -c 8M /dev/urandom | tee large > /srv/db/large; sync /srv/db/large");
+    b1.run("isthmusd attach db 2>&1 | grep 'is attached at a1'");
+    a1.run("domain-ctl relocate volume db --to site-a --wait; systemctl kill -s STOP isthmusd");
+    b1.run("domain-ctl deactivate clusterdomain site-a --wait");
+    writes_go_on(a1);
+    a1.run("systemctl kill -s CONT isthmusd");
+    b1.run("domain-ctl activate clusterdomain site-a --wait");
+    a1.until(HEALTHY);
+}
+
+fn detach(a1: &Host, w1: &Host) {
+    // The unit takes the mount with it, and the mount brings the unit back.
+    a1.run("systemctl stop load; cp /srv/db/numbers .; systemctl stop isthmus-attach@db");
+    a1.run("test ! -e /dev/isthmus/db; systemctl start srv-db.mount");
+    a1.run(&page("removing", "detach"));
+    assert_eq!(
+        a1.run("ls /dev/isthmus /run/isthmus-volumes | grep -c db || true"),
+        "0\n"
+    );
+    w1.run("mount -o ro $(isthmusd attach db) /mnt; cmp /mnt/numbers ../a1/numbers; cmp /mnt/large ../a1/large; umount /mnt; isthmusd detach db");
+    a1.run("domain-ctl create volume my-db.1 --size 1MiB; systemctl start isthmus-attach@my-db.1; test -b /dev/isthmus/my-db.1");
 }
 
 fn add_a_node_with_another_data_directory(a1: &Host, a2: &Host) {
@@ -155,6 +194,7 @@ fn add_a_node_with_another_data_directory(a1: &Host, a2: &Host) {
 fn remove_and_keep_the_data(a1: &Host, a2: &Host) {
     a1.run(&page("removing", "package"));
     a1.run("ls /var/lib/isthmus/volumes/*/data /etc/isthmus/tls/a1-key.pem; ! systemctl is-active isthmusd");
+    a1.run("test ! -e /dev/isthmus/my-db.1");
     assert_eq!(a1.run("find /etc/systemd -name 'isthmus*'"), "");
     // The login was to a1.
     a2.until("domain-ctl get volumes | grep db");

@@ -6,6 +6,7 @@
 )]
 
 mod access;
+mod attaching;
 mod causes;
 mod certificates;
 mod clients;

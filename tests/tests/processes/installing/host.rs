@@ -126,7 +126,7 @@ impl Drop for Host {
         if std::thread::panicking() {
             // A loop device would outlive the host.
             let log =
-                self.attempt("journalctl -n 60; timeout 20 systemctl stop 'isthmus-attach@*'");
+                self.attempt("journalctl -n 60; umount -l /srv/db /mnt || true; for volume in db my-db.1; do isthmusd detach $volume --force || true; done");
             println!("{}", String::from_utf8_lossy(&log.stdout));
         }
         if matches!(self.boot.try_wait(), Ok(None)) {

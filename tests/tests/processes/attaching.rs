@@ -1,0 +1,189 @@
+//! `isthmusd attach`: a volume as a block device. NBD over TLS and the unit are tested in `installing`.
+
+mod machine;
+
+use crate::rounds::{DEMO, SOON};
+use machine::{Machine, Writer};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use tests::Node::{A1, B1};
+use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
+use tests::nbd::Session;
+use tests::patience::wait_until;
+use tests::{tool, verify};
+
+const BYTES: u64 = 32 << 20;
+
+/// The stable names are this whole machine's, so each test has a volume name of its own.
+fn cluster(test: &str) -> (Cluster, String) {
+    let volume = format!("{test}-{}.img", std::process::id());
+    let options = Options::with_volume(1 << 20).and_volume(&volume, BYTES, &[]);
+    (Cluster::start(&options.with_workers(&[B1])), volume)
+}
+
+#[test]
+fn a_mounted_file_system_loses_nothing_to_restarts_moves_and_failovers() {
+    let (mut cluster, volume) = cluster("mounted");
+    let [a1, b1, w1] = ["a1", "b1", "w1"].map(|node| Machine::new(&cluster, node, &volume));
+    let device = a1.done("attach");
+    assert_eq!(a1.done("attach"), device);
+    let names = ["/dev/isthmus", "/run/isthmus-volumes"].map(|it| Path::new(it).join(&volume));
+    for name in &names {
+        assert_eq!(fs::read_link(name).unwrap(), Path::new(&device));
+    }
+    tool::run("mkfs.ext4", &["-q", &device]);
+    a1.mount(&device);
+    let writer = Writer::start(&a1.mount_point);
+    let served_by = |cluster: &Cluster, node: &str| {
+        writer.goes_on();
+        assert_eq!(cluster.volume(&volume).unwrap().primary.unwrap(), node);
+    };
+    let relocate = |cluster: &Cluster, to: tests::Node| {
+        cluster.until_in_sync(SOON);
+        cluster.done(&["relocate", "volume", &volume, "--to", to.domain(), "--wait"]);
+        served_by(cluster, to.name());
+    };
+    served_by(&cluster, "a1");
+
+    relocate(&cluster, B1);
+    // Growing takes a new connection, which must not bring the primary back.
+    cluster.done(&["expand", "volume", &volume, "--size", "64MiB"]);
+    a1.done("attach");
+    assert_eq!(
+        tool::run("blockdev", &["--getsize64", &device]).trim(),
+        (64 << 20).to_string()
+    );
+    served_by(&cluster, "b1");
+
+    // Its connection stays open, and says nothing.
+    cluster.signal(B1, Signal::STOP);
+    cluster.deactivate(B1);
+    served_by(&cluster, "a1");
+    cluster.signal(B1, Signal::CONT);
+    cluster.activate(B1);
+    cluster.until_in_sync(SOON);
+
+    cluster.kill(A1);
+    assert!(b1.refused("attach").contains("is attached at a1"));
+    cluster.deactivate(A1);
+    served_by(&cluster, "b1");
+    assert!(b1.refused("attach").contains("is attached at a1"));
+    cluster.start_node(A1);
+    cluster.activate(A1);
+    relocate(&cluster, A1);
+
+    for node in short_or_long(vec![A1], vec![A1, B1, A1, B1]) {
+        cluster.stop_node(node);
+        cluster.start_node(node);
+        writer.goes_on();
+        cluster.until_in_sync(SOON);
+    }
+    assert!(a1.refused("detach").contains("mounted at"));
+    let written = writer.stop();
+    a1.unmount();
+    a1.done("detach");
+    a1.done("detach");
+    assert!(names.iter().all(|name| !name.is_symlink()));
+
+    let device = w1.done("attach --read-only");
+    assert!(write(&device, 1).is_err());
+    tool::run("e2fsck", &["-fn", &device]);
+    w1.mount(&device);
+    Writer::check(&w1.mount_point, written);
+}
+
+#[test]
+fn one_machine_has_a_volume_unless_all_share_it() {
+    let (mut cluster, volume) = cluster("taken");
+    let [a1, b1, worker] =
+        ["a1", "b1", "worker-1"].map(|node| Machine::new(&cluster, node, &volume));
+    let old = a1.done("attach");
+    write(&old, 1).unwrap();
+    assert!(
+        cluster
+            .refused(&["delete", "volume", &volume])
+            .contains("attached at a1")
+    );
+    assert!(worker.refused("attach --shared").contains("--force"));
+    let new = worker.done("attach --force");
+    assert_eq!(read(&new), 1);
+    write(&new, 2).unwrap();
+    assert!(write(&old, 3).is_err());
+    assert_eq!(a1.listed()["state"], "Ended");
+    a1.done("detach");
+    assert_eq!(worker.listed()["state"], "Connected");
+
+    let open = File::open(&new).unwrap();
+    assert!(
+        worker
+            .refused("detach --timeout 0")
+            .contains("open in process")
+    );
+    drop(open);
+    kill_process(process_of(&cluster, &volume), Signal::KILL).unwrap();
+    wait_until("its end is seen", SOON, || {
+        (worker.listed()["state"] == "Ended").then_some(())
+    });
+    let first = worker.done("attach --shared");
+    assert_eq!(read(&first), 2);
+    assert!(a1.refused("attach").contains("is attached at worker-1"));
+    let second = b1.done("attach --shared");
+    write(&second, 4).unwrap();
+    assert_eq!(read(&first), 4);
+    b1.done("detach");
+
+    // The primary serves only an attachment's newest connection, however it came.
+    let export = format!("{volume}?attachment={}", id(&cluster, &volume));
+    let pid = process_of(&cluster, &volume);
+    kill_process(pid, Signal::KILL).unwrap();
+    let mut earlier = verify::open(&cluster.worker_nbd(0), &export, SOON);
+    let mut later = verify::open(&cluster.worker_nbd(0), &export, SOON);
+    assert!(earlier.write(0, &[5; 512]).is_err());
+    later.write(0, &[6; 512]).unwrap();
+    a1.done("detach --node worker-1 --force");
+    wait_until("it is cut off", SOON, || later.write(0, &[6; 512]).err());
+    assert!(Session::open(&cluster.nbd(A1), &export).is_err());
+
+    let stranger = verify::open(&cluster.nbd(B1), DEMO, SOON);
+    let said = Machine::new(&cluster, "a1", DEMO).refused("attach --timeout 0");
+    assert!(said.contains("NBD clients at b1"), "{said}");
+    stranger.close();
+
+    if short_or_long(false, true) {
+        // A machine that went down with its site is replaced without --force, once that is inactive.
+        write(&a1.done("attach"), 7).unwrap();
+        kill_process(process_of(&cluster, &volume), Signal::KILL).unwrap();
+        cluster.kill(A1);
+        assert!(b1.refused("attach").contains("is attached at a1"));
+        cluster.deactivate(A1);
+        assert_eq!(read(&b1.done("attach")), 7);
+    }
+}
+
+fn id(cluster: &Cluster, volume: &str) -> String {
+    cluster.volume(volume).unwrap().attachments.remove(0).id
+}
+
+/// The process of the volume's only attachment.
+fn process_of(cluster: &Cluster, volume: &str) -> Pid {
+    let file = format!(
+        "/run/isthmus-attach/{volume}@{}/_status.json",
+        id(cluster, volume)
+    );
+    let status: serde_json::Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
+    Pid::from_raw(status["process"].as_i64().unwrap().try_into().unwrap()).unwrap()
+}
+
+fn write(device: &str, byte: u8) -> std::io::Result<()> {
+    let file = File::options().write(true).open(device)?;
+    file.write_all_at(&[byte; 4096], 0)?;
+    file.sync_all()
+}
+
+fn read(device: &str) -> u8 {
+    let input = format!("if={device}");
+    tool::run("dd", &[&input, "iflag=direct", "bs=4096", "count=1"]).as_bytes()[0]
+}
