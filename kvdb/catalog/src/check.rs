@@ -98,6 +98,11 @@ impl Catalog {
             !volume.replicas.iter().any(|node| self.is_diskless(*node)),
             "a diskless node holds no replica",
         );
+        let holds = |node| volume.replicas.contains(node);
+        rule(
+            (volume.successors.iter()).all(|(old, new)| holds(old) && holds(new)),
+            "a replica that is being replaced is there, and so is its successor",
+        );
         let rebooted = &volume.rebooted;
         if !rebooted.is_empty() {
             rule(

@@ -170,7 +170,10 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         match command {
-            ReplicaCommand::Add { volume, node } => self.add_replica(*volume, *node, at_ms),
+            ReplicaCommand::Add { volume, node } => self.add_replica(*volume, *node, None, at_ms),
+            ReplicaCommand::Replace { volume, old, new } => {
+                self.replace_replica(*volume, *old, *new, at_ms)
+            }
             ReplicaCommand::Promote {
                 volume,
                 expected,

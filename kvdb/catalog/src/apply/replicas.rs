@@ -10,10 +10,43 @@ use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
 
 impl Catalog {
+    pub(super) fn replace_replica(
+        &mut self,
+        id: VolumeId,
+        old: NodeId,
+        new: NodeId,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let volume = self.volume(id)?;
+        if volume.successors.get(&old) == Some(&new) {
+            return Ok(Outcome::Unchanged(Answer::Done));
+        }
+        self.check_holds(volume, old)?;
+        let domain = self.domain_of(old);
+        let mut under_way = volume.successors.keys();
+        let why = if self.domain_of(new) != domain {
+            "it is in another domain"
+        } else if volume.replicas.contains(&new) {
+            "it has a replica already"
+        } else if under_way.any(|node| self.domain_of(*node) == domain) {
+            "a replica in that domain is being replaced already"
+        } else {
+            return self.add_replica(id, new, Some(old), at_ms);
+        };
+        Err(Refusal::Invalid(format!(
+            "node {} can't take over the replica of volume {} on {}: {why}",
+            self.node_name(new),
+            volume.name,
+            self.node_name(old)
+        )))
+    }
+
+    /// `replaced`: the node whose replica the new one is to replace.
     pub(super) fn add_replica(
         &mut self,
         id: VolumeId,
         node: NodeId,
+        replaced: Option<NodeId>,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
@@ -39,21 +72,31 @@ impl Catalog {
             )));
         }
         let in_domain = self.holders_in(volume, record.domain).count();
-        if in_domain >= usize::from(Catalog::REPLICAS_PER_DOMAIN_MAX) {
+        if in_domain - usize::from(replaced.is_some())
+            >= usize::from(Catalog::REPLICAS_PER_DOMAIN_MAX)
+        {
             return Err(Refusal::Invalid(format!(
                 "volume {} has {in_domain} replicas in domain {} already, which is the most",
                 volume.name, domain.name
             )));
         }
-        let what = format!(
+        let mut what = format!(
             "added a replica of volume {} on {}",
             volume.name, record.name
         );
+        if let Some(old) = replaced {
+            what.push_str(&format!(", to replace that on {}", self.node_name(old)));
+        }
         // Whatever this node takes part in from now on has a newer epoch than any removal before: whoever hears of one late can tell.
         let epoch = self.epoch_after(volume.epoch)?;
         self.volumes.set_replica(id, node, true);
         let volume = self.volume_mut(id)?;
         volume.epoch = epoch;
+        volume.successors.extend(replaced.map(|old| (old, node)));
+        for (other, record) in &mut self.nodes {
+            record.is_evacuated =
+                Some(*other) == replaced || (record.is_evacuated && *other != node);
+        }
         self.note_protection(id, at_ms);
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -80,6 +123,7 @@ impl Catalog {
         volume.epoch = epoch;
         volume.remove(|replica| is_there(&replica));
         volume.complete.retain(|replica| !is_there(replica));
+        (volume.successors).retain(|old, new| *old != node && *new != node);
         self.follow_rebooted(id);
         self.note_protection(id, at_ms);
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))

@@ -238,7 +238,13 @@ impl Catalog {
         let mut ranked: Vec<_> = nodes
             .map(|(id, node)| {
                 let is_off = node.is_declared_off;
-                (node.incarnation.is_none(), is_off, rank(id), id)
+                (
+                    node.incarnation.is_none(),
+                    is_off,
+                    node.is_evacuated,
+                    rank(id),
+                    id,
+                )
             })
             .collect();
         ranked.sort_unstable();

@@ -25,6 +25,8 @@ pub(super) struct Additions {
     // Schema 9.
     access: Access,
     attachments: BTreeMap<VolumeId, BTreeMap<NodeId, Attachment>>,
+    successors: BTreeMap<VolumeId, BTreeMap<NodeId, NodeId>>,
+    evacuated: BTreeMap<NodeId, ()>,
 }
 
 impl Additions {
@@ -49,6 +51,10 @@ impl Additions {
             attachments: column(volumes, |it| {
                 (!it.attachments.is_empty()).then(|| it.attachments.clone())
             }),
+            successors: column(volumes, |it| {
+                (!it.successors.is_empty()).then(|| it.successors.clone())
+            }),
+            evacuated: column(nodes, |it| it.is_evacuated.then_some(())),
         }
     }
 
@@ -60,6 +66,7 @@ impl Additions {
             node.lock = self.locks.remove(id);
             node.rollback = self.rollbacks.remove(id);
             node.went_on_without = self.unconfirmed.remove(id).unwrap_or_default();
+            node.is_evacuated = self.evacuated.contains_key(id);
         }
         for id in catalog.volumes.keys().copied().collect::<Vec<_>>() {
             if let Some(volume) = catalog.volumes.get_mut(&id) {
@@ -68,6 +75,7 @@ impl Additions {
                 volume.stranded = self.stranded.remove(&id);
                 volume.ruling = self.rulings.remove(&id);
                 volume.attachments = self.attachments.remove(&id).unwrap_or_default();
+                volume.successors = self.successors.remove(&id).unwrap_or_default();
             }
         }
         for report in catalog.failovers.iter_mut() {

@@ -205,6 +205,8 @@ forms! {
             = [Volume(V::Attach { volume, node, shared, read_only, replaces })];
         Detach(volume: VolumeId, attachment: AttachmentId)
             = [Volume(V::Detach { volume, attachment })];
+        ReplaceReplica(volume: VolumeId, old: NodeId, new: NodeId)
+            = [Replica(R::Replace { volume, old, new })];
     }
 }
 

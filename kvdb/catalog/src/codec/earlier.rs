@@ -1,6 +1,6 @@
 //! Catalogs of earlier schemas: how they are read, and how one is written as long as nodes may be there that read no newer one.
 //!
-//! Since schema 2, the oldest that is read, each one added maps, lists and numbers at the end: two in 3, four in 4, four in 5, one in 6, two in 7, eight in 8, six in 9. So an
+//! Since schema 2, the oldest that is read, each one added maps, lists and numbers at the end: two in 3, four in 4, four in 5, one in 6, two in 7, eight in 8, eight in 9. So an
 //! older catalog with the end of [`ADDED`] behind it is one of today's.
 
 use crate::level::Level;
@@ -10,9 +10,9 @@ use crate::record::Catalog;
 pub(super) const NEWEST: u16 = 9;
 /// That of the first release, which all nodes read at the first level.
 const FIRST_LEVEL: u16 = 6;
-/// What was added since the oldest schema, where there is nothing in it: empty maps and lists, and behind them the first level, no leases, no evidence, rulings, credentials or attachments.
-const ADDED: [u8; 27] = [
-    0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+/// What was added since the oldest schema, where there is nothing in it: empty maps and lists, and behind them the first level, no leases, no evidence, rulings, credentials, attachments or evacuations.
+const ADDED: [u8; 29] = [
+    0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 ];
 
 /// What a catalog of this schema lacks at its end; none where the schema is unknown.

@@ -191,6 +191,7 @@ impl Node {
             lock: None,
             rollback: None,
             went_on_without: BTreeSet::new(),
+            is_evacuated: false,
         }
     }
 }

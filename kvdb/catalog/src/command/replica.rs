@@ -16,6 +16,16 @@ pub enum ReplicaCommand {
         /// Where.
         node: NodeId,
     },
+    /// As `Add`, and notes that the new replica is to replace another one in its domain, which `Remove` takes away later. Until then the
+    /// domain may have one replica more than the limit. Needs level 2.
+    Replace {
+        /// Which volume.
+        volume: VolumeId,
+        /// The node that is to lose its replica.
+        old: NodeId,
+        /// The node that takes over.
+        new: NodeId,
+    },
     /// Makes `candidate` the volume's primary, under a new epoch, not opened yet. Refused when another is primary, when the
     /// candidate is not in the set that counts (`in_sync`; before `opened`, `opened_set` less inactive domains), or its
     /// domain is not active.

@@ -36,6 +36,8 @@ pub struct NodeRecord {
     pub rollback: Option<Rollback>,
     /// Voters that were silent when it went on by what its disk holds. They may know more.
     pub went_on_without: BTreeSet<NodeId>,
+    /// Its replicas were moved away, or are being: new volumes avoid it, until it is given a replica by name.
+    pub is_evacuated: bool,
 }
 
 /// What a node's configuration says of it.
@@ -71,6 +73,7 @@ impl From<NodeEntry> for NodeRecord {
             lock: None,
             rollback: None,
             went_on_without: BTreeSet::new(),
+            is_evacuated: false,
         }
     }
 }

@@ -66,6 +66,8 @@ pub struct VolumeRecord {
     pub ruling: Option<(ReplicaId, u64)>,
     /// The nodes whose machines have it as a block device. Several only if all are shared; none while it is published.
     pub attachments: BTreeMap<NodeId, Attachment>,
+    /// The nodes whose replicas are being replaced, each with the node that takes over. Both hold a replica; one pair in a domain at most.
+    pub successors: BTreeMap<NodeId, NodeId>,
 }
 
 /// What an operator chose for a volume.

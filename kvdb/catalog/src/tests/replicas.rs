@@ -331,3 +331,30 @@ fn a_node_that_was_not_there_comes_later() {
     cluster.done(add(6));
     assert!(cluster.demo().replicas.contains(&NodeId(6)));
 }
+
+#[test]
+fn a_replacement_is_remembered_until_either_replica_goes() {
+    let replace = |old, new| {
+        Command::Replica(ReplicaCommand::Replace {
+            volume: DEMO,
+            old: NodeId(old),
+            new: NodeId(new),
+        })
+    };
+    let mut cluster = Cluster::with_volume();
+    cluster.refused(replace(1, 4));
+    cluster.done(levels::raise(levels::reports()));
+    cluster.refused(replace(1, 5));
+    cluster.refused(replace(4, 1));
+    cluster.done(replace(1, 4));
+    cluster.done(replace(1, 4));
+    assert_eq!(cluster.demo().successors, [(NodeId(1), NodeId(4))].into());
+    assert!(cluster.catalog.nodes[&NodeId(1)].is_evacuated);
+    let bytes = cluster.catalog.encode().unwrap();
+    assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
+
+    // The successor is not in sync: only it can go.
+    cluster.refused(remove_while(1, &[4]));
+    cluster.done(remove(4));
+    assert!(cluster.demo().successors.is_empty());
+}
