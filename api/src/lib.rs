@@ -4,7 +4,7 @@
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
 //! Reading order: [`observed`], [`domains`], [`volumes`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
-//! [`failovers`], [`events`], [`recovery`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
+//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
 //! compare what is said with what is described.
 
 mod attachments;
@@ -15,8 +15,10 @@ pub mod clients;
 pub mod comparison;
 pub mod credentials;
 pub mod description;
+pub mod diagnostics;
 pub mod domains;
 pub mod error;
+pub mod evacuation;
 pub mod events;
 pub mod explain;
 pub mod failovers;
@@ -42,12 +44,14 @@ pub use credentials::{
     AccessRole, ApiEndpoint, ApiEndpointList, CreateCredential, Credential, CredentialKind,
     CredentialList, CredentialState, Identity, SignCertificate, SignedCertificate,
 };
+pub use diagnostics::Diagnostics;
 pub use domains::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
     DomainChange, DomainChanged, DomainRelocate, DomainRelocated, DomainRole, DomainState,
     SyncStatus, UpdateAction, UpdateStatus,
 };
 pub use error::ApiError;
+pub use evacuation::{EvacuateNode, Evacuation, MoveState, ReplicaMove};
 pub use events::{Event, EventList, LinkEvent, SeenEvent, SeenKind};
 pub use explain::{Explanation, Remedy};
 pub use failovers::{FailoverReport, FailoverReportList, FailoverVolume};

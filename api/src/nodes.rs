@@ -309,6 +309,9 @@ pub struct VolumeRuntime {
     /// Bytes of blocks that travelled for resync, to or from this replica, since its node was started.
     #[serde(default)]
     pub moved_bytes: u64,
+    /// The space that its data takes; left out by the first release, and where the replica can't be opened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used_bytes: Option<u64>,
     /// What it waits for, or what stopped it; empty when nothing.
     #[serde(default)]
     pub reason: String,

@@ -3,6 +3,7 @@
 mod access;
 mod recovery;
 mod upgrade;
+mod upkeep;
 mod volumes;
 
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod tests;
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use upgrade::Upgrade;
+pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{
     Add, AddReplica, Create, Delete, Describe, Durability, Expand, Mend, Move, OnPeerLoss, Publish,
     Remove, RemoveReplica, Set, Unpublish,
@@ -131,6 +133,12 @@ pub enum Command {
         #[command(subcommand)]
         what: Remove,
     },
+    /// Move all replicas off a node, without losing redundancy
+    Evacuate {
+        /// What to evacuate.
+        #[command(subcommand)]
+        what: Evacuate,
+    },
     /// Delete a volume
     Delete {
         /// What to delete.
@@ -222,6 +230,8 @@ pub enum Command {
         #[command(subcommand)]
         what: Explain,
     },
+    /// Collect the state, configuration and recent logs of all nodes in one archive, without secrets
+    SupportBundle(SupportBundle),
     /// Connect to a cluster over HTTPS, and save the login as a context
     Login(Login),
     /// Forget the current context and its token

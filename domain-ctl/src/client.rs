@@ -101,6 +101,15 @@ impl Client {
         decode(value)
     }
 
+    /// Reads `path` for a file: as it was said, not made fit for a terminal.
+    ///
+    /// # Errors
+    /// When the cluster refuses, or no node answers.
+    pub fn get_exact(&self, path: &str) -> Result<serde_json::Value, Failure> {
+        let answer = self.cluster.read(path);
+        answer.map_err(|error| failure(path, &error))
+    }
+
     /// Reads `path` from the node that answered last, once.
     ///
     /// # Errors

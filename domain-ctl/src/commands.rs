@@ -5,6 +5,7 @@ mod clients;
 mod context;
 mod credentials;
 mod domains;
+mod evacuation;
 mod events;
 mod explain;
 mod failovers;
@@ -17,6 +18,7 @@ mod nodes;
 mod places;
 mod recovery;
 mod status;
+mod support;
 mod upgrade;
 mod verdict;
 mod volumes;
@@ -100,6 +102,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         ),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),
+        Command::Evacuate { what } => evacuation::run(&client, &what),
         Command::Describe {
             what: Describe::Volume { name },
         } => volumes::describe(&client, &name),
@@ -140,6 +143,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Upgrade { what } => upgrade::run(&client, &what),
         Command::Status { watch, .. } => status::show(&client, watch),
         Command::Explain { what } => explain::show(&client, &what),
+        Command::SupportBundle(wanted) => support::run(&client, &wanted),
         Command::Login(wanted) => login::run(&wanted, arguments.context.as_deref()),
         Command::Logout => context::logout(arguments.context.as_deref()),
         Command::Context { action } => context::run(action.as_ref()),

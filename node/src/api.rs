@@ -4,7 +4,7 @@
 //! and says so. What is changed is a command for kvdb, applied once per request id.
 //!
 //! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`listeners`] and [`server`] (sockets), [`guard`] (rights), [`intake`] (memory), [`routes`]
-//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`attachments`], [`members`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
+//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`attachments`], [`members`], [`evacuation`], [`support`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
 //! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
 
 pub mod access;
@@ -16,6 +16,7 @@ mod credentials;
 mod differences;
 mod domains;
 mod errors;
+mod evacuation;
 mod explain;
 pub mod facts;
 mod failovers;
@@ -38,6 +39,7 @@ mod room;
 pub mod routes;
 mod seen;
 pub mod server;
+mod support;
 mod survivors;
 mod upgrade;
 mod verdict;

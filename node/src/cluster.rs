@@ -6,11 +6,12 @@ pub mod placing;
 use crate::api::access::Objections;
 use crate::api::access::Question;
 use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable};
+use crate::diagnostics::Collector;
 use crate::generation::Change;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
 use crate::visitors::errand::{Errand, Outcome};
-use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
+use isthmus_api::{Diagnostics, KvdbView, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::NodeId;
 use isthmusd_data_path::clock::now_ms;
@@ -35,16 +36,19 @@ const OF_OTHER_CLUSTER: &str = "it belongs to another cluster with the same id: 
 pub struct Cluster {
     own: Arc<OwnState>,
     metrics: Arc<Metrics>,
+    diagnostics: Arc<Collector>,
     /// What each said last, without its replicas.
     last: Mutex<Observations>,
 }
 
 impl Cluster {
     /// The cluster of which this node is a member, or wants to be.
-    pub fn new(own: Arc<OwnState>, metrics: Arc<Metrics>) -> Cluster {
+    pub fn new(own: Arc<OwnState>, metrics: Arc<Metrics>, diagnostics: Arc<Collector>) -> Cluster {
+        diagnostics.include(&metrics);
         Cluster {
             own,
             metrics,
+            diagnostics,
             last: Mutex::new(Observations::new()),
         }
     }
@@ -188,6 +192,10 @@ impl ClusterAccess for Cluster {
 
     async fn errand(&self, nodes: Vec<NodeId>, errand: Errand) -> BTreeMap<NodeId, Outcome> {
         errands::ask(&self.own, nodes, errand).await
+    }
+
+    async fn diagnostics(&self, node: NodeId) -> Result<Diagnostics, String> {
+        self.diagnostics.of(node).await
     }
 
     fn link_action(&self) -> LinkAction {

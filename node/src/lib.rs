@@ -15,6 +15,7 @@ mod config_check;
 mod control;
 mod counters;
 mod diagnosis;
+mod diagnostics;
 mod founding;
 mod generation;
 mod limits;

@@ -2,6 +2,7 @@
 
 mod format;
 mod limit;
+pub mod recent;
 
 use clap::ValueEnum;
 use format::Limited;
@@ -45,7 +46,7 @@ pub fn start(format: LogFormat) -> anyhow::Result<()> {
         .with_env_filter(filter)
         // Where it can't be written, because the disk that it goes to is full, say, saying so there would end the node.
         .log_internal_errors(false)
-        .with_writer(std::io::stderr);
+        .with_writer(|| recent::Kept);
     match format {
         LogFormat::Text => lines
             .with_ansi(false)

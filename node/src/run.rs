@@ -7,6 +7,7 @@ use crate::api::listeners::{Listeners, https_url};
 use crate::api::server::{self, Reception};
 use crate::cluster::Cluster;
 use crate::counters;
+use crate::diagnostics::Collector;
 use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
 use crate::founding::record::Record;
@@ -175,7 +176,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         alarms: alarms.clone(),
     });
     own.links.probe_these(&neighbours.now());
-    let transport = start_transport(config, &kvdb, &data_path, &own, &data)?;
+    let diagnostics = Arc::new(Collector::new(Arc::clone(&own), config));
+    let transport = start_transport(config, &kvdb, &data_path, &own, &diagnostics, &data)?;
     outlet.open(Arc::clone(&transport));
     founding.follow();
     neighbours.follow(Arc::clone(&transport), own.links.clone());
@@ -197,7 +199,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let metrics = start_metrics(config, &own, noted, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
-    let cluster = Arc::new(Cluster::new(Arc::clone(&own), metrics));
+    let cluster = Arc::new(Cluster::new(Arc::clone(&own), metrics, diagnostics));
     let api = api.serve(config.clone(), Arc::clone(&cluster), visitors.clone());
     parts.run("the API", api);
     let mut joining = tokio::spawn(membership::join(
@@ -375,6 +377,7 @@ fn start_transport(
     kvdb: &Kvdb,
     data_path: &Arc<dyn DataPath>,
     own: &Arc<OwnState>,
+    diagnostics: &Arc<Collector>,
     data: &DataThread,
 ) -> anyhow::Result<Arc<Transport>> {
     let mut settings = isthmus_transport::Config::new(
@@ -395,6 +398,7 @@ fn start_transport(
         kvdb: kvdb.clone(),
         data_path: Arc::clone(data_path),
         own: Arc::clone(own),
+        diagnostics: Arc::clone(diagnostics),
         runtime: tokio::runtime::Handle::current(),
     };
     Ok(Arc::new(Transport::start_on(

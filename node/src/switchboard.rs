@@ -1,6 +1,7 @@
 //! Who gets what peers send.
 
 use crate::cluster::{errands, placing};
+use crate::diagnostics::Collector;
 use crate::own_state::OwnState;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
@@ -10,8 +11,8 @@ use isthmusd_data_path::alarm::Alarm;
 use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::{
-    SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_FOUNDING, SERVICE_KVDB,
-    SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME, SERVICE_VISITORS,
+    SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS, SERVICE_FOUNDING,
+    SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME, SERVICE_VISITORS,
 };
 use isthmusd_data_path::serve::DataPath;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub struct Switchboard {
     pub data_path: Arc<dyn DataPath>,
     /// What this node says about itself.
     pub own: Arc<OwnState>,
+    /// Its part of a support bundle.
+    pub diagnostics: Arc<Collector>,
     /// The node's runtime: the transport's own thread does nothing but move bytes.
     pub runtime: Handle,
 }
@@ -75,6 +78,7 @@ impl Handler for Switchboard {
             return Box::pin(async move { data_path.client(number.unwrap_or_default()).await });
         }
         let (kvdb, own) = (self.kvdb.clone(), Arc::clone(&self.own));
+        let diagnostics = Arc::clone(&self.diagnostics);
         let answer = self.runtime.spawn(async move {
             match service {
                 SERVICE_KVDB => kvdb.serve(peer, request).await,
@@ -84,6 +88,7 @@ impl Handler for Switchboard {
                 SERVICE_CONFIRM => kvdb.confirmed_catalog().await,
                 SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,
                 SERVICE_VISITORS => errands::answer(own, &request).await.unwrap_or_default(),
+                SERVICE_DIAGNOSTICS => diagnostics.answer().await,
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }

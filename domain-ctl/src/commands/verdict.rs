@@ -26,7 +26,7 @@ pub fn check(client: Result<Client, Failure>) -> Result<(), Failure> {
         }
         Err(failure) => {
             let finding = unknown(failure);
-            let line = line(&finding, 0, true);
+            let line = painted(Down) + &line(&finding, 0, true);
             let verdict = Verdict::of(vec![finding]);
             output::print(&json!({ "verdict": verdict }), |_| line)?;
             Down
@@ -41,28 +41,43 @@ pub fn check(client: Result<Client, Failure>) -> Result<(), Failure> {
 
 /// The verdict's line, and at most `more` lines with further findings. A step is said once.
 pub fn text(status: &Status, more: usize) -> String {
+    lines(status, more, painted)
+}
+
+/// All of it, for a file.
+pub fn plain_text(status: &Status) -> String {
+    lines(status, usize::MAX, |level| level.as_str().to_owned())
+}
+
+fn lines(status: &Status, more: usize, word: fn(VerdictLevel) -> String) -> String {
     let findings = status.verdict.iter().flat_map(|verdict| &verdict.findings);
     let (mut text, mut steps) = (String::new(), Vec::new());
     for finding in findings.take(more.saturating_add(1)) {
         let indent = if text.is_empty() { "" } else { "  " };
         let is_new = !steps.contains(&&finding.next);
         text.push_str(indent);
+        text.push_str(&word(finding.level));
         text.push_str(&line(finding, status.observed.at_ms, is_new));
         steps.push(&finding.next);
     }
     if text.is_empty() {
-        text = coloured(VerdictLevel::Ok.as_str(), Colour::Green) + "\n";
+        text = word(VerdictLevel::Ok) + "\n";
     }
     text
 }
 
-fn line(finding: &Finding, now_ms: u64, with_step: bool) -> String {
-    let colour = match finding.level {
+fn painted(level: VerdictLevel) -> String {
+    let colour = match level {
+        VerdictLevel::Ok => Colour::Green,
+        Warning => Colour::Yellow,
         Down => Colour::Red,
-        Warning | VerdictLevel::Ok => Colour::Yellow,
     };
-    let level = coloured(finding.level.as_str(), colour);
-    let mut line = format!("{level}: {}", finding.text);
+    coloured(level.as_str(), colour)
+}
+
+/// What follows a finding's level.
+fn line(finding: &Finding, now_ms: u64, with_step: bool) -> String {
+    let mut line = format!(": {}", finding.text);
     if let Some(since_ms) = finding.since_ms {
         line.push_str(&format!(" since {}", timestamp::lately(now_ms, since_ms)));
     }

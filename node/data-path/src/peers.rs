@@ -25,6 +25,8 @@ pub const SERVICE_CLIENT: u8 = 6;
 pub const SERVICE_VISITORS: u8 = 15;
 /// About certificates: JSON of the node's `certificates::errand::Errand`. Earlier versions answer nothing.
 pub const SERVICE_CERTIFICATES: u8 = 12;
+/// The node's part of a support bundle: JSON of [`isthmus_api::Diagnostics`]. Earlier versions answer nothing.
+pub const SERVICE_DIAGNOSTICS: u8 = 20;
 /// About a new replica: JSON of the node's `api::access::Question`. Earlier versions answer nothing.
 pub const SERVICE_PLACING: u8 = 9;
 /// What a node that belongs to no cluster asks: JSON of its `founding::question::Question`. Earlier versions answer nothing.

@@ -3,7 +3,7 @@
 use crate::generation::Change;
 use crate::reports::{process, report};
 use crate::visitors::errand::{Errand, Outcome};
-use isthmus_api::NodeProblem;
+use isthmus_api::{Diagnostics, NodeProblem};
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
 use isthmus_control::Reports;
@@ -129,6 +129,10 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// What this node says about itself.
     fn own_runtime(&self) -> impl Future<Output = NodeRuntime> + Send;
+
+    /// A node's part of a support bundle, or why it gives none.
+    fn diagnostics(&self, node: NodeId)
+    -> impl Future<Output = Result<Diagnostics, String>> + Send;
 
     /// What this node does about links that are too slow.
     fn link_action(&self) -> LinkAction;

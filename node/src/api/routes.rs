@@ -4,8 +4,8 @@ use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
 use crate::api::guard::{self, Entrance, Guard};
 use crate::api::{
-    attachments, changes, clients, credentials, differences, input, intake, login, members, modify,
-    places, reads, recovery, upgrade,
+    attachments, changes, clients, credentials, differences, evacuation, input, intake, login,
+    members, modify, places, reads, recovery, support, upgrade,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
@@ -116,6 +116,11 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         )
         .route("/v1/nodes/{name}", delete(members::remove_node::<A>))
         .route("/v1/nodes/{name}/fence", post(members::fence_node::<A>))
+        .route("/v1/nodes/{name}/evacuate", post(evacuation::evacuate::<A>))
+        .route(
+            "/v1/nodes/{name}/diagnostics",
+            get(support::diagnostics::<A>),
+        )
         .route("/v1/kvdb/snapshot", get(recovery::snapshot::<A>))
         .route("/v1/kvdb/recover", post(recovery::recover_kvdb::<A>))
         .route("/v1/failovers", get(reads::failover_list::<A>))

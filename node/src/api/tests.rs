@@ -3,6 +3,7 @@
 mod advising;
 mod credentials;
 mod deactivating;
+mod evacuating;
 mod explaining;
 mod judging;
 mod links;
@@ -227,6 +228,10 @@ impl ClusterAccess for Memory {
 
     async fn objections(&self, _: BTreeSet<NodeId>, _: Question) -> Objections {
         Objections::new()
+    }
+
+    async fn diagnostics(&self, node: NodeId) -> Result<isthmus_api::Diagnostics, String> {
+        Err(format!("{node} keeps none"))
     }
 
     fn link_action(&self) -> LinkAction {
@@ -637,6 +642,7 @@ fn idle(volume: VolumeId) -> VolumeRuntime {
         welcomed: false,
         absent: Vec::new(),
         moved_bytes: 0,
+        used_bytes: None,
         reason: String::new(),
         frozen_since_ms: None,
         grants: Vec::new(),

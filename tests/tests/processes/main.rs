@@ -14,6 +14,7 @@ mod comparison;
 mod configuration;
 mod diskless;
 mod domains;
+mod evacuation;
 mod events;
 mod founding;
 mod installing;

@@ -43,6 +43,7 @@ pub fn state(
         welcomed: false,
         absent: Vec::new(),
         moved_bytes: 0,
+        used_bytes: None,
         reason: reason.clone(),
         frozen_since_ms: None,
         grants: Vec::new(),
@@ -90,6 +91,7 @@ fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime
         welcomed: status.welcomed,
         absent: absent(status, now),
         moved_bytes: status.moved_bytes,
+        used_bytes: Some(status.used_bytes),
         reason,
         frozen_since_ms: status
             .frozen_for

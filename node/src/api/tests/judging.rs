@@ -13,6 +13,7 @@ async fn healthy() -> Arc<Memory> {
     for (node, ..) in NODES {
         let peers = || (1..=3).filter(move |peer| *peer != node);
         says(&memory, node, |said| {
+            said.uptime_seconds = 60;
             said.sessions = Some(peers().collect());
             let good = |peer| LinkRuntime {
                 state: LinkState::Good,

@@ -16,6 +16,8 @@ use isthmus_engine::NodeId;
 const FREE_PERCENT_MIN: u64 = 10;
 /// Unless so much is free all the same.
 const FREE_BYTES_AMPLE: u64 = 10 << 30;
+/// A node that has run for less may not have answered a probe yet.
+const FRESH_SECONDS: u64 = 5;
 
 /// Judges the cluster. `status` and `volumes` are made from the same facts.
 pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
@@ -199,6 +201,10 @@ fn broken_links(facts: &Facts) -> Vec<Finding> {
     let counts = |node: NodeId| {
         facts.answers(node) && facts.in_active_domain(node) && !facts.catalog.is_diskless(node)
     };
+    let is_fresh = |node: NodeId| {
+        let said = facts.observations.get(&node).and_then(|seen| seen.said());
+        said.is_some_and(|said| said.uptime_seconds < FRESH_SECONDS)
+    };
     let mut findings: Vec<Finding> = Vec::new();
     for (from, seen) in facts.observations.iter().filter(|(id, _)| counts(**id)) {
         for link in seen.said().iter().flat_map(|said| &said.links) {
@@ -210,14 +216,24 @@ fn broken_links(facts: &Facts) -> Vec<Finding> {
                 facts.node_name(to.min(*from)),
                 facts.node_name(to.max(*from)),
             );
-            let text = format!("the link between {one} and {other} is down");
-            if findings.iter().all(|said| said.text != text) {
+            // Probes take a second to notice what this node's own question, or a start, has just shown.
+            let is_back = [*from, to]
+                .into_iter()
+                .any(|end| end == facts.this_node || is_fresh(end));
+            let finding = if is_back {
+                let text = format!("the link between {one} and {other} was down until just now");
+                Finding::new(Warning, text, "check again in a few seconds")
+            } else {
+                let text = format!("the link between {one} and {other} is down");
                 let next =
                     format!("repair the network between {one} and {other}: domain-ctl get links");
-                findings.push(Finding {
+                Finding {
                     since_ms: Some(link.since_ms).filter(|since| *since > 0),
                     ..Finding::new(Warning, text, next)
-                });
+                }
+            };
+            if findings.iter().all(|said| said.text != finding.text) {
+                findings.push(finding);
             }
         }
     }

@@ -3,6 +3,7 @@
 use crate::api::facts::Facts;
 use crate::api::{causes, majority};
 use isthmus_api::{LinkRuntime, LinkState, NodeRuntime};
+use isthmus_catalog::DomainRole;
 use isthmus_engine::{DomainId, NodeId};
 use std::collections::BTreeMap;
 
@@ -77,11 +78,15 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
 /// For a node that seems to be off, while kvdb has its majority. Nothing is advised that would be refused.
 fn step(facts: &Facts, node: NodeId, domain: DomainId, is_whole_site: bool) -> String {
     let (name, site) = (facts.node_name(node), facts.domain_name(domain));
-    if facts.catalog.volumes.replicas_on(node) == 0 {
-        return format!("start {name}; if it is gone for good: domain-ctl remove node {name}");
-    }
-    if !is_whole_site || facts.catalog.is_declared_off(node) {
-        return format!("start {name}; if it is gone for good: domain-ctl evacuate node {name}");
+    let is_witness =
+        (facts.catalog.domains.get(&domain)).is_some_and(|it| it.role == DomainRole::Witness);
+    if !is_whole_site || is_witness || facts.catalog.is_declared_off(node) {
+        let for_good = match facts.catalog.volumes.replicas_on(node) {
+            _ if is_whole_site => "replace it with isthmusd config new-node".to_owned(),
+            0 => format!("domain-ctl remove node {name}"),
+            _ => format!("domain-ctl evacuate node {name}"),
+        };
+        return format!("start {name}; if it is gone for good: {for_good}");
     }
     match facts.plan_deactivation(domain) {
         Ok(plan) if plan.stops_kvdb.is_none() && plan.lost.is_empty() => format!(
