@@ -101,13 +101,23 @@ impl Client {
         decode(value)
     }
 
-    /// Reads `path` for a file: as it was said, not made fit for a terminal.
-    ///
-    /// # Errors
-    /// When the cluster refuses, or no node answers.
-    pub fn get_exact(&self, path: &str) -> Result<serde_json::Value, Failure> {
-        let answer = self.cluster.read(path);
-        answer.map_err(|error| failure(path, &error))
+    /// Reads these paths at once, for a file: as it was said, not made fit for a terminal.
+    pub fn get_exact(&self, paths: &[&str]) -> Vec<Result<serde_json::Value, Failure>> {
+        let cluster = &self.cluster;
+        let answers: Vec<_> = std::thread::scope(|scope| {
+            let asked = paths
+                .iter()
+                .map(|path| scope.spawn(move || cluster.read(path)));
+            let asked: Vec<_> = asked.collect();
+            let ended = asked.into_iter().map(|thread| thread.join());
+            ended
+                .map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .collect()
+        });
+        let answers = answers.into_iter().zip(paths);
+        answers
+            .map(|(answer, path)| answer.map_err(|error| failure(path, &error)))
+            .collect()
     }
 
     /// Reads `path` from the node that answered last, once.

@@ -18,10 +18,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// What is asked of the cluster as a whole: `/v1/NAME` goes to `NAME.json`.
-const LISTS: [&str; 8] = [
+const LISTS: [&str; 9] = [
     "nodes",
     "volumes",
     "links",
+    "clients",
     "clusterdomains",
     "clusterdomainupdates",
     "events",
@@ -30,6 +31,8 @@ const LISTS: [&str; 8] = [
 ];
 /// Volumes that are explained, and sites.
 const EXPLAINED_MAX: usize = 10;
+/// Without a majority, each answer takes a second.
+const ASKED_AT_ONCE: usize = 6;
 /// Nodes that a cluster can have.
 const NODES_MAX: usize = 256;
 
@@ -50,8 +53,7 @@ struct Missing {
     reason: String,
 }
 
-struct Collection<'a> {
-    client: &'a Client,
+struct Collection {
     archive: Archive,
     nodes: Vec<String>,
     missing: Vec<Missing>,
@@ -76,13 +78,12 @@ pub fn run(client: &Client, wanted: &SupportBundle) -> Result<(), Failure> {
     let folder = format!("isthmus-support-{}", time.replace(' ', "-"));
     let file = (wanted.file.clone()).unwrap_or_else(|| format!("{folder}.tar.gz").into());
     let mut collection = Collection {
-        client,
         archive: Archive::create(&file, folder, status.observed.at_ms)?,
         nodes: Vec::new(),
         missing: Vec::new(),
     };
-    collection.cluster(&status)?;
-    collection.nodes(&status)?;
+    collection.archive.add("status.json", &pretty(&status))?;
+    collection.collect(client, &items(client, &status))?;
     output::show_progress("");
     let summary = collection.summary(&status);
     collection.archive.add("summary.txt", &summary)?;
@@ -104,75 +105,92 @@ pub fn run(client: &Client, wanted: &SupportBundle) -> Result<(), Failure> {
     })
 }
 
-impl Collection<'_> {
-    fn cluster(&mut self, status: &Status) -> Result<(), Failure> {
-        self.archive.add("status.json", &pretty(status))?;
-        for list in LISTS {
-            self.fetch(&format!("/v1/{list}"), &format!("{list}.json"))?;
-        }
-        let findings = status.verdict.iter().flat_map(|verdict| &verdict.findings);
-        let unwell = findings.flat_map(|finding| finding.volumes.first());
-        let more = (status.volume_problems_shared.iter()).flat_map(|problem| &problem.names);
-        let mut seen = BTreeSet::new();
-        let unwell = unwell.chain(more).filter(|name| seen.insert(*name));
-        for name in unwell.take(EXPLAINED_MAX) {
-            let path = format!("/v1/volumes/{}/explain", segment(name));
-            self.fetch(&path, &format!("explain/volume-{}.json", plain(name)))?;
-        }
-        for name in status.domains.iter().map(|it| &it.name).take(EXPLAINED_MAX) {
-            let path = format!("/v1/clusterdomains/{}/explain", segment(name));
-            self.fetch(
-                &path,
-                &format!("explain/clusterdomain-{}.json", plain(name)),
-            )?;
-        }
-        Ok(())
-    }
+/// Something to ask for.
+struct Item {
+    path: String,
+    /// The file that the answer goes to, or the name of the node whose diagnostics it is.
+    name: String,
+    is_node: bool,
+}
 
-    fn nodes(&mut self, status: &Status) -> Result<(), Failure> {
-        let members = status.domains.iter().flat_map(|domain| &domain.nodes);
-        let mut names: Vec<String> = members.take(NODES_MAX).cloned().collect();
-        if names.is_empty() {
-            // There is no cluster yet: only the node that answers is known.
-            let own = self.client.get_exact("/v1/node").unwrap_or_default();
-            names.extend(own["name"].as_str().map(str::to_owned));
-        }
-        for name in names {
-            let path = format!("/v1/nodes/{}/diagnostics", segment(&name));
-            let what = format!("node {name}");
-            let Some(answer) = self.ask(&path, &what) else {
-                continue;
-            };
-            match serde_json::from_value::<Diagnostics>(answer) {
-                Ok(diagnostics) => {
-                    for (file, text) in &diagnostics.files {
-                        let file = format!("nodes/{}/{}", plain(&name), plain(file));
-                        self.archive.add(&file, text)?;
-                    }
-                    self.nodes.push(name);
+/// All that is asked for, the most wanted first.
+fn items(client: &Client, status: &Status) -> Vec<Item> {
+    let item = |path, name, is_node| Item {
+        path,
+        name,
+        is_node,
+    };
+    let explanation = |kind: &str, name: &str| {
+        let path = format!("/v1/{kind}s/{}/explain", segment(name));
+        item(path, format!("explain/{kind}-{}.json", plain(name)), false)
+    };
+    let lists = LISTS.map(|list| item(format!("/v1/{list}"), format!("{list}.json"), false));
+    let findings = status.verdict.iter().flat_map(|verdict| &verdict.findings);
+    let unwell = findings.flat_map(|finding| finding.volumes.first());
+    let more = (status.volume_problems_shared.iter()).flat_map(|problem| &problem.names);
+    let mut seen = BTreeSet::new();
+    let unwell = unwell.chain(more).filter(|name| seen.insert(*name));
+    let volumes = unwell
+        .take(EXPLAINED_MAX)
+        .map(|name| explanation("volume", name));
+    let sites = status.domains.iter().take(EXPLAINED_MAX);
+    let sites = sites.map(|site| explanation("clusterdomain", &site.name));
+    let members = status.domains.iter().flat_map(|domain| &domain.nodes);
+    let mut nodes: Vec<String> = members.take(NODES_MAX).cloned().collect();
+    if nodes.is_empty() {
+        // There is no cluster yet: only the node that answers is known.
+        let own = client.get_exact(&["/v1/node"]).into_iter().flatten();
+        nodes.extend(own.filter_map(|own| own["name"].as_str().map(str::to_owned)));
+    }
+    let nodes = nodes.into_iter().map(|name| {
+        item(
+            format!("/v1/nodes/{}/diagnostics", segment(&name)),
+            name,
+            true,
+        )
+    });
+    (lists.into_iter().chain(volumes).chain(sites).chain(nodes)).collect()
+}
+
+impl Collection {
+    fn collect(&mut self, client: &Client, items: &[Item]) -> Result<(), Failure> {
+        for (round, some) in items.chunks(ASKED_AT_ONCE).enumerate() {
+            if self.archive.is_full() {
+                let what = format!("{} more parts", items.len() - round * ASKED_AT_ONCE);
+                self.miss(&what, "the archive has reached its limit");
+                break;
+            }
+            output::show_progress(&format!(
+                "{} of {} parts",
+                round * ASKED_AT_ONCE,
+                items.len()
+            ));
+            let paths: Vec<&str> = some.iter().map(|item| item.path.as_str()).collect();
+            for (item, answer) in some.iter().zip(client.get_exact(&paths)) {
+                match (item.is_node, answer) {
+                    (true, answer) => self.add_node(&item.name, answer)?,
+                    (false, Ok(answer)) => self.archive.add(&item.name, &pretty(&answer))?,
+                    (false, Err(why)) => self.miss(&item.name, &why.to_string()),
                 }
-                Err(error) => self.miss(&what, &error.to_string()),
             }
         }
         Ok(())
     }
 
-    fn fetch(&mut self, path: &str, file: &str) -> Result<(), Failure> {
-        match self.ask(path, file) {
-            Some(answer) => self.archive.add(file, &pretty(&answer)),
-            None => Ok(()),
+    fn add_node(&mut self, name: &str, answer: Result<Value, Failure>) -> Result<(), Failure> {
+        let parsed =
+            |answer| serde_json::from_value::<Diagnostics>(answer).map_err(|it| it.to_string());
+        match answer.map_err(|why| why.to_string()).and_then(parsed) {
+            Ok(diagnostics) => {
+                for (file, text) in &diagnostics.files {
+                    let file = format!("nodes/{}/{}", plain(name), plain(file));
+                    self.archive.add(&file, text)?;
+                }
+                self.nodes.push(name.to_owned());
+            }
+            Err(why) => self.miss(&format!("node {name}"), &why),
         }
-    }
-
-    /// The answer; without one, `what` is noted as missing.
-    fn ask(&mut self, path: &str, what: &str) -> Option<Value> {
-        if self.archive.is_full() {
-            self.miss(what, "the archive has reached its limit");
-            return None;
-        }
-        output::show_progress(&format!("Collecting {what}"));
-        let answer = self.client.get_exact(path);
-        answer.map_err(|why| self.miss(what, &why.to_string())).ok()
+        Ok(())
     }
 
     fn miss(&mut self, what: &str, reason: &str) {
