@@ -280,6 +280,24 @@ fn the_status_of_a_cluster_of_any_size_fits_on_one_screen() {
     assert_eq!(whole["resyncs"].as_array().unwrap().len(), 100);
 }
 
+#[test]
+fn a_node_that_gives_no_verdict_is_judged_by_its_status() {
+    let kvdb = json!({"leader": "a1", "voters": ["a1"], "voters_answering": ["a1"], "quorum_margin": 1, "next": ""});
+    for (state, confirmed, code, beginning) in [
+        ("Idle", true, 0, "OK\n"),
+        ("Serving", false, 1, "WARNING: no majority"),
+        ("Idle", false, 2, "DOWN: no majority"),
+        ("Frozen", true, 2, "DOWN: 1 volume is frozen"),
+    ] {
+        let status = json!({"cluster": "prod", "site_loss": [], "domains": [], "kvdb": kvdb, "volumes": 1, "volumes_by_state": {state: 1},
+            "volumes_in_sync": 1, "volume_problems": [], "resyncs": [], "nodes_silent": [], "observed": observed(confirmed)});
+        let api = stand_in(&[("GET /v1/status", 200, status)]);
+        let said = run(&api.address, &["status", "--check"]);
+        assert_eq!(said.status.code(), Some(code), "{said:?}");
+        assert!(said.stdout.starts_with(beginning.as_bytes()), "{said:?}");
+    }
+}
+
 /// An address where nobody listens.
 fn nobody() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -3,7 +3,8 @@
 use crate::rounds::{SOON, history, load_at, steady};
 use tests::Node;
 use tests::cluster::{Cluster, Options};
-use tests::patience::within;
+use tests::link::Condition;
+use tests::patience::{wait_until, within};
 
 /// Waits until `status --check` at b1 exits with this code and begins with these words; gives its first line.
 #[track_caller]
@@ -26,9 +27,19 @@ fn follow(cluster: &Cluster, line: &str) {
 
 #[test]
 fn following_the_verdict_leads_from_a_lost_site_back_to_ok() {
-    let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
+    let mut cluster = Cluster::start(&Options::with_volume(16 << 20).in_namespaces());
     until_verdict(&cluster, 0, "OK\n");
     let load = load_at(&cluster, Node::A1, &history(0x47), &steady(4096, 1), 20);
+    // b1 can't tell a cut link from a dead site, but the witness can.
+    cluster.set_link(Node::A1, Node::B1, Condition::CUT);
+    wait_until("the link is blamed", SOON, || {
+        let line = until_verdict(&cluster, 1, "WARNING: ");
+        line.contains("next: repair the network between b1 and a1")
+            .then_some(())
+    });
+    cluster.switch().heal();
+    until_verdict(&cluster, 0, "OK\n");
+
     cluster.kill(Node::A1);
     let _ = load.abandon();
     let down = "DOWN: demo has no primary, its I/O waits since ";

@@ -5,7 +5,7 @@ use super::silence::{self, Silences};
 use crate::api::facts::Facts;
 use crate::api::{causes, differences, majority, replicas};
 use isthmus_api::VerdictLevel::{Down, Warning};
-use isthmus_api::{Finding, Replica, ReplicaState, ServiceState, Volume};
+use isthmus_api::{Finding, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume};
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
 
@@ -101,22 +101,25 @@ impl Case<'_> {
         let (facts, silence) = (self.facts, self.silences.get(&primary)?);
         let (name, here) = (facts.node_name(primary), facts.node_name(facts.this_node));
         let mut others = self.members().filter(|node| facts.answers(*node));
-        let (level, text) = if silence.heard_by.is_none() && facts.confirmed {
-            (Down, "[has|have] no primary, [its|their] I/O waits".into())
-        } else if !facts.confirmed {
-            // The others may have gone on without this node.
-            let text = format!(
-                "may not be served: {here} reaches no majority, and has missed the primary {name}"
-            );
-            (Down, text)
-        } else if others.any(|node| !silence::hears(facts, node, primary)) {
-            let text = format!("[is|are] frozen, [its|their] I/O waits for a link to {name}");
-            (Down, text)
-        } else {
-            (
+        let is_cut = others.any(|node| !silence::hears(facts, node, primary));
+        // In a view that may be old, a member that is cut off may have left the set since, unless the policy keeps it there.
+        let waits = is_cut && (facts.confirmed || self.shown.on_peer_loss == OnPeerLoss::Suspend);
+        let (level, text) = match (&silence.heard_by, facts.confirmed) {
+            (None, true) => (Down, "[has|have] no primary, [its|their] I/O waits".into()),
+            (None, false) => (
+                Down,
+                format!(
+                    "may not be served: {here} reaches no majority, and has missed the primary {name}"
+                ),
+            ),
+            (Some(_), _) if waits => (
+                Down,
+                format!("[is|are] frozen, [its|their] I/O waits for a link to {name}"),
+            ),
+            (Some(_), _) => (
                 Warning,
                 format!("[has its|have their] primary on {name}, which {here} can't ask"),
-            )
+            ),
         };
         Some(Ailment::new(level, text, self.without(primary)).at(primary, silence.since_ms))
     }

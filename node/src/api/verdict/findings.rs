@@ -38,7 +38,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     let (notices, problems): (Vec<_>, Vec<_>) = (status.node_problems.iter())
         .partition(|problem| problem.kind == NodeProblemKind::CertificateExpiring);
     let mut findings = outages;
-    findings.extend(without_majority(facts, status, volumes));
+    findings.extend(without_majority(facts, &silences, status, volumes));
     findings.extend(strangers(status));
     findings.extend(problems.into_iter().map(|it| of_problem(facts, it)));
     findings.extend(silent_nodes(facts, &silences));
@@ -57,9 +57,27 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
 }
 
 /// Volumes that are served go on without kvdb. If none is, and no election is about to end it, the cluster is of no use.
-fn without_majority(facts: &Facts, status: &Status, volumes: &[Volume]) -> Option<Finding> {
+fn without_majority(
+    facts: &Facts,
+    silences: &Silences,
+    status: &Status,
+    volumes: &[Volume],
+) -> Option<Finding> {
     if facts.confirmed {
         return None;
+    }
+    let leader = facts
+        .observations
+        .values()
+        .filter_map(|seen| seen.said()?.kvdb.leader);
+    let mut cut_off = leader.filter_map(|leader| Some((leader, silences.get(&NodeId(leader))?)));
+    if let Some((leader, silence)) = cut_off.find(|(_, it)| it.heard_by.is_some()) {
+        let (here, leader) = (
+            facts.node_name(facts.this_node),
+            facts.node_name(NodeId(leader)),
+        );
+        let text = format!("{here} is cut off from kvdb's leader {leader}, so its view may be old");
+        return Some(Finding::new(Warning, text, &silence.next));
     }
     let is_electing = status.kvdb.quorum_margin.is_some()
         && !facts.kvdb.outvoted
