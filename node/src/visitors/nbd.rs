@@ -28,7 +28,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Handshakes at a time, and at most a 64th of the open files: each takes two, and up to about 200 KiB.
+/// Handshakes at a time, and at most a 64th of the open files: each takes two.
 const STRANGERS_MAX: u64 = 256;
 /// How long a certificate that is not known here is waited for: it may have been created just now, at another node.
 const NEWS_WITHIN: Duration = Duration::from_millis(400);

@@ -15,6 +15,7 @@ use std::{env, fs};
 use tests::binaries::{domain_ctl, workspace};
 use tests::cluster::config::{Addresses, CLUSTER_ID};
 use tests::cluster::{Cluster, Options, Signal};
+use tests::nbd::Session;
 use tests::patience::wait_until;
 use tests::{Node, tool, verify};
 
@@ -262,6 +263,9 @@ impl Served {
             (counts? == [3, 1, 0, 1]).then_some(())
         });
         plain.close();
+        let refusal = Session::open(&self.cluster.nbd(Node::B1), "vm-1").err();
+        let primary = self.cluster.nbd(Node::A1).uri("vm-1");
+        assert!(format!("{refusal:?}").contains(&primary), "{refusal:?}");
         wait_until("the other site names the primary's address", SOON, || {
             let said = self.open(self.b1, "kvm1", "vm-1").unwrap_err().to_string();
             (said.contains(&format!("nbds://{}/vm-1", self.a1))).then_some(())

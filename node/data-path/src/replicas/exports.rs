@@ -13,6 +13,7 @@ use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
     RefusalKind, Reply, Request,
 };
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -59,6 +60,22 @@ impl NodeExports {
             manner: found.manner,
         })
     }
+
+    /// What to add to a refusal, if another node is the volume's primary: where a client on `machine` reaches that one without TLS.
+    fn way_to_primary(&self, volume: VolumeId, machine: &str) -> Option<String> {
+        let catalog = self.kvdb.catalog();
+        let record = catalog.volumes.get(&volume)?;
+        let primary = record.primary.filter(|it| it.node != self.node)?;
+        let node = catalog.nodes.get(&primary.node)?;
+        let (name, volume, address) = (&node.name, &record.name, node.nbd_address.as_ref()?);
+        let is_loopback = |it: &str| it.parse().is_ok_and(|it: SocketAddr| it.ip().is_loopback());
+        let is_local = machine.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        // Nodes that reach each other on loopback share a machine.
+        if !is_loopback(address) || (is_local && is_loopback(&node.peer_address)) {
+            return Some(format!(" ({name} is at nbd://{address}/{volume})"));
+        }
+        is_local.then(|| format!(" (`domain-ctl describe volume {volume}` shows where to connect)"))
+    }
 }
 
 impl Exports for NodeExports {
@@ -87,6 +104,7 @@ impl Exports for NodeExports {
                 return self.forwarded.open(name, client).await;
             }
             let fenced = matches!(manner, Manner::Attachment(_)).then(|| client.clone());
+            let machine = client.machine();
             let (answer, answered) = oneshot::channel();
             self.inputs.send(Input::Attach {
                 volume,
@@ -114,7 +132,10 @@ impl Exports for NodeExports {
                 }
                 Ok(Err(error)) => Err(Refusal {
                     kind: RefusalKind::Policy,
-                    message: error.to_string(),
+                    message: format!(
+                        "{error}{}",
+                        self.way_to_primary(volume, &machine).unwrap_or_default()
+                    ),
                 }),
                 Err(_) => Err(Refusal {
                     kind: RefusalKind::Shutdown,
