@@ -134,6 +134,13 @@ fn of_older_node(status: &Status) -> Verdict {
             count => add(level, format!("{count} volumes are {words}"), step),
         }
     }
+    if status.cluster.is_empty() {
+        add(
+            Down,
+            "the node belongs to no cluster yet".into(),
+            "start all nodes",
+        );
+    }
     if !status.observed.confirmed {
         let level = if count("Serving") > 0 { Warning } else { Down };
         add(level, "no majority of kvdb's voters answers".into(), step);

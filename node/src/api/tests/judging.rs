@@ -225,6 +225,28 @@ async fn writes_that_fail_for_lack_of_space_are_down() {
 }
 
 #[tokio::test]
+async fn a_volume_is_down_between_refused_writes_while_all_its_disks_are_full() {
+    let memory = healthy().await;
+    serve(&memory, 1, VolumeRole::Primary, "");
+    for (node, beginning) in [
+        (1, "WARNING: node a1"),
+        (2, "DOWN: demo has run out of space"),
+    ] {
+        says(&memory, node, |said| {
+            said.problems.extend(crate::diagnosis::space(&said.name, 0))
+        });
+        expect(&memory, beginning, "make room on the disk of a1").await;
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_whose_first_command_is_not_applied_yet_is_not_ok() {
+    let memory = healthy().await;
+    *memory.catalog.lock() = Catalog::default();
+    expect(&memory, "DOWN: there is no cluster yet", "check again").await;
+}
+
+#[tokio::test]
 async fn many_volumes_with_one_trouble_are_one_finding() {
     let memory = healthy().await;
     for number in 2..9 {

@@ -5,7 +5,9 @@ use super::silence::{self, Silences};
 use crate::api::facts::Facts;
 use crate::api::{causes, differences, majority, replicas};
 use isthmus_api::VerdictLevel::{Down, Warning};
-use isthmus_api::{Finding, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume};
+use isthmus_api::{
+    Finding, NodeProblemKind, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
+};
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
 
@@ -143,13 +145,22 @@ impl Case<'_> {
         Some(Ailment::new(Down, text, self.repair(node)).at(node, since_ms))
     }
 
+    /// A primary says that it is short only around a refused write, so full disks under all members count, too.
     fn out_of_space(&self) -> Option<Ailment> {
-        let mut replicas = self.shown.replicas.iter().zip(&self.record.replicas);
-        let (replica, node) =
-            replicas.find(|(it, _)| it.primary && it.disk.short_of_space_since_ms.is_some())?;
-        let text = "[has|have] run out of space, writes that need more fail";
-        let next = format!("make room on the disk of {}", replica.node);
-        Some(Ailment::new(Down, text, next).at(*node, replica.disk.short_of_space_since_ms))
+        let (facts, primary) = (self.facts, self.record.primary?.node);
+        let since_ms = facts
+            .runtime(primary, self.id)?
+            .disk
+            .short_of_space_since_ms;
+        let is_full = |node| {
+            let problems = causes::of_node(facts, node);
+            problems.iter().any(|it| it.kind == NodeProblemKind::Space)
+        };
+        (since_ms.is_some() || self.members().all(is_full)).then(|| {
+            let text = "[has|have] run out of space, writes that need more fail";
+            let next = format!("make room on the disk of {}", facts.node_name(primary));
+            Ailment::new(Down, text, next).at(primary, since_ms)
+        })
     }
 
     fn difference(&self) -> Option<Ailment> {

@@ -31,6 +31,15 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
         findings.extend(status.node_problems.iter().map(|it| of_problem(facts, it)));
         return Verdict::of(findings);
     }
+    if facts.confirmed && facts.catalog.nodes.is_empty() {
+        // kvdb runs, and has yet to apply its first command.
+        let text = "there is no cluster yet: it is being formed";
+        return Verdict::of(vec![Finding::new(
+            Down,
+            text,
+            "check again in a few seconds",
+        )]);
+    }
     let silences = silence::all(facts);
     let (outages, risks): (Vec<_>, Vec<_>) = ailments::findings(facts, &silences, volumes)
         .into_iter()
