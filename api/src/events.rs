@@ -50,6 +50,10 @@ pub enum SeenKind {
     IoThawed,
     /// They wait no longer, because the node is primary no more.
     IoGivenUp,
+    /// A node shows another certificate, or trusts other authorities.
+    CertificateChanged,
+    /// A certificate expires soon, or something else is wrong with it.
+    CertificateWarning,
     /// Something that only a later version knows.
     #[serde(other)]
     Other,
@@ -75,6 +79,8 @@ impl SeenKind {
             SeenKind::IoFrozen => format!("I/O of volume {subject} froze"),
             SeenKind::IoThawed => format!("I/O of volume {subject} thawed"),
             SeenKind::IoGivenUp => format!("frozen I/O of volume {subject} was aborted"),
+            SeenKind::CertificateChanged => format!("certificates of node {subject} changed"),
+            SeenKind::CertificateWarning => format!("certificate warning for {subject}"),
             SeenKind::Other => format!("{subject}: unknown event from a newer version"),
         }
     }

@@ -3,6 +3,7 @@
 use crate::comparison::Comparison;
 use crate::domains::DomainState;
 use crate::events::SeenEvent;
+use crate::expiry::CertificateRuntime;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;
 use crate::problems::NodeProblem;
@@ -185,6 +186,9 @@ pub struct NodeRuntime {
     /// What its version can do, and for how long its grants last; left out by the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Terms>,
+    /// Its certificates; left out by the first release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificates: Option<Box<CertificateRuntime>>,
     /// What it knows to be wrong with itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<NodeProblem>,

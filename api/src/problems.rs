@@ -19,10 +19,14 @@ pub struct NodeProblem {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeProblemKind {
-    /// Its certificate expires soon.
+    /// Its certificate expires soon; or that of an authority or a client, which one node reports for all.
     CertificateExpiring,
     /// Its certificate has expired, or is not valid yet.
     CertificateInvalid,
+    /// Its certificate files can't be used or written, or another node would refuse them.
+    CertificateFiles,
+    /// It was removed from the cluster, and still runs.
+    Removed,
     /// Its clock says a time before its certificate begins.
     Clock,
     /// It speaks another version of the protocol between nodes.

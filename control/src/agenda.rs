@@ -15,6 +15,8 @@ use crate::members::Members;
 use crate::moves::Moves;
 use crate::policy::{Policy, Sites};
 use crate::positions::Positions;
+use crate::rotation::Rotator;
+use crate::time::Agreement;
 use isthmus_catalog::Catalog;
 use isthmus_engine::Time;
 use std::collections::BTreeMap;
@@ -49,17 +51,23 @@ pub enum Topic {
     Level,
     /// [`Members`].
     Members,
+    /// [`Agreement`].
+    Time,
+    /// [`Rotator`].
+    Rotation,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 6] = [
+    pub const ALL: [Topic; 8] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
         Topic::Positions,
         Topic::Level,
         Topic::Members,
+        Topic::Time,
+        Topic::Rotation,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -70,6 +78,8 @@ impl Topic {
             Topic::Positions => Box::new(Positions),
             Topic::Level => Box::new(Rise),
             Topic::Members => Box::new(Members::default()),
+            Topic::Time => Box::new(Agreement),
+            Topic::Rotation => Box::new(Rotator),
         }
     }
 }

@@ -2,8 +2,9 @@
 //! when to look again, go out. `isthmusd` and the simulator run the same.
 //!
 //! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
-//! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb).
-//! [`bare`] runs the last one without a node. [`places`] makes an operator's command from the reports.
+//! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
+//! [`time`] (by which certificates expire), [`rotation`] (of their authority).
+//! [`bare`] runs [`members`] without a node. [`places`] makes an operator's command from the reports.
 
 pub mod agenda;
 pub mod bare;
@@ -16,9 +17,11 @@ pub mod places;
 pub mod policy;
 pub mod positions;
 pub mod report;
+pub mod rotation;
+pub mod time;
 
 pub use agenda::{Agenda, Settings, Topic, Turn};
 pub use bare::BareAgenda;
 pub use controller::{Controller, Detail, Findings, View};
 pub use policy::Policy;
-pub use report::{Process, ReplicaReport, Report, Reports};
+pub use report::{Process, ReplicaReport, Report, Reports, RotationReport};

@@ -17,6 +17,10 @@ pub struct Report {
     pub heard_at_ms: u64,
     /// For how long it has run.
     pub uptime: Duration,
+    /// What its wall clock says, in ms since 1970.
+    pub clock_ms: Option<u64>,
+    /// Its part in a rotation of the authority.
+    pub rotation: Option<RotationReport>,
     /// What its version can do. The first release does not say.
     pub terms: Option<NodeTerms>,
     /// The nodes to which it has a session, if its version says so.
@@ -57,6 +61,23 @@ impl Process {
     pub fn takes_part(&self, catalog: &Catalog, node: NodeId) -> bool {
         self.has_kvdb && self.is_registered(catalog, node)
     }
+}
+
+/// What a node has done of a rotation of the authority.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RotationReport {
+    /// Which rotation.
+    pub number: u32,
+    /// Whether it trusts the new authority.
+    pub trusts: bool,
+    /// Whether it has the new key.
+    pub has_key: bool,
+    /// Whether it has the old key, and so must get the new one.
+    pub needs_key: bool,
+    /// Whether its certificate is from the new authority.
+    pub is_reissued: bool,
+    /// Whether it has given up the old authority and its key.
+    pub has_retired: bool,
 }
 
 /// What a node says of one replica.

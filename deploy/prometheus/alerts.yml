@@ -199,3 +199,30 @@ groups:
           summary: "kvdb commits slowly, or not at all, for {{ $labels.node }}"
           description: "This delays failovers and the handling of lost replicas."
           runbook: docs/runbook.md#isthmuskvdbslow
+
+  - name: isthmus-certificates
+    rules:
+      - alert: IsthmusCertificateExpiring
+        expr: max by (kind, name, id) (isthmus_certificate_expiring) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} certificate of {{ $labels.name }} expires soon"
+          description: "Once it has expired, new connections that depend on it are refused."
+          runbook: docs/runbook.md#isthmuscertificateexpiring
+      - alert: IsthmusCertificateAboutToExpire
+        expr: min by (kind, name, id) (isthmus_certificate_seconds_left{kind!="client"} and isthmus_certificate_expiring == 1) < 3 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.kind }} certificate of {{ $labels.name }} has less than three days left"
+          description: "A node with an expired certificate drops out at its next restart or lost connection."
+          runbook: docs/runbook.md#isthmuscertificateabouttoexpire
+      - alert: IsthmusCertificateFilesBad
+        expr: isthmus_certificate_files_bad == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} can't use or write its certificate files"
+          description: "It keeps its old certificate, does not renew it, and may not start again."
+          runbook: docs/runbook.md#isthmuscertificatefilesbad

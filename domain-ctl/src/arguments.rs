@@ -2,6 +2,7 @@
 
 mod access;
 mod recovery;
+mod rotation;
 mod upgrade;
 mod upkeep;
 mod volumes;
@@ -11,6 +12,7 @@ mod tests;
 
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
+pub use rotation::{Rotate, RotateAuthority};
 pub use upgrade::Upgrade;
 pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{
@@ -249,6 +251,12 @@ pub enum Command {
     Whoami,
     /// Revoke a holder's tokens and client certificates
     Revoke(Revoke),
+    /// Replace the certificate authority
+    Rotate {
+        /// What to rotate.
+        #[command(subcommand)]
+        what: Rotate,
+    },
     /// Print a shell completion script
     #[command(
         after_help = "Example:\n  domain-ctl completion bash > /etc/bash_completion.d/domain-ctl"
@@ -368,6 +376,9 @@ pub enum Get {
         #[arg(short, long)]
         follow: bool,
     },
+    /// Certificates of nodes, authorities and clients: when they expire, and who renews them
+    #[command(aliases = ["certificate", "certs"], after_help = "Example:\n  domain-ctl get certificates")]
+    Certificates(Selection),
     /// Tokens and client certificates, with their roles and expiry
     #[command(aliases = ["credential", "tokens"], after_help = "Example:\n  domain-ctl get credentials")]
     Credentials(Selection),

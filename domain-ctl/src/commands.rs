@@ -17,6 +17,7 @@ mod members;
 mod nodes;
 mod places;
 mod recovery;
+mod rotation;
 mod status;
 mod support;
 mod upgrade;
@@ -60,6 +61,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
             Get::Links => links::get(&client),
             Get::Events { follow } => events::get(&client, follow),
+            Get::Certificates(wanted) => rotation::get(&client, &wanted),
             Get::Credentials(wanted) => credentials::get(&client, &wanted),
         },
         Command::Activate {
@@ -155,6 +157,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             what: Create::Certificate(wanted),
         } => client_certificate::create(&client, &wanted),
         Command::Revoke(wanted) => credentials::revoke(&client, &wanted),
+        Command::Rotate { what } => rotation::rotate(&client, &what),
         Command::Completion { shell } => {
             manual::completion(shell);
             Ok(())

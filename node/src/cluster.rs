@@ -6,6 +6,8 @@ pub mod placing;
 use crate::api::access::Objections;
 use crate::api::access::Question;
 use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable};
+use crate::certificates::call::{Call, Reply};
+use crate::certificates::signing;
 use crate::diagnostics::Collector;
 use crate::generation::Change;
 use crate::metrics::Metrics;
@@ -196,6 +198,10 @@ impl ClusterAccess for Cluster {
 
     async fn diagnostics(&self, node: NodeId) -> Result<Diagnostics, String> {
         self.diagnostics.of(node).await
+    }
+
+    async fn about_certificates(&self, node: NodeId, call: Call) -> Reply {
+        signing::send(&self.own.keeper, node, call).await
     }
 
     fn link_action(&self) -> LinkAction {

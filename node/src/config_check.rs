@@ -1,11 +1,12 @@
 //! `isthmusd config check`: what is in a file, what is wrong with it, and what may be.
 
+use crate::certificates::term::Term;
 use crate::standard_output::say;
 use crate::{diagnosis, prerequisites};
 use isthmus_api::NodeProblemKind;
 use isthmus_config::Config;
 use isthmus_disk::platform;
-use isthmus_transport::Validity;
+use isthmus_transport::{Certificate, Validity};
 use isthmusd_data_path::clock::now_ms;
 use std::path::Path;
 
@@ -57,7 +58,9 @@ fn refuse<T>(file: &Path, problems: &[String]) -> anyhow::Result<T> {
 /// What is wrong with the certificate's dates. One that can't be read is among the prerequisites.
 fn dates(config: &Config) -> Option<(NodeProblemKind, String)> {
     let validity = Validity::read(&prerequisites::certificates(config)).ok()?;
-    let found = diagnosis::certificate(&config.node, validity, now_ms())?;
+    let own = Certificate::all_in(&std::fs::read(&config.tls.certificate).ok()?).ok()?;
+    let ahead = Term::of(&own[0]).warned_seconds(config.tls.lifetime_seconds);
+    let found = diagnosis::certificate(&config.node, validity, now_ms(), ahead)?;
     let line = format!("tls.certificate: {}: {}", found.reason, found.next);
     Some((found.kind, line))
 }

@@ -6,23 +6,28 @@ use isthmus_transport::{Obstacle, Validity};
 use std::net::SocketAddr;
 
 /// So long before a certificate expires it is said.
-const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;
+pub const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;
 /// With fewer, a replica's folder and files may not fit beside kvdb's next snapshot.
 const INODES_FREE_MIN: u64 = 32;
 /// The same in bytes, with the replica's first extents.
 const BYTES_FREE_MIN: u64 = 32 << 20;
 
-/// What is wrong with the dates of a node's own certificate.
-pub fn certificate(node: &str, validity: Validity, now_ms: u64) -> Option<NodeProblem> {
+/// What is wrong with the dates of a node's own certificate, if it is to be said so many seconds ahead.
+pub fn certificate(
+    node: &str,
+    validity: Validity,
+    now_ms: u64,
+    ahead_seconds: u64,
+) -> Option<NodeProblem> {
     let date = |seconds: u64| timestamp::to_the_second(seconds.max(1) * 1000);
     let (now, end) = (now_ms / 1000, date(validity.end_seconds));
     let (kind, reason) = if now > validity.end_seconds {
         let reason = format!(
-            "its certificate expired at {end} (its clock says {}), so other nodes refuse new sessions with it",
+            "its certificate expired at {end} (it is now {}), so other nodes refuse new sessions with it",
             date(now)
         );
         (Kind::CertificateInvalid, reason)
-    } else if now + EXPIRING_SECONDS > validity.end_seconds {
+    } else if now + ahead_seconds > validity.end_seconds {
         (
             Kind::CertificateExpiring,
             format!("its certificate expires at {end}"),
@@ -168,11 +173,12 @@ pub fn kvdb_snapshot(node: &str, why: &str) -> NodeProblem {
 
 fn renewal(node: &str) -> String {
     format!(
-        "renew the certificate of {node} (isthmusd config renew {node}.toml, or your own authority) and restart it"
+        "renew the certificate of {node} (isthmusd config renew {node}.toml, or your own authority): see docs/certificates.md"
     )
 }
 
-fn problem(node: &str, kind: Kind, reason: String, next: String) -> NodeProblem {
+/// Any problem.
+pub fn problem(node: &str, kind: Kind, reason: String, next: String) -> NodeProblem {
     NodeProblem {
         node: node.to_owned(),
         kind,

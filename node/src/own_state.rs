@@ -1,5 +1,8 @@
 //! What this node says about itself.
 
+use crate::certificates::keeper::Keeper;
+use crate::certificates::removed::Removals;
+use crate::certificates::report;
 use crate::diagnosis;
 use crate::founding::meeting::Founding;
 use crate::generation::Generation;
@@ -57,6 +60,10 @@ pub struct OwnState {
     pub space: StoreSpace,
     /// Its links to the other nodes.
     pub links: Links,
+    /// Its certificates.
+    pub keeper: Arc<Keeper>,
+    /// Which nodes were removed.
+    pub removals: Arc<Removals>,
     /// What its version can do.
     pub terms: NodeTerms,
     /// Where to say that this process must not go on.
@@ -90,6 +97,7 @@ impl OwnState {
             store_bytes_total: space.map(|space| space.total_bytes),
             store_bytes_free: space.map(|space| space.free_bytes),
             links: self.links.runtime(&self.outlet),
+            certificates: Some(Box::new(report::runtime(&self.keeper))),
             problems: self.problems(),
             terms: Some(isthmus_api::Terms {
                 level: self.terms.newest.0,
@@ -100,8 +108,9 @@ impl OwnState {
 
     fn problems(&self) -> Vec<NodeProblem> {
         let (name, mut problems) = (&self.name, Vec::new());
+        problems.extend(self.removals.problem());
+        problems.extend(report::warnings(&self.keeper).into_iter().map(|it| it.1));
         if let Some(transport) = self.outlet.transport() {
-            problems.extend(diagnosis::certificate(name, transport.validity(), now_ms()));
             let catalog = self.kvdb.catalog();
             if let Some((agreed, own)) =
                 catalog.nodes.get(&self.store.node).zip(transport.address())

@@ -2,17 +2,30 @@
 
 use isthmus_api::{NodeProblemKind, NodeRuntime, VolumeRole, VolumeRuntime};
 use isthmus_catalog::{Catalog, Level, NodeTerms};
-use isthmus_control::{Process, ReplicaReport, Report};
+use isthmus_control::{Process, ReplicaReport, Report, RotationReport};
 use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
 use std::time::Duration;
 
 /// All that a node has said.
 pub fn report(catalog: &Catalog, node: NodeId, said: &NodeRuntime, heard_at_ms: u64) -> Report {
     let (sessions, replicas) = (said.sessions.as_ref(), said.volumes.iter());
+    let rotation = said
+        .certificates
+        .as_ref()
+        .and_then(|it| it.rotation.as_ref());
     Report {
         process: process(catalog, node, said),
         heard_at_ms,
         uptime: Duration::from_secs(said.uptime_seconds),
+        clock_ms: Some(said.observed_at_ms),
+        rotation: rotation.map(|it| RotationReport {
+            number: it.number,
+            trusts: it.trusts,
+            has_key: it.has_key,
+            needs_key: it.needs_key,
+            is_reissued: it.is_reissued,
+            has_retired: it.has_retired,
+        }),
         terms: said.terms.map(|terms| NodeTerms {
             newest: Level(terms.level),
             lease_ms: terms.lease_ms,

@@ -5,6 +5,9 @@
 
 use crate::api::listeners::{Listeners, https_url};
 use crate::api::server::{self, Reception};
+use crate::certificates::keeper::Keeper;
+use crate::certificates::removed::Removals;
+use crate::certificates::upkeep;
 use crate::cluster::Cluster;
 use crate::counters;
 use crate::diagnostics::Collector;
@@ -172,6 +175,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         ),
         needs: Needs::of(config),
         data_dir: config.data_dir.clone(),
+        keeper: Keeper::new(config, &kvdb, &outlet, &visitors.tls)?,
+        removals: Removals::new(config, &kvdb),
         terms: terms(config),
         alarms: alarms.clone(),
     });
@@ -179,6 +184,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let diagnostics = Arc::new(Collector::new(Arc::clone(&own), config));
     let transport = start_transport(config, &kvdb, &data_path, &own, &diagnostics, &data)?;
     outlet.open(Arc::clone(&transport));
+    own.keeper.begin()?;
     founding.follow();
     neighbours.follow(Arc::clone(&transport), own.links.clone());
     let mut parts = Parts::default();
@@ -188,6 +194,12 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
             noting.needs.note_file_size_met();
         }
     });
+    parts.run(
+        "the upkeep of certificates",
+        upkeep::run(Arc::clone(&own.keeper)),
+    );
+    let refusing = Arc::clone(&own.removals).follow(Arc::clone(&transport));
+    parts.run("the refusal of removed nodes", refusing);
     let watched = Arc::clone(&transport);
     parts.run(
         "the socket for peers",

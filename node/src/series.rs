@@ -56,6 +56,7 @@ const NODE: [&str; 1] = ["node"];
 const VOLUME: [&str; 2] = ["volume", "node"];
 const REPLICA: [&str; 3] = ["volume", "node", "replica"];
 const LINK: [&str; 2] = ["node", "peer"];
+const CERTIFICATE: [&str; 4] = ["node", "kind", "name", "id"];
 
 series! {
     NODE_INFO = Gauge "isthmus_node_info" ["node", "domain", "version"], "Always 1. The labels identify the node, its location and its version.";
@@ -127,6 +128,11 @@ series! {
     KVDB_STOPPED = Gauge "isthmus_kvdb_stopped" NODE, "1 while this node's kvdb is stopped. It neither votes nor receives updates.";
     KVDB_VOTERS = Gauge "isthmus_kvdb_voters" NODE, "Number of voters known to this node.";
     KVDB_REVISION = Gauge "isthmus_kvdb_revision" NODE, "The catalog's revision that this node has applied.";
+
+    CERTIFICATE_LEFT = Gauge "isthmus_certificate_seconds_left" CERTIFICATE, "Time until a certificate expires: this node's, the authorities above it, and the 8 client certificates that expire first.";
+    CERTIFICATE_EXPIRING = Gauge "isthmus_certificate_expiring" CERTIFICATE, "1 while the cluster warns of that certificate's expiry, normally from 30 days before.";
+    CERTIFICATE_FILES_BAD = Gauge "isthmus_certificate_files_bad" NODE, "1 while this node refuses its certificate files, or can't store a renewed certificate.";
+    CERTIFICATE_RENEWALS = Counter "isthmus_certificate_renewals_total" NODE, "Automatic renewals of this node's certificate.";
 
     EVENTS = Counter (counters::EVENTS) ["node", "kind"], "Events that this node observed on other nodes and its own replicas. See the log for details.";
     LOG_LEFT_OUT = Counter "isthmus_log_lines_left_out_total" NODE, "Log lines suppressed as repeats.";

@@ -1,5 +1,6 @@
 //! Who gets what peers send.
 
+use crate::certificates::signing;
 use crate::cluster::{errands, placing};
 use crate::diagnostics::Collector;
 use crate::own_state::OwnState;
@@ -11,10 +12,12 @@ use isthmusd_data_path::alarm::Alarm;
 use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::{
-    SERVICE_CATALOG, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS, SERVICE_FOUNDING,
-    SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME, SERVICE_VISITORS,
+    SERVICE_CATALOG, SERVICE_CERTIFICATES, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS,
+    SERVICE_FOUNDING, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
+    SERVICE_VISITORS,
 };
 use isthmusd_data_path::serve::DataPath;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
@@ -60,6 +63,15 @@ impl Handler for Switchboard {
         self.own.founding.met_elsewhere(peer);
     }
 
+    fn refused_removed(&self, node: NodeId, from: SocketAddr) {
+        self.runtime
+            .spawn(Arc::clone(&self.own.removals).record(node, from));
+    }
+
+    fn was_removed(&self, _told_by: NodeId) {
+        self.own.removals.note_told();
+    }
+
     fn frame(&self, peer: NodeId, session: SessionId, lane: Lane, frame: Bytes) {
         self.data_path.frame(peer, session, lane, frame);
     }
@@ -89,6 +101,7 @@ impl Handler for Switchboard {
                 SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,
                 SERVICE_VISITORS => errands::answer(own, &request).await.unwrap_or_default(),
                 SERVICE_DIAGNOSTICS => diagnostics.answer().await,
+                SERVICE_CERTIFICATES => signing::answer(&own.keeper, peer, &request).await,
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }

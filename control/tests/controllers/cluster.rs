@@ -26,6 +26,8 @@ pub fn report(node: u32) -> Report {
         },
         heard_at_ms: 1,
         uptime: Duration::from_secs(1),
+        clock_ms: None,
+        rotation: None,
         terms: None,
         sessions: Some(BTreeSet::new()),
         replicas: BTreeMap::new(),

@@ -8,3 +8,5 @@ mod domains;
 mod failover;
 mod level;
 mod places;
+mod rotation;
+mod time;

@@ -113,7 +113,10 @@ fn row_of_link(event: &LinkEvent) -> Vec<String> {
 fn row_of_seen(event: &SeenEvent) -> Vec<String> {
     let lasted = Duration::from_millis(event.at_ms.saturating_sub(event.since_ms));
     let when = match event.kind {
-        SeenKind::NodeDown | SeenKind::Other => String::new(),
+        SeenKind::NodeDown
+        | SeenKind::CertificateChanged
+        | SeenKind::CertificateWarning
+        | SeenKind::Other => String::new(),
         SeenKind::IoFrozen => format!(" at {}", timestamp::to_the_second(event.since_ms)),
         SeenKind::NodeBack | SeenKind::IoThawed | SeenKind::IoGivenUp => {
             format!(" after {:.1} s", lasted.as_secs_f64())

@@ -23,7 +23,7 @@ pub const SERVICE_PROBE: u8 = 5;
 pub const SERVICE_CLIENT: u8 = 6;
 /// About clients and their certificates: JSON of the node's `visitors::errand::Errand`. Earlier versions answer nothing.
 pub const SERVICE_VISITORS: u8 = 15;
-/// About certificates: JSON of the node's `certificates::errand::Errand`. Earlier versions answer nothing.
+/// About certificates: JSON of the node's `certificates::call::Call`. Earlier versions answer nothing.
 pub const SERVICE_CERTIFICATES: u8 = 12;
 /// The node's part of a support bundle: JSON of [`isthmus_api::Diagnostics`]. Earlier versions answer nothing.
 pub const SERVICE_DIAGNOSTICS: u8 = 20;

@@ -1,5 +1,6 @@
 //! The seam between the admin API (and the controllers' loop) and the cluster.
 
+use crate::certificates::call::{Call, Reply};
 use crate::generation::Change;
 use crate::reports::{process, report};
 use crate::visitors::errand::{Errand, Outcome};
@@ -110,7 +111,10 @@ pub trait ClusterAccess: Send + Sync + 'static {
         question: Question,
     ) -> impl Future<Output = Objections> + Send;
 
-    /// The same where only some replicas matter: others may be left out.
+    /// Has a node do something about certificates.
+    fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;
+
+    /// As [`ClusterAccess::observe`] where only some replicas matter: others may be left out.
     fn observe_some(&self, _span: Span) -> impl Future<Output = Observations> + Send {
         self.observe()
     }

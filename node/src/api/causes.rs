@@ -1,14 +1,26 @@
 //! Causes that are known, so that nobody is told to start a node that runs, or to wait for what will not come.
 
+use crate::api::expiry;
 use crate::api::facts::Facts;
 use crate::diagnosis;
 use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind, NodeRuntime};
 use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeSet;
 
 /// Those of all nodes. Not by the catalog: the answering node may have none.
 pub fn all(facts: &Facts) -> Vec<NodeProblem> {
-    let nodes = facts.observations.keys();
-    nodes.flat_map(|node| of_node(facts, *node)).collect()
+    let of = |node: &NodeId| {
+        of_node(facts, *node)
+            .into_iter()
+            .chain(expiry::distrust(facts, *node))
+    };
+    let mut problems = Vec::from_iter(facts.observations.keys().flat_map(of));
+    // Every node warns of the same authority and the same clients.
+    let mut said = BTreeSet::new();
+    problems.retain(|it| {
+        it.kind != Kind::CertificateExpiring || said.insert((it.reason.clone(), it.next.clone()))
+    });
+    problems
 }
 
 /// What a node says of itself, or what was met on the way to it.
@@ -62,7 +74,12 @@ pub fn of_silence(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
     if facts.answers(node) {
         return None;
     }
-    let cutting = [Kind::CertificateInvalid, Kind::Version, Kind::Moved];
+    let cutting = [
+        Kind::Removed,
+        Kind::CertificateInvalid,
+        Kind::Version,
+        Kind::Moved,
+    ];
     let own = || first_of(facts, facts.this_node, &cutting).filter(|_| !facts.confirmed);
     first_of(facts, node, &cutting).or_else(own)
 }

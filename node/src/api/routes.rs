@@ -5,7 +5,7 @@ use crate::api::errors::HttpError;
 use crate::api::guard::{self, Entrance, Guard};
 use crate::api::{
     attachments, changes, clients, credentials, differences, evacuation, input, intake, login,
-    members, modify, places, reads, recovery, support, upgrade,
+    members, modify, places, reads, recovery, rotation, support, upgrade,
 };
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
@@ -143,6 +143,10 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
             "/v1/credentials/{name}/certificate",
             post(clients::sign::<A>),
         )
+        .route("/v1/certificates", get(rotation::list::<A>))
+        .route("/v1/authority/rotate", post(rotation::begin::<A>))
+        .route("/v1/authority/continue", post(rotation::hasten::<A>))
+        .route("/v1/authority/cancel", post(rotation::cancel::<A>))
         .route("/v1/whoami", get(login::whoami::<A>))
         .route("/v1/endpoints", get(login::endpoints::<A>))
         .route("/ca.pem", get(login::authority::<A>))

@@ -13,6 +13,7 @@ pub fn events(facts: &Facts) -> Vec<SeenEvent> {
     let answering = facts.observations.values().filter(|seen| seen.answers);
     for said in answering.filter_map(|seen| seen.runtime.as_ref()) {
         events.extend_from_slice(&said.freezes);
+        events.extend(said.certificates.iter().flat_map(|it| it.events.clone()));
         for link in &said.links {
             events.extend(of_peer(facts, &said.name, link));
         }

@@ -15,6 +15,7 @@ use crate::api::access::{ClusterAccess, Observation, Observations, SHOWN_WITHIN,
 use crate::api::guard::{Audience, Entrance};
 use crate::api::routes::{self, OPENAPI};
 use crate::api::server::Connection;
+use crate::certificates::call::{Call, Reply};
 use crate::generation::Change;
 use crate::visitors::denials::Denials;
 use axum::body::{Body, to_bytes};
@@ -74,6 +75,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
         updates_waiting: Vec::new(),
         links: Vec::new(),
         terms: None,
+        certificates: None,
         freezes: Vec::new(),
         problems: Vec::new(),
         store_bytes_total: Some(1000),
@@ -232,6 +234,10 @@ impl ClusterAccess for Memory {
 
     async fn diagnostics(&self, node: NodeId) -> Result<isthmus_api::Diagnostics, String> {
         Err(format!("{node} keeps none"))
+    }
+
+    async fn about_certificates(&self, _: NodeId, _: Call) -> Reply {
+        Ok(String::new())
     }
 
     fn link_action(&self) -> LinkAction {

@@ -4,7 +4,7 @@ use anyhow::Context;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Replaces a file of certificates. The node's user can read it, whoever writes it with whatever umask.
 pub fn write_certificates(path: &Path, pem: &str) -> anyhow::Result<()> {
@@ -43,5 +43,28 @@ pub fn write(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
 /// Renames a file durably, within its folder.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
-    File::open(to.with_file_name("."))?.sync_all()
+    File::open(folder_of(to))?.sync_all()
+}
+
+/// Deletes a file durably.
+pub fn remove(path: &Path) -> anyhow::Result<()> {
+    fs::remove_file(path)
+        .and_then(|()| File::open(folder_of(path))?.sync_all())
+        .with_context(|| format!("can't delete {}", path.display()))
+}
+
+/// Locks the folder of this file until the result is dropped. Several nodes may share it, as those of a quickstart do.
+pub fn lock(path: &Path) -> anyhow::Result<File> {
+    let folder = folder_of(path);
+    let opened = File::open(&folder).with_context(|| format!("can't open {}", folder.display()))?;
+    // A file system without locks, such as NFS for a folder, must not keep a certificate from being renewed.
+    if let Err(error) = opened.lock() {
+        tracing::debug!(%error, "can't lock the certificates' folder");
+    }
+    Ok(opened)
+}
+
+/// The folder that a file is in.
+pub fn folder_of(path: &Path) -> PathBuf {
+    path.with_file_name(".")
 }

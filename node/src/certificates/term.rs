@@ -1,5 +1,6 @@
 //! A certificate's life, and what its successor looks like: pure.
 
+use crate::diagnosis::EXPIRING_SECONDS;
 use isthmus_config::Config;
 use isthmus_transport::certificates::{LIFETIME_MAX, is_host};
 use isthmus_transport::{Certificate, NODE_LIFETIME};
@@ -30,6 +31,24 @@ impl Term {
 
     pub fn seconds(self) -> u64 {
         self.end - self.issued
+    }
+
+    /// When two thirds of it are over.
+    pub fn due(self) -> u64 {
+        self.issued + self.seconds() * 2 / 3
+    }
+
+    /// Whether it is to be renewed now. A shorter life in the configuration takes effect at once.
+    pub fn is_due(self, now: u64, configured_seconds: Option<u64>) -> bool {
+        now >= self.due() || configured_seconds.is_some_and(|seconds| seconds < self.seconds())
+    }
+
+    /// How long before its end the node warns. A life that was chosen to be short is no cause, until its renewal is well overdue.
+    pub fn warned_seconds(self, configured_seconds: Option<u64>) -> u64 {
+        match configured_seconds == Some(self.seconds()) {
+            true => EXPIRING_SECONDS.min(self.seconds() / 6),
+            false => EXPIRING_SECONDS,
+        }
     }
 
     /// The lifetime of the next certificate. A cluster that was set up with ten-year certificates may have nobody to renew them sooner.

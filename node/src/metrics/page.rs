@@ -24,6 +24,7 @@ pub fn text(sample: &Sample) -> String {
         page.link(&sample.node, peer, figures, stats);
     }
     page.kvdb(sample);
+    page.certificates(sample);
     page.finish()
 }
 
@@ -250,6 +251,21 @@ impl Page {
             self.counter(series, &labels, value);
         }
         self.bytes(series::LINK_QUEUED, &labels, stats.queued_bytes as u64);
+    }
+
+    fn certificates(&self, sample: &Sample) {
+        let (node, figures) = (sample.node.as_str(), &sample.certificates);
+        for (it, seconds_left) in &figures.certificates {
+            let labels = [node, it.kind.as_str(), &it.name, &it.id];
+            self.gauge(series::CERTIFICATE_LEFT, &labels, *seconds_left as f64);
+            self.bytes(series::CERTIFICATE_EXPIRING, &labels, it.expiring.into());
+        }
+        self.bytes(
+            series::CERTIFICATE_FILES_BAD,
+            &[node],
+            figures.has_bad_files.into(),
+        );
+        self.counter(series::CERTIFICATE_RENEWALS, &[node], figures.renewals);
     }
 
     fn kvdb(&self, sample: &Sample) {

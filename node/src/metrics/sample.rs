@@ -1,5 +1,6 @@
 //! What is known now: asked of the host, of kvdb, of the links and of the disk.
 
+use crate::certificates::report;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
 use crate::store::space::Space;
@@ -41,6 +42,8 @@ pub struct Sample {
     pub kvdb: KvdbMetrics,
     /// The catalog's revision.
     pub revision: u64,
+    /// The certificates that it depends on.
+    pub certificates: report::Figures,
 }
 
 /// A volume, or several together.
@@ -130,6 +133,7 @@ pub async fn take(own: &OwnState, volumes_max: usize) -> Sample {
         space: own.space.now(),
         kvdb: own.kvdb.metrics(),
         revision: catalog.revision,
+        certificates: report::figures(&own.keeper),
         ..Sample::default()
     };
     for (peer, figures) in own.links.list() {

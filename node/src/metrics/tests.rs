@@ -1,5 +1,6 @@
 //! The page against the table, and the table against what refers to it.
 
+use crate::certificates::report;
 use crate::counters::NOTED;
 use crate::links::LinkFigures;
 use crate::metrics::page;
@@ -53,6 +54,10 @@ fn sample() -> Sample {
         roles: [("primary", 1)].into(),
         rows: vec![row("demo")],
         links: vec![("b1".to_owned(), link, stats)],
+        certificates: report::Figures {
+            certificates: vec![Default::default()],
+            ..report::Figures::default()
+        },
         ..Sample::default()
     }
 }

@@ -49,6 +49,9 @@ pub struct NewCluster {
     /// That authority's key (PEM, unencrypted). Data nodes get a copy, to renew certificates
     #[arg(long, value_name = "FILE", requires = "authority")]
     authority_key: Option<PathBuf>,
+    /// How long node certificates last, from 6 seconds; they are renewed after two thirds of it [default: one year]
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(6..=315_360_000))]
+    certificate_lifetime: Option<u64>,
     #[command(flatten)]
     ports: FirstPorts,
 }
@@ -95,6 +98,7 @@ fn configurations(wanted: &NewCluster) -> anyhow::Result<Vec<Config>> {
     shared.cluster.name.clone_from(&wanted.name);
     shared.cluster.id = ClusterId(random::number()?);
     shared.data_dir = layout::DATA_DIR.into();
+    shared.tls.lifetime_seconds = wanted.certificate_lifetime;
     shared.bootstrap = wanted.node.len() + wanted.witness.len() == 1;
     shared.api.local_users = Some(vec!["root".to_owned(), "@isthmus".to_owned()]);
     if wanted.failover == "automatic" {

@@ -84,10 +84,9 @@ impl Signer {
             let request = request(&config, &key)?;
             return Ok((Bundle { config, parts }, Some(request)));
         };
-        let lifetime = config
-            .tls
-            .lifetime_seconds
-            .map_or(NODE_LIFETIME, Duration::from_secs);
+        // A bundle must last until it is installed. The node changes to a shorter life once it runs.
+        let lifetime =
+            Duration::from_secs(config.tls.lifetime_seconds.unwrap_or(0)).max(NODE_LIFETIME);
         let hosts = Vec::from_iter(config.hosts());
         let certificate = authority.certify_node(
             config.node_id(),

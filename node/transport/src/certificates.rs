@@ -41,6 +41,8 @@ pub struct Authority {
     /// What a client needs that trusts only the root, as PEM.
     intermediates: String,
     agreed: Duration,
+    /// Whether the clock counts if it says more.
+    reads_clock: bool,
 }
 
 impl Authority {
@@ -67,7 +69,7 @@ impl Authority {
         let mut parameters = parameters(
             name,
             Vec::new(),
-            Duration::from_secs(agreed_seconds),
+            clock().max(Duration::from_secs(agreed_seconds)),
             LIFETIME_MAX,
         )?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -123,6 +125,7 @@ impl Authority {
                 .map(Certificate::pem)
                 .collect(),
             agreed: Duration::ZERO,
+            reads_clock: true,
         })
     }
 
@@ -131,6 +134,13 @@ impl Authority {
     pub fn with_agreed_time(mut self, seconds: u64) -> Authority {
         self.agreed = Duration::from_secs(seconds);
         self
+    }
+
+    /// Counts lifetimes from so many seconds after 1970, whatever the clock says.
+    #[must_use]
+    pub fn at(mut self, seconds: u64) -> Authority {
+        self.reads_clock = false;
+        self.with_agreed_time(seconds)
     }
 
     /// Its own certificate.
@@ -201,7 +211,7 @@ impl Authority {
         let subject = node_name(self.cluster, node);
         let mut names = vec![subject.clone()];
         names.extend(BTreeSet::from_iter(hosts.iter().cloned()));
-        let mut parameters = parameters(&subject, names, self.agreed, lifetime)?;
+        let mut parameters = parameters(&subject, names, self.now(), lifetime)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
@@ -223,9 +233,16 @@ impl Authority {
         // With a space, so that no program takes it for a host name.
         let subject = format!("client {holder:.57}");
         // No key usage: QEMU refuses one without key encipherment, which an EC key can't do.
-        let mut parameters = parameters(&subject, Vec::new(), self.agreed, lifetime)?;
+        let mut parameters = parameters(&subject, Vec::new(), self.now(), lifetime)?;
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(parameters, public_key)
+    }
+
+    fn now(&self) -> Duration {
+        match self.reads_clock {
+            true => clock().max(self.agreed),
+            false => self.agreed,
+        }
     }
 
     fn sign(&self, parameters: CertificateParams, public_key: &[u8]) -> io::Result<String> {
@@ -242,14 +259,23 @@ pub fn is_host(name: &str) -> bool {
         && !name.to_ascii_lowercase().ends_with(".isthmus")
 }
 
+/// The SubjectPublicKeyInfo (DER) of a private key (PEM); none if an authority could not sign with it.
+#[must_use]
+pub fn public_key_of(key: &[u8]) -> Option<Vec<u8>> {
+    Some(Signer::from_pem(key)?.public_key)
+}
+
+fn clock() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
 fn parameters(
     subject: &str,
     names: Vec<String>,
-    agreed: Duration,
+    now: Duration,
     lifetime: Duration,
 ) -> io::Result<CertificateParams> {
-    let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let now = clock.max(agreed).max(ISSUED_MIN);
+    let now = now.max(ISSUED_MIN);
     let mut random = [0; 8];
     let source = rustls::crypto::ring::default_provider().secure_random;
     source

@@ -9,6 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// Many times a system's whole bundle of authorities.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
 /// The name by which a node's certificate is known.
 pub(crate) fn node_name(cluster: u64, node: NodeId) -> String {
     format!("n{}.{cluster:016x}.isthmus", node.0)
@@ -93,8 +96,16 @@ impl Credentials {
 }
 
 pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
-    fs::read(path)
-        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+    let bounded = || {
+        // A pipe could block for ever.
+        let found = fs::metadata(path)?;
+        if !found.is_file() || found.len() > FILE_BYTES_MAX {
+            let why = "is not a regular file of at most 4 MiB";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        fs::read(path)
+    };
+    bounded().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
 fn certificates(path: &Path, text: &[u8]) -> io::Result<Vec<CertificateDer<'static>>> {

@@ -5,6 +5,7 @@ use crate::trust;
 use crate::validity::{Validity, verify_at};
 use crate::x509::Certificate;
 use isthmus_engine::NodeId;
+use rustls::pki_types::CertificateDer;
 use std::io;
 
 /// What a node shows and trusts.
@@ -50,6 +51,38 @@ impl Identity {
     /// # Errors
     /// Why not.
     pub fn check_at(&self, seconds: u64) -> io::Result<()> {
-        verify_at(&self.credentials, seconds)
+        verify_at(&self.credentials, &self.credentials.chain, seconds)
+    }
+
+    /// Whether an authority that this node trusts has issued `chain` to `node`. It may have expired since.
+    #[must_use]
+    pub fn vouches_for(&self, chain: &[Certificate], cluster: u64, node: NodeId) -> bool {
+        let end = chain.iter().map(|it| it.end_seconds).min().unwrap_or(0);
+        let chain = Vec::from_iter(chain.iter().map(|it| CertificateDer::from(&it.der[..])));
+        trust::is_node(&chain, cluster, node) && verify_at(&self.credentials, &chain, end).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Authority;
+    use std::time::Duration;
+
+    #[test]
+    fn a_node_vouches_only_for_what_its_authority_issued_to_that_node() {
+        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [ours, other] = [0, 1].map(|it| Authority::create(folders[it].path(), 5).unwrap());
+        let files = ours.issue(folders[0].path(), "a1", NodeId(1)).unwrap();
+        let identity =
+            Identity::new(&files, Contents::read(&files).unwrap(), 5, NodeId(1)).unwrap();
+        let key = &identity.chain[0].public_key;
+        // Long expired.
+        let (ours, other) = (ours.at(0), other.at(0));
+        for (signer, node, counts) in [(&ours, 3, true), (&ours, 2, false), (&other, 3, false)] {
+            let pem = signer.certify_node(NodeId(node), key, &[], Duration::from_secs(6));
+            let chain = Certificate::all_in(pem.unwrap().as_bytes()).unwrap();
+            assert_eq!(identity.vouches_for(&chain, 5, NodeId(3)), counts);
+        }
     }
 }

@@ -17,7 +17,7 @@
 //!
 //! Reading order: [`handler`] and `config` (what a user sees), [`transport`] (start, send, call, stop), and then from the bottom up:
 //! 1. What is said: [`wire`] (the bytes), `generation`, [`forwarding`] (what is said first in a tunnel).
-//! 2. Who says it: `credentials`, `validity`, `trust`, `x509`, `identity`, `signer`, [`certificates`] (the authority).
+//! 2. Who says it: `credentials`, `validity`, `verifier`, `trust`, `x509`, `identity`, `signer`, [`certificates`] (the authority).
 //! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
 //! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
@@ -60,6 +60,7 @@ pub mod tunnel;
 mod twin_list;
 mod twins;
 mod validity;
+mod verifier;
 pub mod visitors;
 pub mod wire;
 mod x509;

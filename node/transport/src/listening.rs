@@ -23,7 +23,7 @@ const TRIES_MAX: usize = 32;
 pub(crate) struct Ports {
     pub(crate) endpoint: Endpoint,
     pub(crate) listener: TcpListener,
-    /// A time that has passed, whatever the clock says.
+    /// The cluster's time, in seconds since 1970; 0 while the wall clock counts.
     pub(crate) agreed_seconds: Arc<AtomicU64>,
     config: Config,
     handshakes: Mutex<Arc<Handshakes>>,

@@ -13,7 +13,7 @@ use crate::session::CODE_DONE;
 use crate::shared::{Shared, share};
 use crate::tunnel::Tunnel;
 use crate::validity::Validity;
-use crate::wire::Lane;
+use crate::wire::{Class, Lane};
 use bytes::Bytes;
 use isthmus_engine::NodeId;
 use parking_lot::Mutex;
@@ -214,6 +214,13 @@ impl Transport {
         self.stats(peer)?.round_trip
     }
 
+    /// The address with which a peer's session is.
+    #[must_use]
+    pub fn remote_address(&self, peer: NodeId) -> Option<SocketAddr> {
+        let session = self.shared.known.session(peer)?;
+        Some(session.streams(Class::Control).remote_address())
+    }
+
     /// What is known of the way to a peer; nothing for a node that is none.
     #[must_use]
     pub fn stats(&self, peer: NodeId) -> Option<PeerStats> {
@@ -240,7 +247,7 @@ impl Transport {
         self.shared.ports.adopt(identity)
     }
 
-    /// Refuses certificates that had expired so many seconds after 1970, whatever the clock says.
+    /// Judges expiry as if it were so many seconds after 1970, whatever the clock says, until the next call. With 0, by the clock again.
     pub fn set_agreed_time(&self, seconds: u64) {
         self.shared
             .ports

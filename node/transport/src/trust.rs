@@ -2,6 +2,7 @@
 
 use crate::credentials::{CertificateFiles, Credentials, node_name};
 use crate::validity::{Clock, Validity};
+use crate::verifier::{OfClients, OfServers};
 use crate::wire::PROTOCOL;
 use isthmus_engine::NodeId;
 use rustls::client::danger::ServerCertVerifier;
@@ -108,6 +109,10 @@ pub(crate) fn configurations_with(
     )
     .build()
     .map_err(io::Error::other)?;
+    let roots = Arc::clone(&credentials.roots);
+    let of_servers = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider))
+        .build()
+        .map_err(io::Error::other)?;
     let validity = Validity::of(credentials)?;
     let clock = || {
         Arc::new(Clock {
@@ -118,7 +123,7 @@ pub(crate) fn configurations_with(
     let mut server = ServerConfig::builder_with_details(Arc::clone(&provider), clock())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(Arc::new(OfClients(verifier)))
         .with_single_cert(credentials.chain.clone(), credentials.key.clone_key())
         .map_err(io::Error::other)?;
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
@@ -127,7 +132,8 @@ pub(crate) fn configurations_with(
     let mut client = ClientConfig::builder_with_details(provider, clock())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?
-        .with_root_certificates(Arc::clone(&credentials.roots))
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(OfServers(of_servers)))
         .with_client_auth_cert(credentials.chain.clone(), credentials.key.clone_key())
         .map_err(io::Error::other)?;
     client.alpn_protocols = vec![PROTOCOL.to_vec()];

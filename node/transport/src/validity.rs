@@ -3,7 +3,7 @@
 use crate::credentials::{CertificateFiles, Credentials};
 use rustls::CertificateError::{ExpiredContext, NotValidYetContext};
 use rustls::Error::InvalidCertificate;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::time_provider::TimeProvider;
@@ -60,12 +60,13 @@ impl Validity {
     }
 }
 
-/// Judges a node's own certificate as a peer would at that time.
-pub(crate) fn verify_at(credentials: &Credentials, seconds: u64) -> io::Result<()> {
-    let (own, between) = credentials
-        .chain
-        .split_first()
-        .ok_or(io::ErrorKind::InvalidData)?;
+/// Judges a chain as a node with these credentials would at that time.
+pub(crate) fn verify_at(
+    credentials: &Credentials,
+    chain: &[CertificateDer<'_>],
+    seconds: u64,
+) -> io::Result<()> {
+    let (own, between) = chain.split_first().ok_or(io::ErrorKind::InvalidData)?;
     let at = time(seconds.max(RELEASED_BEGIN_SECONDS));
     let verified = verifier(credentials)?.verify_client_cert(own, between, at);
     verified.map(drop).map_err(io::Error::other)
@@ -78,7 +79,7 @@ fn verifier(credentials: &Credentials) -> io::Result<Arc<dyn ClientCertVerifier>
         .map_err(io::Error::other)
 }
 
-/// The wall clock, but never before the node's own certificate begins, nor before the time that the cluster agreed on: a machine without a
+/// The cluster's time, or the wall clock while there is none; but never before the node's own certificate begins: a machine without a
 /// battery boots in 1970. A later time lets in nothing that has expired.
 #[derive(Debug)]
 pub(crate) struct Clock {
@@ -90,8 +91,11 @@ impl TimeProvider for Clock {
     fn current_time(&self) -> Option<UnixTime> {
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let earliest = self.own.begin_seconds.max(RELEASED_BEGIN_SECONDS);
-        let agreed = self.agreed_seconds.load(Ordering::Relaxed);
-        Some(time(wall.as_secs().max(earliest).max(agreed)))
+        let now = match self.agreed_seconds.load(Ordering::Relaxed) {
+            0 => wall.as_secs(),
+            agreed => agreed,
+        };
+        Some(time(now.max(earliest)))
     }
 }
 

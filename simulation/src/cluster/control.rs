@@ -106,7 +106,10 @@ impl Simulation {
             member: leader.member,
             life: leader.life,
             // The members have their turns in the group's processes, which also run without a cluster.
-            agenda: Agenda::of(settings, |topic| topic != Topic::Members),
+            // Simulated nodes have no certificates, which are all that the agreed time is for.
+            agenda: Agenda::of(settings, |topic| {
+                !matches!(topic, Topic::Members | Topic::Time)
+            }),
             commands: BTreeMap::new(),
         }
     }

@@ -74,6 +74,8 @@ impl Simulation {
                     heard_at_ms: now / MILLISECOND,
                     // No run lasts the day after which it matters.
                     uptime: Duration::ZERO,
+                    clock_ms: None,
+                    rotation: None,
                     terms: Some(self.kvdb.version(member).terms()),
                     sessions: Some(self.peers_of(member)),
                     replicas: node.map(|node| replicas(node, now)).unwrap_or_default(),

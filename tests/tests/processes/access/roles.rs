@@ -5,7 +5,7 @@ use serde_json::Value;
 
 const RANKS: [&str; 4] = ["anyone", "viewer", "operator", "admin"];
 /// Whatever the description says, these need an admin.
-const FOR_ADMINS: [&str; 8] = [
+const FOR_ADMINS: [&str; 9] = [
     "DELETE /v1/volumes/{name}$",
     "DELETE /v1/nodes",
     "/fence",
@@ -14,6 +14,7 @@ const FOR_ADMINS: [&str; 8] = [
     "/kvdb/",
     "/finish",
     "/credentials",
+    "/authority/",
 ];
 
 #[test]
