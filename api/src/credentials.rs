@@ -133,6 +133,9 @@ pub struct Identity {
     pub cluster: String,
     /// Its id, in hex.
     pub cluster_id: String,
+    /// The name of the node that answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// The [`sha256`] of each certificate of its authority.
     pub authority_fingerprints: Vec<String>,
 }

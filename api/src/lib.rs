@@ -23,6 +23,7 @@ pub mod events;
 pub mod expiry;
 pub mod explain;
 pub mod failovers;
+pub mod latencies;
 pub mod links;
 pub mod nodes;
 pub mod observed;
@@ -56,6 +57,7 @@ pub use evacuation::{EvacuateNode, Evacuation, MoveState, ReplicaMove};
 pub use events::{Event, EventList, LinkEvent, SeenEvent, SeenKind};
 pub use explain::{Explanation, Remedy};
 pub use failovers::{FailoverReport, FailoverReportList, FailoverVolume};
+pub use latencies::{LatencyKind, LatencyList, LatencyPoint, LatencySeries};
 pub use links::{
     KeptOut, Link, LinkAction, LinkChange, LinkList, LinkRuntime, LinkState, RoundTrip,
 };

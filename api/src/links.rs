@@ -162,6 +162,9 @@ pub struct Link {
 pub struct LinkList {
     /// The links, each once.
     pub items: Vec<Link>,
+    /// The same between data nodes and witnesses. These carry only votes, so no limit on the round trip applies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub to_witnesses: Vec<Link>,
     /// How far this can be trusted.
     pub observed: Observed,
 }

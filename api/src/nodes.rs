@@ -163,6 +163,9 @@ pub struct NodeRuntime {
     /// Where it serves the admin API over HTTPS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https_url: Option<String>,
+    /// The same by the other names in its certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub https_aliases: Vec<String>,
     /// Where it serves NBD over TLS, as `HOST:PORT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nbds_address: Option<String>,

@@ -366,6 +366,16 @@ pub enum Get {
     /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,
+    /// Mean latencies of the last six hours: writes, reads, journals and round trips
+    #[command(
+        alias = "latency",
+        after_help = "Examples:\n  domain-ctl get latencies\n  domain-ctl get latencies --volume vm1 -o json"
+    )]
+    Latencies {
+        /// Those of this volume, instead of the nodes' and the links'
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+    },
     /// Who changed what, when and why
     #[command(
         alias = "event",

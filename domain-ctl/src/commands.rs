@@ -9,6 +9,7 @@ mod evacuation;
 mod events;
 mod explain;
 mod failovers;
+mod latencies;
 mod links;
 mod listing;
 mod login;
@@ -60,6 +61,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
             Get::Links => links::get(&client),
+            Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
             Get::Events { follow } => events::get(&client, follow),
             Get::Certificates(wanted) => rotation::get(&client, &wanted),
             Get::Credentials(wanted) => credentials::get(&client, &wanted),

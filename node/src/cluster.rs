@@ -12,10 +12,11 @@ use crate::diagnostics::Collector;
 use crate::generation::Change;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
+use crate::sampling;
 use crate::visitors::errand::{Errand, Outcome};
-use isthmus_api::{Diagnostics, KvdbView, LinkAction, NodeRuntime};
+use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
-use isthmus_engine::NodeId;
+use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
 use isthmusd_data_path::pages::{self, Span};
@@ -182,6 +183,14 @@ impl ClusterAccess for Cluster {
 
     async fn own_runtime(&self) -> NodeRuntime {
         self.own.runtime(Span::ALL).await
+    }
+
+    fn heard(&self) -> Observations {
+        self.last.lock().clone()
+    }
+
+    async fn latencies(&self, volume: Option<VolumeId>) -> Vec<LatencySeries> {
+        sampling::gather(&self.own, volume).await
     }
 
     async fn metrics(&self) -> Arc<str> {

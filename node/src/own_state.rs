@@ -6,6 +6,7 @@ use crate::certificates::report;
 use crate::diagnosis;
 use crate::founding::meeting::Founding;
 use crate::generation::Generation;
+use crate::latencies::Ledger;
 use crate::limits::needs::Needs;
 use crate::links::Links;
 use crate::neighbours::Neighbours;
@@ -20,6 +21,7 @@ use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::Outlet;
 use isthmusd_data_path::serve::DataPath;
+use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -30,6 +32,10 @@ pub struct OwnState {
     pub name: String,
     /// Where it serves HTTPS.
     pub https_url: Option<String>,
+    /// The same by its other names.
+    pub https_aliases: Vec<String>,
+    /// What it has timed in the last hours.
+    pub latencies: Mutex<Ledger>,
     /// Where it serves NBD over TLS.
     pub nbds_address: Option<String>,
     /// The file of its certificate authority.
@@ -88,6 +94,7 @@ impl OwnState {
             kvdb: self.kvdb_view(),
             acted_on_revision: state.acted_on_revision,
             https_url: self.https_url.clone(),
+            https_aliases: self.https_aliases.clone(),
             nbds_address: self.nbds_address.clone(),
             clients: u32::try_from(clients).ok(),
             volumes: state.volumes,

@@ -181,6 +181,9 @@ fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: D
             size::format(volume.bytes)
         ));
     }
+    if let Some(address) = addresses.first() {
+        text.push_str(&format!("Open the web page at {address}/\n"));
+    }
     let api = if addresses.iter().map(String::as_str).eq(ports::API_DEFAULTS) {
         String::new()
     } else {

@@ -3,7 +3,7 @@
 //! Order of starting: what is needed is there ([`prerequisites`]), lock, store (this start is counted before anything else), the API's socket (a port in use is found before
 //! anything is made), kvdb, data path, transport, membership, API. Order of stopping: the reverse.
 
-use crate::api::listeners::{Listeners, https_url};
+use crate::api::listeners::{Listeners, https_aliases, https_url};
 use crate::api::server::{self, Reception};
 use crate::certificates::keeper::Keeper;
 use crate::certificates::removed::Removals;
@@ -25,6 +25,7 @@ use crate::neighbours::Neighbours;
 use crate::own_state::OwnState;
 use crate::parts::{self, Parts, revival};
 use crate::rollback::{Lookout, Sequel};
+use crate::sampling;
 use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
@@ -157,6 +158,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         neighbours: neighbours.clone(),
         name: config.node.clone(),
         https_url: https_url(config),
+        https_aliases: https_aliases(config),
+        latencies: parking_lot::Mutex::default(),
         nbds_address: (config.listen.nbds).map(|it| visitors::reached_at(config, it).to_string()),
         authority_file: config.tls.authority.clone(),
         store: store.clone(),
@@ -194,6 +197,10 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
             noting.needs.note_file_size_met();
         }
     });
+    parts.run(
+        "the record of latencies",
+        sampling::record(Arc::clone(&own)),
+    );
     parts.run(
         "the upkeep of certificates",
         upkeep::run(Arc::clone(&own.keeper)),

@@ -4,6 +4,7 @@ use crate::certificates::signing;
 use crate::cluster::{errands, placing};
 use crate::diagnostics::Collector;
 use crate::own_state::OwnState;
+use crate::sampling;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;
@@ -11,6 +12,7 @@ use isthmus_transport::{Answer, Handler, Lane, SessionId, Tunnel};
 use isthmusd_data_path::alarm::Alarm;
 use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
+use isthmusd_data_path::peers::SERVICE_LATENCIES;
 use isthmusd_data_path::peers::{
     SERVICE_CATALOG, SERVICE_CERTIFICATES, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS,
     SERVICE_FOUNDING, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
@@ -96,6 +98,7 @@ impl Handler for Switchboard {
                 SERVICE_KVDB => kvdb.serve(peer, request).await,
                 SERVICE_RUNTIME => serde_json::to_vec(&own.runtime(Span::decode(&request)).await)
                     .map_or_else(|_| Bytes::new(), Bytes::from),
+                SERVICE_LATENCIES => sampling::answer(&own, &request),
                 SERVICE_CATALOG => detour::newer_catalog(&kvdb, &request),
                 SERVICE_CONFIRM => kvdb.confirmed_catalog().await,
                 SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,

@@ -13,6 +13,8 @@ use std::time::Duration;
 pub const SERVICE_KVDB: u8 = 1;
 /// What the node says about itself and a [`crate::pages::Span`] of its replicas: JSON of [`isthmus_api::NodeRuntime`].
 pub const SERVICE_RUNTIME: u8 = 2;
+/// What a node has timed in the last hours.
+pub const SERVICE_LATENCIES: u8 = 21;
 /// The applied catalog, if it is newer than the revision asked with (8 bytes, little-endian).
 pub const SERVICE_CATALOG: u8 = 3;
 /// The catalog by a linearizable read.

@@ -4,7 +4,7 @@ use crate::certificates::call::{Call, Reply};
 use crate::generation::Change;
 use crate::reports::{process, report};
 use crate::visitors::errand::{Errand, Outcome};
-use isthmus_api::{Diagnostics, NodeProblem};
+use isthmus_api::{Diagnostics, LatencySeries, NodeProblem};
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
 use isthmus_control::Reports;
@@ -118,6 +118,15 @@ pub trait ClusterAccess: Send + Sync + 'static {
     fn observe_some(&self, _span: Span) -> impl Future<Output = Observations> + Send {
         self.observe()
     }
+
+    /// What the nodes said when they were last asked, without their replicas.
+    fn heard(&self) -> Observations;
+
+    /// The latencies of a volume, or else of the nodes and their links.
+    fn latencies(
+        &self,
+        volume: Option<VolumeId>,
+    ) -> impl Future<Output = Vec<LatencySeries>> + Send;
 
     /// Asks these nodes about clients. Those that do not answer are left out.
     fn errand(

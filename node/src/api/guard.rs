@@ -3,7 +3,7 @@
 //! In the order of the checks: [`browser`] (no foreign web page), [`local_users`] or [`holders`] (who the caller is), [`roles`] (what the
 //! request needs).
 
-mod browser;
+pub mod browser;
 mod holders;
 pub mod local_users;
 mod roles;
@@ -154,7 +154,9 @@ impl<A: ClusterAccess> Guard<A> {
             Audience::Machine | Audience::Users(_) => "http",
             Audience::Holders => "https",
         };
-        browser::check_origin(&head.headers, scheme)?;
+        if head.extensions.get::<browser::FromSibling>().is_none() {
+            browser::check_origin(&head.headers, scheme)?;
+        }
         let Some(needed) = roles::needed(head) else {
             return Ok(None);
         };

@@ -1,6 +1,7 @@
 //! What a request may cost: its body is judged by its headers before it is read, and all long bodies and answers share one budget.
 
 use crate::api::errors::HttpError;
+use crate::api::events::stream;
 use crate::api::input::{self, BODY_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::api::server::Connection;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
@@ -16,6 +17,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The one path that takes a long body.
 const RECOVER_PATH: &str = "/v1/kvdb/recover";
+/// The one path that may answer with a stream.
+const EVENTS_PATH: &str = "/v1/events";
 /// Bytes of all bodies and answers above [`BODY_BYTES_MAX`] together. Shorter ones are bound by the number of connections, and never wait for it.
 const BUDGET_BYTES: usize = 64 << 20;
 /// Answers about the whole cluster that are made at once: each takes memory for every volume.
@@ -84,7 +87,8 @@ pub async fn admit(
     let connection = head.extensions.get::<ConnectInfo<Connection>>();
     let _busy = connection.and_then(|connection| connection.begin());
     let is_survey = head.method.is_safe() && !path.starts_with("/v1/volumes/");
-    let has_long_answer = head.method == Method::GET;
+    let is_stream = path == EVENTS_PATH && stream::is_wanted(&head.headers);
+    let has_long_answer = head.method == Method::GET && !is_stream;
     let _turn = match is_survey {
         true => budget.surveys.acquire().await.ok(),
         false => None,

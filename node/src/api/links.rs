@@ -17,6 +17,7 @@ const LINKS_MAX: usize = 100;
 pub fn list(facts: &Facts) -> LinkList {
     LinkList {
         items: between_data_domains(facts),
+        to_witnesses: to_witnesses(facts),
         observed: facts.observed(),
     }
 }
@@ -83,6 +84,22 @@ pub fn kept_out(facts: &Facts, from: NodeId, to: NodeId) -> Option<&KeptOut> {
 pub fn between_data_domains(facts: &Facts) -> Vec<Link> {
     let pairs = pairs(facts).into_iter();
     pairs.map(|(one, other)| link(facts, one, other)).collect()
+}
+
+/// The links from the nodes that hold replicas to those that only vote.
+fn to_witnesses(facts: &Facts) -> Vec<Link> {
+    let nodes = facts.catalog.nodes.iter().filter(|(_, it)| !it.is_diskless);
+    let (witnesses, stores): (Vec<_>, Vec<_>) = nodes.partition(|(_, node)| {
+        let domain = facts.catalog.domains.get(&node.domain);
+        domain.is_some_and(|domain| domain.role == DomainRole::Witness)
+    });
+    let pairs = (stores.iter()).flat_map(|store| witnesses.iter().map(|it| (*store.0, *it.0)));
+    let links = pairs.take(LINKS_MAX).map(|(store, witness)| Link {
+        // The advice is about links that carry writes.
+        next: String::new(),
+        ..link(facts, store, witness)
+    });
+    links.collect()
 }
 
 /// The ends of each.

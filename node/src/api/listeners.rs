@@ -83,3 +83,15 @@ pub fn https_url(config: &Config) -> Option<String> {
     let address = reached_at(config, config.listen.https?);
     Some(format!("https://{address}"))
 }
+
+/// The same by the names in `[tls] names`.
+pub fn https_aliases(config: &Config) -> Vec<String> {
+    let url = |host: String| {
+        let port = config.listen.https?.port();
+        Some(match host.contains(':') {
+            true => format!("https://[{host}]:{port}"),
+            false => format!("https://{host}:{port}"),
+        })
+    };
+    config.named_hosts().into_iter().filter_map(url).collect()
+}

@@ -21,11 +21,14 @@ pub async fn whoami<A: ClusterAccess>(
     headers: HeaderMap,
 ) -> Json<Identity> {
     let anchors = anchors(&bundle(&api).unwrap_or_default());
+    let catalog = api.cluster.local();
+    let node = catalog.nodes.get(&api.cluster.this_node());
     Json(Identity {
         who: operator(&headers, String::new()).who,
         role: caller.role,
         expires_ms: caller.expires_ms,
-        cluster: api.cluster.local().cluster_name.clone(),
+        cluster: catalog.cluster_name.clone(),
+        node: node.map(|record| record.name.clone()),
         cluster_id: format!("{:016x}", api.cluster.cluster_id()),
         authority_fingerprints: anchors.into_iter().map(|it| it.fingerprint).collect(),
     })

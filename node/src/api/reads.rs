@@ -5,15 +5,15 @@ use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::routes::Api;
 use crate::api::routes::CONTENT_TYPE;
-use crate::api::{domains, explain, failovers, links, nodes, seen, verdict, volumes};
+use crate::api::{domains, explain, failovers, links, nodes, verdict, volumes};
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::header;
 use axum::response::IntoResponse;
 use isthmus_api::{
-    ClusterDomainUpdateList, ClusterDomainsStatus, Event, EventList, Explanation,
-    FailoverReportList, LinkList, NodeList, NodeRuntime, Observed, Status, Volume, VolumeList,
+    ClusterDomainUpdateList, ClusterDomainsStatus, Explanation, FailoverReportList, LatencyList,
+    LinkList, NodeList, NodeRuntime, Observed, Status, Volume, VolumeList,
 };
 use isthmus_catalog::Catalog;
 use isthmusd_data_path::clock::now_ms;
@@ -131,58 +131,25 @@ pub async fn explain_domain<A: ClusterAccess>(
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Which events.
+/// Whose latencies.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Events {
-    /// Only those after this revision.
-    #[serde(default)]
-    after: u64,
+pub struct Latencies {
+    /// Those of this volume, instead of the nodes' and the links'.
+    volume: Option<String>,
 }
 
-/// GET /v1/events
-pub async fn events<A: ClusterAccess>(
+/// GET /v1/latencies
+pub async fn latencies<A: ClusterAccess>(
     State(api): State<Arc<Api<A>>>,
-    wanted: Result<Query<Events>, QueryRejection>,
-) -> Result<Json<EventList>, HttpError> {
-    let Query(wanted) = wanted.map_err(|error| HttpError::field("after", error.body_text()))?;
+    wanted: Result<Query<Latencies>, QueryRejection>,
+) -> Result<Json<LatencyList>, HttpError> {
+    let Query(wanted) = wanted.map_err(|error| HttpError::field("volume", error.body_text()))?;
     let facts = facts_of_nodes(api.cluster.as_ref()).await;
-    let audit = &facts.catalog.audit;
-    let dropped = audit.len() >= Catalog::AUDIT_MAX;
-    let oldest = audit.front().filter(|_| dropped);
-    let changes = audit.iter().filter(|it| it.revision > wanted.after);
-    let changes = changes.map(|record| Event {
-        revision: record.revision,
-        at_ms: record.at_ms,
-        who: record.who.clone(),
-        why: record.why.clone(),
-        what: record.what.clone(),
-        digest: Some(hex(&record.digest.0)),
-        refused: false,
-    });
-    let denials = facts.catalog.access.denials.iter();
-    let denials = denials.filter(|it| it.revision > wanted.after);
-    let denials = denials.map(|denial| Event {
-        revision: denial.revision,
-        at_ms: denial.at_ms,
-        who: denial.who.clone(),
-        why: denial.why.clone(),
-        what: denial.what.clone(),
-        digest: None,
-        refused: true,
-    });
-    let mut items: Vec<Event> = changes.chain(denials).collect();
-    items.sort_by_key(|event| event.revision);
-    Ok(Json(EventList {
-        items,
-        links: links::events(&facts),
-        seen: seen::events(&facts),
-        broken_at: facts.catalog.audit_gap().map(|record| record.revision),
-        complete_from: oldest.map_or(0, |record| record.revision),
+    let volume = wanted.volume.map(|name| facts.volume_named(&name));
+    let volume = volume.transpose()?.map(|(id, _)| id);
+    Ok(Json(LatencyList {
+        items: api.cluster.latencies(volume).await,
         observed: facts.observed(),
     }))
 }

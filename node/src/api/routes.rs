@@ -1,12 +1,14 @@
 //! The API's paths.
 
 use crate::api::access::ClusterAccess;
+use crate::api::console::siblings::{self, Siblings};
 use crate::api::errors::HttpError;
-use crate::api::guard::{self, Entrance, Guard};
+use crate::api::guard::{self, Audience, Entrance, Guard};
 use crate::api::{
     attachments, changes, clients, credentials, differences, evacuation, input, intake, login,
     members, modify, places, reads, recovery, rotation, support, upgrade,
 };
+use crate::api::{console, events};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -19,6 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// How long a request may take. Each step below has its own, shorter bound.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
@@ -32,6 +35,8 @@ pub struct Api<A> {
     pub cluster: Arc<A>,
     /// The file of its certificate authority.
     pub authority: PathBuf,
+    /// Places for streams of events.
+    pub streams: Arc<Semaphore>,
     /// Names the requests of clients that give no id.
     client: u64,
     requests: AtomicU64,
@@ -50,10 +55,13 @@ impl<A> Api<A> {
 
 /// The whole API over a cluster. `client` is a random number of this listener.
 pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance) -> Router {
+    let is_https = matches!(entrance.audience, Audience::Holders);
+    let siblings = Siblings::new(Arc::clone(&cluster), is_https);
     let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
     let api = Arc::new(Api {
         cluster,
         authority: entrance.authority,
+        streams: Arc::new(Semaphore::new(events::stream::STREAMS_MAX)),
         client,
         requests: AtomicU64::new(1),
     });
@@ -124,7 +132,8 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .route("/v1/kvdb/snapshot", get(recovery::snapshot::<A>))
         .route("/v1/kvdb/recover", post(recovery::recover_kvdb::<A>))
         .route("/v1/failovers", get(reads::failover_list::<A>))
-        .route("/v1/events", get(reads::events::<A>))
+        .route("/v1/latencies", get(reads::latencies::<A>))
+        .route("/v1/events", get(events::events::<A>))
         .route("/v1/nodes", get(reads::node_list::<A>))
         .route("/v1/clients", get(clients::list::<A>))
         .route("/v1/links", get(reads::link_list::<A>))
@@ -163,7 +172,12 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         ))
         .layer(middleware::from_fn_with_state(guard, guard::admit::<A>))
         .layer(middleware::from_fn(bounded))
+        .layer(middleware::from_fn_with_state(
+            Arc::clone(&siblings),
+            siblings::admit::<A>,
+        ))
         .with_state(api)
+        .merge(console::router(siblings))
 }
 
 async fn openapi() -> impl IntoResponse {

@@ -68,6 +68,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
         kvdb: KvdbView::default(),
         acted_on_revision: u64::MAX,
         https_url: None,
+        https_aliases: Vec::new(),
         nbds_address: None,
         clients: None,
         volumes: Vec::new(),
@@ -218,6 +219,14 @@ impl ClusterAccess for Memory {
 
     async fn observe(&self) -> Observations {
         self.observations.lock().clone()
+    }
+
+    fn heard(&self) -> Observations {
+        self.observations.lock().clone()
+    }
+
+    async fn latencies(&self, _: Option<VolumeId>) -> Vec<isthmus_api::LatencySeries> {
+        Vec::new()
     }
 
     async fn metrics(&self) -> Arc<str> {

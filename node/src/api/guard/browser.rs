@@ -10,6 +10,10 @@ use axum::http::{HeaderMap, Method, StatusCode, header};
 use isthmus_api::{ApiError, REQUEST_ID_HEADER};
 use std::net::IpAddr;
 
+/// Marks a request from the page of another node of this cluster.
+#[derive(Clone)]
+pub struct FromSibling;
+
 /// Refuses a page's own name that resolves to loopback. With TLS, the node's certificate does that.
 pub fn check_host(headers: &HeaderMap) -> Result<(), HttpError> {
     if is_loopback(host(headers)) {
@@ -48,7 +52,8 @@ pub fn check_not_a_form(head: &Parts) -> Result<(), HttpError> {
     input::said_to_be_json(&head.headers)
 }
 
-fn host(headers: &HeaderMap) -> &str {
+/// What the client calls this node.
+pub fn host(headers: &HeaderMap) -> &str {
     let host = headers.get(header::HOST);
     host.and_then(|it| it.to_str().ok()).unwrap_or_default()
 }

@@ -1,0 +1,61 @@
+// Builds elements, and updates the page in place. Strings always become text nodes, never markup.
+
+const SVG_TAGS = new Set(['svg', 'path', 'line', 'circle']);
+const HANDLERS = ['onclick', 'oninput', 'onsubmit'];
+
+/** An element: `h('p.quiet', {title: 'x'}, 'text', child)`. The attributes are optional; false and null are left out. */
+export function h(selector, ...rest) {
+  const [tag, ...classes] = selector.split('.');
+  const element = SVG_TAGS.has(tag)
+    ? document.createElementNS('http://www.w3.org/2000/svg', tag)
+    : document.createElement(tag);
+  const attributes = rest[0]?.constructor === Object ? rest.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (!isPresent(value)) continue;
+    if (HANDLERS.includes(name)) element[name] = value;
+    else if (name === 'class') classes.push(value);
+    else element.setAttribute(name, value === true ? '' : value);
+  }
+  if (classes.length > 0) element.setAttribute('class', classes.join(' '));
+  element.append(...rest.flat(Infinity).filter(isPresent));
+  return element;
+}
+
+/** Makes the children of `old` equal to those of `fresh`. Focus, selection and typed text survive; another `data-key` starts anew. */
+export function patch(old, fresh) {
+  const wanted = [...fresh.childNodes];
+  const keys = new Set(wanted.map(keyOf));
+  for (const child of [...old.childNodes]) {
+    if (!keys.has(keyOf(child))) child.remove();
+  }
+  wanted.forEach((next, index) => {
+    const present = old.childNodes[index];
+    if (present && keyOf(present) === keyOf(next)) update(present, next);
+    else old.insertBefore(next, present ?? null);
+  });
+  while (old.childNodes.length > wanted.length) old.lastChild.remove();
+}
+
+/** Has a screen reader say this. */
+export function speak(text) {
+  const region = document.getElementById('spoken');
+  if (region.textContent !== text) region.textContent = text;
+}
+
+function update(present, next) {
+  if (present.nodeType === Node.TEXT_NODE) {
+    if (present.data !== next.data) present.data = next.data;
+    return;
+  }
+  for (const name of present.getAttributeNames()) {
+    if (!next.hasAttribute(name)) present.removeAttribute(name);
+  }
+  for (const { name, value } of next.attributes) {
+    if (present.getAttribute(name) !== value) present.setAttribute(name, value);
+  }
+  for (const name of HANDLERS) present[name] = next[name];
+  patch(present, next);
+}
+
+const keyOf = (node) => `${node.nodeName} ${node.dataset?.key ?? ''}`;
+const isPresent = (value) => value !== false && value !== null && value !== undefined && value !== '';

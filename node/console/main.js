@@ -1,0 +1,100 @@
+// The frame of the page, and which view it shows.
+//
+// Reading order: dom.js (elements), api.js (the nodes), state.js (what is known), then the views: overview.js with picture.js,
+// volumes.js, volume.js, nodes.js, links.js, events.js. Changes are in actions.js and dialog.js.
+
+import { logOut, remembersLogin, session } from './api.js';
+import { h, patch, speak } from './dom.js';
+import { events } from './events.js';
+import { links } from './links.js';
+import { attempt, login } from './login.js';
+import { nodes } from './nodes.js';
+import { overview } from './overview.js';
+import { failure, need, redraw, start } from './state.js';
+import { state } from './table.js';
+import { volume } from './volume.js';
+import { volumes } from './volumes.js';
+import { clock, now } from './words.js';
+
+const STATUS = '/v1/status';
+const VIEWS = new Map([['', overview], ['volumes', volumes], ['nodes', nodes], ['links', links], ['events', events]]);
+/** Longer than a slow cluster takes between two answers. */
+const FRESH_MS = 45000;
+const unknown = (text, next) => ({ level: 'UNKNOWN', findings: [{ text, next }] });
+const NO_ANSWER = unknown('this page reaches no node', 'check your own network, then open the page at a node of the other site');
+const NO_VERDICT = unknown('the node that answers is too old to give a verdict', 'domain-ctl status');
+
+let [drawnPlace, spokenVerdict] = [];
+
+function draw() {
+  const place = session.identity ? location.hash : 'login';
+  patch(document.getElementById('page'), h('div', session.identity ? page() : [header(), h('main', { 'data-key': place }, login())]));
+  if (!session.identity) document.querySelector('dialog')?.close();
+  if (drawnPlace !== undefined && drawnPlace !== place) {
+    scrollTo(0, 0);
+    document.querySelector('[autofocus], h1')?.focus();
+  }
+  drawnPlace = place;
+}
+
+function page() {
+  const [, section = '', name] = location.hash.split('/');
+  const answer = need(STATUS, 1000);
+  const isOld = Boolean(failure(STATUS)) || (answer && now() - answer.observed.at_ms > FRESH_MS);
+  const status = answer && { ...answer, verdict: isOld ? NO_ANSWER : answer.verdict ?? NO_VERDICT };
+  const level = isOld ? 'UNKNOWN' : status?.verdict.level;
+  document.title = [level, session.identity.cluster, 'Isthmus'].filter(Boolean).join(' · ');
+  const verdict = `${level}. ${status?.verdict.findings[0]?.text ?? ''}`;
+  if (level && verdict !== spokenVerdict) speak((spokenVerdict = verdict));
+  const view = section === 'volumes' && name ? volume : VIEWS.get(section) ?? overview;
+  return [
+    header(section, level),
+    isOld && h('div.banner', { role: 'alert', 'data-key': 'old' },
+      h('b', 'No node answers. '), status && `This is how it was at ${clock(status.observed.at_ms)}. `, 'The page keeps trying.'),
+    !isOld && status?.observed.confirmed === false && h('div.banner', { role: 'alert', 'data-key': 'unconfirmed' },
+      h('b', 'No majority confirms this. '), `It is what ${answering()} knew last, and may be out of date.`),
+    h('main', { 'data-key': location.hash, class: isOld && 'old' }, status ? view(status, decoded(name)) : h('p.quiet', 'Loading…')),
+    footer(status),
+  ];
+}
+
+function header(section, level) {
+  const tab = ([path, view]) => h('a', { href: `#/${path}`, 'aria-current': path === section && 'page' }, view.name);
+  const leave = () => {
+    logOut();
+    location.reload();
+  };
+  return h('header',
+    h('a.brand', { href: '#/' }, h('img', { src: '/console/icon.svg', alt: '' }), 'Isthmus', session.identity && h('span.quiet', session.identity.cluster)),
+    session.identity && [
+      h('nav', { 'aria-label': 'Sections' }, [...VIEWS].map(tab)),
+      h('div.side',
+        section !== '' && level && h('a', { href: '#/' }, state({ OK: 'ok', DOWN: 'down' }[level] ?? 'warning', level)),
+        location.protocol === 'https:' && h('button', { onclick: leave }, 'Log out')),
+    ]);
+}
+
+function footer(status) {
+  const served = session.identity.node;
+  const spares = [...new Set(session.names.values())].filter((node) => node !== answering() && !status?.nodes_silent.includes(node));
+  return h('footer',
+    h('span', `${session.identity.who}; role ${session.identity.role}`),
+    status && h('span',
+      `Updated at ${clock(status.observed.at_ms)} by `,
+      answering() === served ? served : [h('a', { href: session.origin + location.hash }, answering()), `, in place of ${served}`],
+      spares.length > 0 ? `. If it fails, ${spares.join(' or ')} takes over.` : '. This browser reaches no other node.'));
+}
+
+const answering = () => session.names.get(session.origin) ?? session.origin;
+
+function decoded(name = '') {
+  try {
+    return decodeURIComponent(name);
+  } catch {
+    return name;
+  }
+}
+
+addEventListener('hashchange', redraw);
+if (remembersLogin()) await attempt();
+start(draw);

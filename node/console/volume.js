@@ -1,0 +1,125 @@
+// One volume: `domain-ctl explain volume` with pictures.
+
+import { deleteVolume, expandVolume, relocateVolume, volumePath } from './actions.js';
+import { buttonFor, withCommands } from './advice.js';
+import { chart, latencies } from './chart.js';
+import { problem } from './dialog.js';
+import { h } from './dom.js';
+import { failure, need } from './state.js';
+import { state } from './table.js';
+import { bytes, clock, since, spaced, span } from './words.js';
+
+const SERVICE = {
+  Idle: ['idle', 'idle'],
+  Serving: ['ok', 'serving'],
+  Opening: ['warning', 'opening'],
+  Frozen: ['down', 'I/O waits'],
+  Stopped: ['down', 'stopped'],
+  Unknown: ['down', 'primary is silent'],
+};
+const TIMED = { write: 'Writes', read: 'Reads', journal: 'Journal' };
+
+export const service = (volume) => SERVICE[volume.service] ?? ['warning', spaced(volume.service)];
+
+export function protection(volume) {
+  if (volume.sync_status === 'InSync') return ['ok', 'in sync'];
+  const copy = volume.replicas.find((replica) => replica.state === 'Resyncing');
+  if (copy) return ['warning', `resyncing, ${percent(copy)} %`];
+  if (volume.sync_status === 'SyncStatusUnknown') return ['warning', 'unknown'];
+  return ['warning', volume.unprotected_since_ms ? `not in sync since ${clock(volume.unprotected_since_ms)}` : 'not in sync'];
+}
+
+/** What a replica lacks, or how far its resync is. */
+export function progress(replica) {
+  if (replica.state !== 'Resyncing') {
+    const lack = replica.dirty_bytes ? `lacks up to ${bytes(replica.dirty_bytes)}` : 'is not in sync';
+    return h('small', replica.state === 'Unknown' ? 'its state is unknown' : lack);
+  }
+  const { done_bytes: done, total_bytes: total, bytes_per_second: rate, seconds_left: left } = replica;
+  return h('div.progress',
+    h('progress', { max: 100, value: percent(replica), 'aria-label': `Resync of ${replica.node}` }),
+    h('small', `${bytes(done)} of ${bytes(total)}`, rate > 0 && `, ${bytes(rate)}/s`, left !== null && `, ${span(left)} left`));
+}
+
+export function volume(status, name) {
+  const shown = need(volumePath(name));
+  const explanation = need(`${volumePath(name)}/explain`);
+  const error = failure(volumePath(name));
+  const back = h('a.back', { href: '#/volumes' }, 'Volumes');
+  const heading = h('h1', { tabindex: -1 }, name);
+  if (!shown || error?.status === 404) return [back, h('div.heading', heading), error ? problem(error) : h('p.quiet', 'Loading…')];
+  const timed = latencies(name).filter((series) => series.kind in TIMED);
+  return [
+    back,
+    h('div.heading', heading, h('p', state(...service(shown)), state(...protection(shown))),
+      h('div.buttons', relocateVolume(shown), expandVolume(shown), deleteVolume(shown))),
+    wayOfAWrite(shown, status),
+    explanation && explained(explanation, shown),
+    h('section.card', { 'data-key': 'latency' }, h('h2', 'Latency'),
+      timed.length > 0
+        ? h('div.charts', timed.map(({ kind, node, points }) => chart(`${TIMED[kind]} at ${node}`, points)))
+        : h('p.quiet', 'No I/O has been timed yet. Each node keeps six hours, from its start on.')),
+    settings(shown),
+  ];
+}
+
+/** Clients, primary and the other replicas in a row, with a mark where the I/O stops. */
+function wayOfAWrite(shown, status) {
+  const isSilent = (replica) => status.nodes_silent.includes(replica.node);
+  const primary = shown.replicas.find((replica) => replica.primary);
+  const flows = shown.service === 'Serving';
+  const wire = (level, words) => h('div.hop', h('div.wire.rightwards', { class: `${level} ${level === 'ok' && flows ? 'flows' : ''}` }), h('small', words));
+  const box = (replica) => {
+    const level = isSilent(replica) || replica.fault ? 'down' : replica.state === 'InSync' ? 'ok' : 'warning';
+    return h('div.card.site', { class: level },
+      h('h2', replica.node, h('small', ` in ${replica.domain}`)),
+      h('p', state(level, `${replica.primary ? 'primary' : 'replica'}, ${isSilent(replica) ? 'does not answer' : spaced(replica.state)}`)),
+      replica.state !== 'InSync' && !replica.primary && progress(replica),
+      replica.reason && h('small', replica.reason));
+  };
+  const hopTo = (replica) => {
+    if (!primary) return wire('idle', '');
+    if (isSilent(primary)) return wire('idle', 'nothing arrives');
+    if (replica.state === 'Resyncing') return wire('ok', 'copying');
+    if (!shown.in_sync.includes(replica.node)) return wire('idle', 'not mirrored');
+    return isSilent(replica) ? wire('down', 'writes wait for it') : wire('ok', 'every write');
+  };
+  const [first, ...others] = [primary, ...shown.replicas.filter((replica) => !replica.primary)].filter(Boolean);
+  const users = [...shown.published, ...(shown.attachments ?? [])];
+  const waits = primary && !flows;
+  return h('section.way', { 'aria-label': 'The way of a write' },
+    h('div.card.site.clients', h('h2', 'Clients'), h('small', users.map((it) => `on ${it.node}`).join(', ') || (primary ? 'over NBD' : 'none'))),
+    waits ? wire('down', 'I/O waits') : wire(flows ? 'ok' : 'idle', flows ? 'reads, writes' : 'not open'),
+    box(first),
+    h('div.mirrors', others.map((replica) => h('div', hopTo(replica), box(replica)))));
+}
+
+function explained({ facts, rule, remedies, since_ms }, shown) {
+  const isWell = service(shown)[0] !== 'down' && shown.sync_status === 'InSync';
+  return h('div.columns', { 'data-key': 'explanation' },
+    h('section.card.why',
+      h('h2', service(shown)[0] === 'down' ? 'Why its I/O waits' : 'How it stands', since_ms && h('small', ` ${since(since_ms)}`)),
+      h('ul', facts.map((fact) => h('li', withCommands(fact)))),
+      rule && h('p.quiet', h('b', 'The rule: '), withCommands(rule))),
+    remedies.length > 0 && h('section.card.ways',
+      h('h2', isWell ? 'What you can do' : 'Ways out, and what they cost'),
+      h('ul', remedies.map(({ command, consequence }) =>
+        h('li', h('p', h('b', withCommands(command))), h('p.quiet', consequence), buttonFor(command))))));
+}
+
+function settings(shown) {
+  const addresses = [...shown.nbd, ...(shown.nbds ?? [])];
+  const rows = {
+    Size: `${bytes(shown.bytes)}, in blocks of ${shown.block_bytes} bytes`,
+    'If a replica is lost': shown.on_peer_loss,
+    Durability: shown.durability,
+    'Preferred site': shown.preferred_domain,
+    'Moving to': shown.relocating?.to,
+    'Open it at': addresses.length > 0 && addresses.map((address) => [h('code', address), ' ']),
+    Created: clock(shown.created_ms),
+  };
+  return h('section.card', { 'data-key': 'settings' }, h('h2', 'Settings'),
+    h('dl', Object.entries(rows).map(([term, value]) => value && [h('dt', term), h('dd', value)])));
+}
+
+const percent = (replica) => Math.floor((100 * replica.done_bytes) / Math.max(replica.total_bytes, 1));

@@ -1,0 +1,64 @@
+// Numbers and times as people read and write them. Sizes follow api/src/size.rs.
+
+const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+let clockOffset = 0;
+
+/** Ages are counted by the cluster's clock, since this machine's may be wrong. */
+export function setClock(clusterMs) {
+  clockOffset = clusterMs - Date.now();
+}
+
+export const now = () => Date.now() + clockOffset;
+
+export function bytes(count) {
+  const power = Math.min(Math.floor(Math.log2(Math.max(count, 1)) / 10), UNITS.length - 1);
+  const value = count / 1024 ** power;
+  return `${Number.isInteger(value) ? value : value.toFixed(1)} ${UNITS[power]}`;
+}
+
+/** The bytes of `10GiB`, `1.5T` or `4096`. Throws an error that says what would be right. */
+export function parseSize(text) {
+  const [, number, unit] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text.trim()) ?? [];
+  if (!number) throw new Error(`'${text}' is not a size: use a number with a unit, e.g. 10GiB`);
+  if (/^[kmgt]b$/i.test(unit)) throw new Error(`the unit of '${text}' is ambiguous: use KiB, MiB, GiB or TiB (powers of 1024)`);
+  if (!/^(b?|[kmgt](i|ib)?)$/i.test(unit)) throw new Error(`'${text}' has an unknown unit: use KiB, MiB, GiB, TiB or none (bytes)`);
+  const count = number * 1024 ** 'bkmgt'.indexOf((unit[0] ?? 'b').toLowerCase());
+  if (count > Number.MAX_SAFE_INTEGER) throw new Error(`'${text}' is too large: a volume has at most 256 TiB`);
+  if (!Number.isInteger(count)) throw new Error(`'${text}' is not a whole number of bytes: use a smaller unit, e.g. 1100MiB`);
+  return count;
+}
+
+export function latency(us) {
+  if (us < 1000) return `${Math.round(us)} µs`;
+  return us < 1e6 ? `${(us / 1000).toFixed(us < 1e5 ? 1 : 0)} ms` : `${(us / 1e6).toFixed(1)} s`;
+}
+
+export function span(seconds) {
+  if (seconds < 90) return `${Math.max(0, Math.round(seconds))} s`;
+  if (seconds < 90 * 60) return `${Math.round(seconds / 60)} min`;
+  return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
+}
+
+const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const DAY = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
+
+/** In this machine's time zone; with the day unless that is today. */
+export function clock(ms) {
+  const day = DAY.format(ms);
+  return day === DAY.format(now()) ? TIME.format(ms) : `${day}, ${TIME.format(ms)}`;
+}
+
+export const since = (ms) => `since ${clock(ms)} (${span((now() - ms) / 1000)})`;
+
+export const counted = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+
+/** `NotInSync` as `not in sync`. */
+export const spaced = (word) => word.replace(/\B[A-Z]/g, ' $&').toLowerCase();
+
+/** A `domain-ctl` command that a shell takes as it stands. Flags that are false or empty are left out. */
+export function command(words, flags = {}) {
+  const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  const flag = ([name, value]) => (value === true ? `--${name}` : `--${name}${value.startsWith('-') ? '=' : ' '}${quoted(value)}`);
+  const given = Object.entries(flags).filter(([, value]) => value);
+  return ['domain-ctl', ...words.map(quoted), ...given.map(flag)].join(' ');
+}
