@@ -23,7 +23,7 @@ use tests::{Node, tool};
 const JSON: &str = "content-type: application/json";
 
 /// A cluster whose nodes serve HTTPS, with more in their configuration.
-fn start(more: &str) -> Cluster {
+pub fn start(more: &str) -> Cluster {
     let options = Options::with_volume(1 << 20).with_configuration(more);
     let mut cluster = Cluster::lay_out(&options);
     let tls = cluster.folder().join("tls");
@@ -57,11 +57,11 @@ fn address(cluster: &Cluster, node: Node) -> SocketAddr {
     SocketAddr::new(cluster.addresses(node).api().ip(), 9443)
 }
 
-fn url(cluster: &Cluster, node: Node, path: &str) -> String {
+pub fn url(cluster: &Cluster, node: Node, path: &str) -> String {
     format!("https://{}{path}", address(cluster, node))
 }
 
-fn token(cluster: &Cluster, arguments: &str) -> String {
+pub fn token(cluster: &Cluster, arguments: &str) -> String {
     let words = ["create", "token"].into_iter().chain(arguments.split(' '));
     cluster.done(&words.collect::<Vec<_>>()).trim().to_owned()
 }
@@ -88,7 +88,7 @@ fn register(cluster: &Cluster, name: &str, role: Option<&str>, digest: &str) {
 }
 
 /// The status and the body.
-fn curl(cluster: &Cluster, url: &str, arguments: &[&str]) -> (u16, String) {
+pub fn curl(cluster: &Cluster, url: &str, arguments: &[&str]) -> (u16, String) {
     let mut curl = tool::command(None, SOON, "curl");
     curl.args(["-q", "--cacert", "tls/ca.pem"])
         .current_dir(cluster.folder());
@@ -107,7 +107,7 @@ fn answer(curl: &mut std::process::Command) -> (u16, String) {
 
 /// Waits for an event by `who` whose subject and reason have these words.
 #[track_caller]
-fn in_the_trail(cluster: &Cluster, who: &str, words: &str) {
+pub fn in_the_trail(cluster: &Cluster, who: &str, words: &str) {
     wait_until(&format!("{who}: {words}"), SOON, || {
         let list: EventList = cluster.get(&["get", "events"])?;
         assert_eq!(list.broken_at, None);

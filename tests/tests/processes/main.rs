@@ -12,6 +12,7 @@ mod certificates;
 mod clients;
 mod comparison;
 mod configuration;
+mod console;
 mod diskless;
 mod domains;
 mod evacuation;
