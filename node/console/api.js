@@ -38,8 +38,13 @@ export async function logIn(token = sessionStorage.getItem(TOKEN) ?? '') {
     sessionStorage.removeItem(TOKEN);
     throw error;
   }
-  session.names.set(location.origin, session.identity.node);
+  session.names.set(location.origin, session.identity.node ?? location.host);
   session.ended = null;
+  greetAll();
+}
+
+/** Finds out which nodes this browser reaches, and their names. */
+export function greetAll() {
   for (const origin of origins) check(origin).catch(() => {});
 }
 
@@ -58,14 +63,15 @@ export async function read(path) {
       if (answer.observed?.confirmed !== false) return { origin, answer };
       unconfirmed ??= { origin, answer };
     } catch (error) {
-      if (isFinal(error)) return { origin, error };
+      if (isFinal(error) && (origin === first || !isDenial(error))) return { origin, error };
       failure ??= error;
     }
     throw failure;
   };
   const outcome = await ask(first).catch(() => Promise.any(others.map(ask))).catch(() => unconfirmed);
-  if (!outcome) throw failure;
-  if (outcome.error) throw outcome.error;
+  const error = outcome ? outcome.error : failure;
+  if (error?.status === 401 && session.identity) logOut(error);
+  if (error) throw error;
   session.origin = outcome.origin;
   return outcome.answer;
 }
@@ -116,18 +122,17 @@ function inTurn() {
 async function check(origin) {
   const identity = await exchange(origin, '/v1/whoami', { signal: AbortSignal.timeout(2 * SIGN_OF_LIFE_MS) });
   if (identity.cluster_id !== session.identity?.cluster_id) throw new Error(`${origin} belongs to another cluster`);
-  session.names.set(origin, identity.node);
+  session.names.set(origin, identity.node ?? new URL(origin).host);
+  if (origin === location.origin) session.identity = identity;
 }
 
 async function send(origin, path, options) {
-  if (!session.names.has(origin)) await check(origin);
+  // That this node does not admit us says nothing about the others.
+  if (!session.names.has(origin)) await check(origin).catch(({ message }) => Promise.reject(new Error(message)));
   const dead = new AbortController();
-  const watch = setInterval(() => check(origin).catch(() => dead.abort()), SIGN_OF_LIFE_MS);
+  const watch = setInterval(() => check(origin).catch((error) => error instanceof Refusal || dead.abort()), SIGN_OF_LIFE_MS);
   try {
     return await exchange(origin, path, { ...options, signal: AbortSignal.any([dead.signal, AbortSignal.timeout(ANSWER_MS)]) });
-  } catch (error) {
-    if (error.status === 401 && session.identity) logOut(error);
-    throw error;
   } finally {
     clearInterval(watch);
   }
@@ -143,6 +148,8 @@ async function request(origin, path, { headers = {}, ...options }) {
   if (!response.ok) throw new Refusal(response.status, await response.json());
   return response;
 }
+
+const isDenial = (error) => [401, 403].includes(error.status);
 
 /** A node of an older version does not know every path, but another may. */
 const isFinal = (error) => error instanceof Refusal && error.status < 500 && !error.message.startsWith('there is no /');

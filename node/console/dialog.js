@@ -56,9 +56,11 @@ export function ask({ title, text, fields = [], plan, command, run, button, dang
     h('div.same', h('span.quiet', 'The same on the command line'), h('code', command(values))),
     h('div', { role: 'alert' }, error && problem(error)),
     h('div.buttons',
-      h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'),
-      h('button', { class: danger ? 'danger' : 'main', disabled: !isReady() }, isRunning ? 'Working…' : button)))));
+      h('button', { type: 'button', 'aria-disabled': isRunning && 'true', onclick: () => !isRunning && dialog.close() }, 'Cancel'),
+      h('button', { class: danger ? 'danger' : 'main', 'aria-disabled': !isReady() && 'true' }, isRunning ? 'Working…' : button)))));
 
+  // A change that was sent can't be taken back, so its outcome must be seen.
+  dialog.oncancel = () => !isRunning;
   dialog.onclose = () => dialog.remove();
   draw();
   document.body.append(dialog);

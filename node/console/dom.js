@@ -21,7 +21,7 @@ export function h(selector, ...rest) {
   return element;
 }
 
-/** Makes the children of `old` equal to those of `fresh`. Focus, selection and typed text survive; another `data-key` starts anew. */
+/** Makes the children of `old` equal to those of `fresh`. Focus, selection and typed text survive; an element follows its `data-key`. */
 export function patch(old, fresh) {
   const wanted = [...fresh.childNodes];
   const keys = new Set(wanted.map(keyOf));
@@ -29,9 +29,14 @@ export function patch(old, fresh) {
     if (!keys.has(keyOf(child))) child.remove();
   }
   wanted.forEach((next, index) => {
-    const present = old.childNodes[index];
-    if (present && keyOf(present) === keyOf(next)) update(present, next);
-    else old.insertBefore(next, present ?? null);
+    const [present, key] = [old.childNodes[index], keyOf(next)];
+    if (present && keyOf(present) === key) return update(present, next);
+    const moved = next.dataset?.key && [...old.childNodes].slice(index).find((child) => keyOf(child) === key);
+    const focused = document.activeElement;
+    old.insertBefore(moved || next, present ?? null);
+    if (!moved) return;
+    update(moved, next);
+    if (moved.contains(focused)) focused.focus({ preventScroll: true });
   });
   while (old.childNodes.length > wanted.length) old.lastChild.remove();
 }

@@ -3,14 +3,14 @@
 // Reading order: dom.js (elements), api.js (the nodes), state.js (what is known), then the views: overview.js with picture.js,
 // volumes.js, volume.js, nodes.js, links.js, events.js. Changes are in actions.js and dialog.js.
 
-import { logOut, remembersLogin, session } from './api.js';
+import { greetAll, logOut, remembersLogin, session } from './api.js';
 import { h, patch, speak } from './dom.js';
 import { events } from './events.js';
 import { links } from './links.js';
 import { attempt, login } from './login.js';
 import { nodes } from './nodes.js';
 import { overview } from './overview.js';
-import { failure, need, redraw, start } from './state.js';
+import { failure, isPartlyOld, need, redraw, start } from './state.js';
 import { state } from './table.js';
 import { volume } from './volume.js';
 import { volumes } from './volumes.js';
@@ -24,12 +24,13 @@ const unknown = (text, next) => ({ level: 'UNKNOWN', findings: [{ text, next }] 
 const NO_ANSWER = unknown('this page reaches no node', 'check your own network, then open the page at a node of the other site');
 const NO_VERDICT = unknown('the node that answers is too old to give a verdict', 'domain-ctl status');
 
-let [drawnPlace, spokenVerdict] = [];
+let [drawnPlace, spokenVerdict, hasGreetedAgain] = [];
 
 function draw() {
   const place = session.identity ? location.hash : 'login';
   patch(document.getElementById('page'), h('div', session.identity ? page() : [header(), h('main', { 'data-key': place }, login())]));
   if (!session.identity) document.querySelector('dialog')?.close();
+  if (!document.querySelector('h1')) return;
   if (drawnPlace !== undefined && drawnPlace !== place) {
     scrollTo(0, 0);
     document.querySelector('[autofocus], h1')?.focus();
@@ -47,13 +48,21 @@ function page() {
   const verdict = `${level}. ${status?.verdict.findings[0]?.text ?? ''}`;
   if (level && verdict !== spokenVerdict) speak((spokenVerdict = verdict));
   const view = section === 'volumes' && name ? volume : VIEWS.get(section) ?? overview;
+  const content = status ? view(status, decoded(name)) : h('p.quiet', 'Loading…');
+  // A node has no name before its cluster has formed.
+  if (!session.identity.node && status?.domains.length > 0 && !hasGreetedAgain) {
+    hasGreetedAgain = true;
+    greetAll();
+  }
   return [
     header(section, level),
+    !isOld && isPartlyOld() && h('div.banner', { role: 'alert', 'data-key': 'partly' },
+      h('b', 'Parts of this page are out of date. '), 'The cluster does not send them in time.'),
     isOld && h('div.banner', { role: 'alert', 'data-key': 'old' },
       h('b', 'No node answers. '), status && `This is how it was at ${clock(status.observed.at_ms)}. `, 'The page keeps trying.'),
     !isOld && status?.observed.confirmed === false && h('div.banner', { role: 'alert', 'data-key': 'unconfirmed' },
       h('b', 'No majority confirms this. '), `It is what ${answering()} knew last, and may be out of date.`),
-    h('main', { 'data-key': location.hash, class: isOld && 'old' }, status ? view(status, decoded(name)) : h('p.quiet', 'Loading…')),
+    h('main', { 'data-key': location.hash, class: (isOld || isPartlyOld()) && 'old' }, content),
     footer(status),
   ];
 }
@@ -75,7 +84,7 @@ function header(section, level) {
 }
 
 function footer(status) {
-  const served = session.identity.node;
+  const served = session.names.get(location.origin);
   const spares = [...new Set(session.names.values())].filter((node) => node !== answering() && !status?.nodes_silent.includes(node));
   return h('footer',
     h('span', `${session.identity.who}; role ${session.identity.role}`),

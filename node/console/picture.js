@@ -26,7 +26,7 @@ export function picture(status, links, volumes) {
     const level = levelOf(between(domain, witnesses[0]), true);
     return domain && h('line', { class: level, x1: x, y1: 0, x2: 50 + (x - 50) / 4, y2: 100 });
   };
-  const cut = [left, right].filter((domain) => ['down', 'warning'].includes(levelOf(between(domain, witnesses[0]), true)));
+  const cut = [left, right].filter((domain) => levelOf(between(domain, witnesses[0]), true) === 'down');
   return h('section.picture', { 'aria-label': 'The sites and their links', 'data-key': 'picture' },
     card(left, 'left'),
     right && mirror(left, right, between(left, right), volumes ?? []),

@@ -21,6 +21,8 @@ export function start(drawing) {
   draw = drawing;
   document.addEventListener('visibilitychange', refresh);
   followEvents();
+  // Time alone makes an answer old, as when a laptop wakes up.
+  setInterval(redraw, 2000);
   redraw();
 }
 
@@ -44,6 +46,9 @@ export function need(path, periodMs = 2000) {
 
 /** Why the last read of this path failed, if it did. */
 export const failure = (path) => resources.get(path)?.error;
+
+/** Whether the view that was just drawn shows an answer that could not be renewed. */
+export const isPartlyOld = () => [...needed].map((path) => resources.get(path)).some((it) => it.value && it.error && it.error.status !== 404);
 
 /** Reads everything again now. */
 export function refresh() {

@@ -41,7 +41,7 @@ export function table({ noun, rows, columns, first = 0, descending = false, acti
     h('div.card.scrolls', h('table', { 'aria-label': `${noun}s` },
       h('thead', h('tr', columns.map(heading))),
       h('tbody', found.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS).map((row) =>
-        h('tr', columns.map((column) => h('td', { class: column.minor && 'minor' }, (column.cell ?? column.text)(row)))))),
+        h('tr', { 'data-key': row.name }, columns.map((column) => h('td', { class: column.minor && 'minor' }, (column.cell ?? column.text)(row)))))),
     ), rows && found.length === 0 && h('p.quiet.none', rows.length === 0 ? none : 'Nothing matches this search.')),
     pages > 1 && h('nav.pages', { 'aria-label': 'Pages' }, turn('Previous', page - 1), `Page ${page + 1} of ${pages}`, turn('Next', page + 1)),
   ];

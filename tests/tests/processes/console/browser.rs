@@ -131,7 +131,7 @@ impl Browser {
     #[track_caller]
     pub fn click(&self, label: &str) {
         let control =
-            format!("*[self::button or self::a][normalize-space()='{label}'][not(@disabled)]");
+            format!("*[self::button or self::a][normalize-space()='{label}'][not(@aria-disabled)]");
         let path = format!("//dialog//{control} | //body[not(.//dialog)]//{control}");
         self.act(&path, "click", &json!({}));
     }
