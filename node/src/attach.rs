@@ -4,7 +4,7 @@
 //! in the opposite one, so that either command can clear up after a crash at any point.
 //!
 //! Reading order: the commands [`attaching`], [`detaching`] and [`listing`]; the [`process`]; [`home`] (whose machine this is), [`admin`] (the
-//! API), [`places`] (how nodes are reached), [`local`] (what is on this machine), [`names`] (the links), [`patience`].
+//! API), [`places`] (how nodes are reached), [`local`] (what is on this machine), [`names`] (the links), [`patience`], [`unit`](mod@unit).
 
 mod admin;
 mod attaching;
@@ -16,6 +16,7 @@ mod names;
 mod patience;
 mod places;
 mod process;
+mod unit;
 
 pub use attaching::{Attach, attach};
 pub use detaching::{Detach, detach};

@@ -2,7 +2,7 @@
 //!
 //! The catalog keeps attachments apart. What is checked here is a courtesy to clients that it does not know.
 
-use crate::api::access::ClusterAccess;
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::api::changes::{operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
@@ -82,7 +82,11 @@ pub async fn attach<A: ClusterAccess>(
             ))))
         }
         Answer::Refused(refusal) => Err(refusal.into()),
-        _ => shown(&api, &name).await,
+        _ => {
+            // The caller takes its id from the answer, so that must not come from an older catalog.
+            api.cluster.confirmed(DECIDED_WITHIN).await?;
+            shown(&api, &name).await
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::home::Home;
 use super::patience::Setback;
+use super::unit;
 use isthmus_api::client::{Cause, Client, ClientError, Method, Options, Route};
 use isthmus_api::text::visible;
 use isthmus_api::{AttachVolume, DetachVolume, Node, NodeList, NodeRuntime, Volume};
@@ -28,7 +29,7 @@ impl Admin {
         };
         Ok(Admin {
             client: Client::new(&home.api, options).map_err(anyhow::Error::msg)?,
-            is_expected: home.configured.is_some(),
+            is_expected: home.configured.is_some() || unit::is_running_this(),
         })
     }
 

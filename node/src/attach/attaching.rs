@@ -5,7 +5,7 @@ use super::home::{Home, HomeOptions};
 use super::local::{self, Local, Record};
 use super::patience::{Setback, note, persist};
 use super::places::{out_of_reach, places};
-use super::{names, process};
+use super::{names, process, unit};
 use crate::logging::LogFormat;
 use crate::standard_output::say;
 use anyhow::{Context, anyhow, ensure};
@@ -92,6 +92,7 @@ fn again(wanted: &Attach, admin: &Admin, local: &Local, device: Device) -> anyho
         if had.shared { "with" } else { "without" },
         if had.read_only { "with" } else { "without" },
     );
+    local.process()?.map(unit::adopt).transpose()?;
     finish(local, device)?;
     if let Standing::Waiting(reason) = local.standing()? {
         note(&format!("warning: its I/O waits: {reason}"));
@@ -123,12 +124,15 @@ fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Re
         replaces: lost(wanted, admin, &node, &before, &nodes),
         force: wanted.force,
     };
-    // Only this node's own last connection, from before a reboot, is worth a long wait.
+    // Only this node's own last connection, from before a reboot, is worth a long wait. At boot, so is anything.
     let had_it = before.attachments.iter().any(|it| it.node == node);
     let begun = Instant::now();
     let volume = persist(left(end), || match admin.attach(name, &asked) {
         Err(Setback::NotYet(reason))
-            if !had_it && begun.elapsed() > LEFT_WITHIN && is_served(admin, name) =>
+            if !had_it
+                && !unit::is_running_this()
+                && begun.elapsed() > LEFT_WITHIN
+                && is_served(admin, name) =>
         {
             Err(Setback::Final(reason))
         }

@@ -181,6 +181,11 @@ impl Local {
         Ok(all)
     }
 
+    /// The id of its process, if that lives.
+    pub fn process(&self) -> anyhow::Result<Option<u32>> {
+        Ok(self.status()?.map(|status| status.process))
+    }
+
     /// None unless the process lives.
     fn status(&self) -> anyhow::Result<Option<Status>> {
         match self.parts().is_locked(&self.record.volume)? {

@@ -170,6 +170,8 @@ fn detach(a1: &Host, w1: &Host) {
     // The unit takes the mount with it, and the mount brings the unit back.
     a1.run("systemctl stop load; cp /srv/db/numbers .; systemctl stop isthmus-attach@db");
     a1.run("test ! -e /dev/isthmus/db; systemctl start srv-db.mount");
+    a1.run("systemctl stop isthmus-attach@db; isthmusd attach db; systemctl start srv-db.mount");
+    a1.run("systemctl status isthmus-attach@db | grep 'attachment /run'");
     a1.run(&page("removing", "detach"));
     assert_eq!(
         a1.run("ls /dev/isthmus /run/isthmus-volumes | grep -c db || true"),
