@@ -69,7 +69,10 @@ fn follow(
             }
             Ok(now) => {
                 progress.note(&now);
-                if now.moves != last.moves {
+                // A change of targets is no progress: two that fail would take turns for ever.
+                let copied =
+                    |it: &Evacuation| it.moves.iter().map(|it| it.copied_bytes).sum::<u64>();
+                if now.moves.len() != last.moves.len() || copied(&now) > copied(&last) {
                     changed_at = Instant::now();
                 }
                 last = now;

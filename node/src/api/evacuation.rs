@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! Waiting ──Replace──▶ Copying ──in sync──▶ Switching ──Relocate, Remove──▶ Done
-//!    ▲                    │
-//!    └──its target died───┘ (if another node can take it)
+//!                      ▲     │
+//!                      └─────┘ its target failed, and another node takes it
 //! ```
 //!
 //! The old replica goes only in a commit that finds its successor in the in-sync set. Modules: [`targets`], [`plan`] (both pure).
@@ -117,19 +117,20 @@ async fn take<A: ClusterAccess>(
             answering: stays.into_iter().collect(),
         })
     };
+    let replacement = |new| Command::Replica(ReplicaCommand::Replace { volume, old, new });
     match step {
         Step::Begin(new) => {
-            commit(Command::Replica(ReplicaCommand::Replace {
-                volume,
-                old,
-                new,
-            }))
-            .await?;
+            commit(replacement(new)).await?;
             Ok(MoveState::Copying)
         }
-        Step::Abandon { target, stays } => {
+        Step::Abandon {
+            target,
+            stays,
+            other,
+        } => {
             commit(removal(target, stays)).await?;
-            Ok(MoveState::Waiting)
+            commit(replacement(other)).await?;
+            Ok(MoveState::Copying)
         }
         Step::HandOver { to, has_clients } => {
             commit(Command::Volume(VolumeCommand::Relocate { volume, to })).await?;

@@ -15,12 +15,14 @@ pub const UNDER_WAY_MAX: usize = 8;
 pub enum Step {
     /// Add the successor on this node.
     Begin(NodeId),
-    /// Remove a successor that has failed, so that another node can take its place.
+    /// Remove a successor that has failed, and add one on another node.
     Abandon {
         /// Its node.
         target: NodeId,
         /// An in-sync replica of the same site, if one can serve.
         stays: Option<NodeId>,
+        /// The other node. A later request might choose the failed one again.
+        other: NodeId,
     },
     /// Move the primary to the successor, then finish.
     HandOver {
@@ -183,7 +185,11 @@ impl Case<'_> {
         match targets.take(self.record, self.bytes) {
             Ok(other) if has_failed => {
                 let stays = self.mate(new);
-                let step = Step::Abandon { target: new, stays };
+                let step = Step::Abandon {
+                    target: new,
+                    stays,
+                    other,
+                };
                 self.at(MoveState::Waiting, Some(other), Some(step))
             }
             Ok(_) => self.copying(new),
