@@ -123,8 +123,15 @@ impl Keeper {
         transport.set_agreed_time(if agreed_ms == 0 { 0 } else { now.judged });
     }
 
+    /// The time by which certificates expire, in seconds since 1970.
+    pub fn judged_seconds(&self) -> u64 {
+        self.now().judged
+    }
+
     pub(super) fn now(&self) -> Now {
-        self.state.lock().time.at(Instant::now(), now_ms())
+        let state = self.state.lock();
+        let own_end = state.in_force.identity.validity.end_seconds;
+        state.time.at(Instant::now(), now_ms(), own_end)
     }
 
     pub(super) fn snapshot(&self) -> State {
