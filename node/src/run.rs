@@ -212,7 +212,11 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         "the socket for peers",
         async move { watched.failed().await },
     );
-    if let Some(serving) = visitors::nbd::listen(config, data_path.front(), &visitors, &outlet)? {
+    let keeper = Arc::clone(&own.keeper);
+    let seconds_now = Box::new(move || keeper.judged_seconds());
+    if let Some(serving) =
+        visitors::nbd::listen(config, data_path.front(), &visitors, &outlet, seconds_now)?
+    {
         parts.run("the listener for NBD over TLS", serving);
     }
     let metrics = start_metrics(config, &own, noted, &mut parts).await?;

@@ -45,6 +45,7 @@ pub fn listen(
     front: Option<Front>,
     visitors: &Visitors,
     outlet: &Outlet,
+    seconds_now: Box<dyn Fn() -> u64 + Send + Sync>,
 ) -> anyhow::Result<Option<impl Future<Output = ()> + use<>>> {
     let (Some(address), Some(Front { entrance, catalogs })) = (config.listen.nbds, front) else {
         return Ok(None);
@@ -54,6 +55,7 @@ pub fn listen(
             cluster: config.cluster.id.0,
             catalogs,
             visitors: visitors.clone(),
+            seconds_now,
         }),
         signpost: Signpost::new(config.node_id(), outlet.clone()),
         passes: Mutex::default(),
@@ -105,6 +107,10 @@ impl NbdGate {
         };
         let mut verdicts = BTreeMap::new();
         for pass in passes.iter().filter(|it| !it.connection.is_closing()) {
+            // Like its sessions, a node's connection outlasts the certificate that it came with: that is renewed meanwhile.
+            if pass.standing.is_member && self.judge.names_a_member(&pass.shown, catalog) {
+                continue;
+            }
             let verdict = verdicts
                 .entry(pass.shown.key())
                 .or_insert_with(|| self.judge.standing(&pass.shown, catalog).err());

@@ -5,7 +5,6 @@ use crate::visitors::judgement::{Denied, Presented};
 use isthmus_catalog::{Catalog, CredentialKind, Fingerprint};
 use isthmus_engine::NodeId;
 use isthmus_transport::visitors::names_node;
-use isthmusd_data_path::clock::now_ms;
 use rustls::pki_types::CertificateDer;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -53,6 +52,8 @@ pub struct Judge {
     /// Those that the data path acts on: a node that still serves by a way around kvdb's leader also hears of revocations.
     pub catalogs: watch::Receiver<Arc<Catalog>>,
     pub visitors: Visitors,
+    /// The time by which nodes' certificates expire, which is not the clock's if that is wrong.
+    pub seconds_now: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
 impl Judge {
@@ -77,7 +78,7 @@ impl Judge {
             && let Some(node) = self.node(shown, catalog)
         {
             let holder = format!("node {}", catalog.node_name(node));
-            let seconds = now_ms().max(catalog.access.agreed_ms) / 1000;
+            let seconds = (self.seconds_now)();
             let (holder, why) = match self.visitors.tls.verify_node(&shown.chain, seconds) {
                 // Anybody can write a node's name into a certificate.
                 Err(why) => (None, format!("names {holder}, but {why}")),
@@ -102,6 +103,12 @@ impl Judge {
             volumes: credential.volumes.clone(),
             is_member: false,
         })
+    }
+
+    /// Whether the certificate names a node that is still a member.
+    pub fn names_a_member(&self, shown: &Shown, catalog: &Catalog) -> bool {
+        let node = self.node(shown, catalog);
+        node.is_some_and(|it| !catalog.access.removed.contains(&it))
     }
 
     /// Records a refusal.
