@@ -201,15 +201,19 @@ impl Folder {
             remove(&folder.join("ca-key.pem"))?; // A crash came between the two.
             Authority::create(&folder, self.cluster.0)
         };
-        let authority = authority.with_context(|| {
-            format!(
-                "can't create or load the certificate authority in {}",
-                folder.display()
-            )
-        })?;
+        // It matters only where a certificate is missing: after a rotation, the authority's key may be elsewhere.
+        let authority = || {
+            authority.as_ref().map_err(|error| {
+                let folder = folder.display();
+                anyhow::anyhow!(
+                    "can't create or load the certificate authority in {folder}: {error}"
+                )
+            })
+        };
         for (config, (name, ..)) in configs.iter().zip(NODES) {
             let files = CertificateFiles::in_folder(&folder, name);
             if !files.certificate.exists() {
+                let authority = authority()?;
                 remove(&files.key)?;
                 authority
                     .issue(&folder, name, NodeId(config.this_member().id))
