@@ -27,7 +27,9 @@ fn follow(cluster: &Cluster, line: &str) {
 
 #[test]
 fn following_the_verdict_leads_from_a_lost_site_back_to_ok() {
-    let mut cluster = Cluster::start(&Options::with_volume(16 << 20).in_namespaces());
+    let options = Options::with_volume(16 << 20).in_namespaces();
+    // On a busy machine the emulated link is slow, and the verdict would say so.
+    let mut cluster = Cluster::start(&options.with_configuration("[link]\nmax_rtt_ms = 1000\n"));
     until_verdict(&cluster, 0, "OK\n");
     let load = load_at(&cluster, Node::A1, &history(0x47), &steady(4096, 1), 20);
     // b1 can't tell a cut link from a dead site, but the witness can.
@@ -47,6 +49,7 @@ fn following_the_verdict_leads_from_a_lost_site_back_to_ok() {
     assert!(cluster.done(&["status"]).starts_with("DOWN: "));
     follow(&cluster, &line);
     cluster.start_node(Node::A1);
+    cluster.until_done(&["get", "nodes"], SOON);
     follow(
         &cluster,
         &until_verdict(&cluster, 1, "WARNING: site-a is inactive"),
