@@ -18,8 +18,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// What is asked of the cluster as a whole: `/v1/NAME` goes to `NAME.json`.
-const LISTS: [&str; 9] = [
+const LISTS: [&str; 11] = [
     "nodes",
+    "certificates",
+    "latencies",
     "volumes",
     "links",
     "clients",
