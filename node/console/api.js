@@ -40,7 +40,8 @@ export async function logIn(token = sessionStorage.getItem(TOKEN) ?? '') {
   }
   session.names.set(location.origin, session.identity.node ?? location.host);
   session.ended = null;
-  greetAll();
+  // Not before the first picture.
+  setTimeout(greetAll, 500);
 }
 
 /** Finds out which nodes this browser reaches, and their names. */

@@ -74,7 +74,7 @@ function header(section, level) {
     location.reload();
   };
   return h('header',
-    h('a.brand', { href: '#/' }, h('img', { src: '/console/icon.svg', alt: '' }), 'Isthmus', session.identity && h('span.quiet', session.identity.cluster)),
+    h('a.brand', { href: '#/' }, h('img', { src: '/console/icon.svg', alt: true }), 'Isthmus', session.identity && h('span.quiet', session.identity.cluster)),
     session.identity && [
       h('nav', { 'aria-label': 'Sections' }, [...VIEWS].map(tab)),
       h('div.side',

@@ -15,7 +15,7 @@ const UNPROTECTED_MAX = 8;
 const RECENT_MS = 15 * 60 * 1000;
 
 export function overview(status) {
-  const volumes = need('/v1/volumes')?.items;
+  const volumes = need('/v1/volumes', 1000)?.items;
   const links = need('/v1/links');
   const update = need('/v1/clusterdomainupdates', 1000)?.items.at(-1);
   const recentMs = status.verdict.level === 'OK' ? RECENT_MS / 10 : RECENT_MS;
@@ -61,7 +61,7 @@ function domainUpdate(update, status) {
     h('h2', title),
     h('ol.steps',
       step('ok', `Recorded at ${clock(update.created_ms)}`, report?.automatic && 'By the automatic failover policy.'),
-      step(level, goal[level] ?? 'Failed', update.reason || update.detail),
+      step(level, goal[level] ?? 'Failed', update.reason || ((isDeactivation || level !== 'ok') && update.detail)),
       report && level === 'ok' && step(...outcome(report)),
       sync && level === 'ok' && (sync === 'InSync' ? step('ok', 'Its replicas are in sync') : step('warning', 'Its replicas are not in sync yet'))));
 }

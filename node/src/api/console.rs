@@ -69,7 +69,11 @@ async fn index<A: ClusterAccess>(
             None => format!(" {it}"),
         });
     let text = INDEX.replace(SIBLINGS_MARK, &origins.join(" "));
-    file("index.html", text, &sources.collect::<String>())
+    // Otherwise the browser finds the modules one level of imports at a time.
+    let modules = FILES.iter().filter(|(name, _)| name.ends_with(".js"));
+    let preloads = modules.map(|(name, _)| format!("</console/{name}>; rel=modulepreload"));
+    let preloads = [(header::LINK, preloads.collect::<Vec<_>>().join(", "))];
+    file("index.html", (preloads, text), &sources.collect::<String>())
 }
 
 fn file(name: &str, text: impl IntoResponse, siblings: &str) -> Response {
