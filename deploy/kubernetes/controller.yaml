@@ -1,4 +1,4 @@
-# The controller service with the standard sidecars. It runs where an isthmusd runs, since the admin API answers on loopback only; one of
+# The controller service with the standard sidecars. It runs where an isthmusd runs, and uses its admin API on loopback; one of
 # two works, the other waits, so that losing a site does not lose the controller.
 apiVersion: apps/v1
 kind: Deployment
