@@ -106,7 +106,8 @@ fn may_gain(host: &str, from: Option<IpAddr>) -> bool {
 }
 
 fn authority(keeper: &Keeper, key: &str) -> anyhow::Result<Authority> {
-    let keys = keeper.keys();
+    // A key that the operator has taken away must sign nothing more.
+    let keys = keeper.reread_keys()?;
     let key = keys.get(key).context(NO_KEY)?;
     let now = keeper.now().feared;
     ensure!(now >= ISSUED_MIN.as_secs(), "its clock is not set");
