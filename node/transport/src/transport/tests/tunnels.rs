@@ -81,7 +81,9 @@ impl Pair {
 
 /// A port that was free just now, for both protocols.
 fn port() -> SocketAddr {
-    let socket = UdpSocket::bind(free()).unwrap();
+    // On 127.0.0.1, another program's TCP connection may have the same port.
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let socket = UdpSocket::bind((Ipv4Addr::new(127, 251, high, low), 0)).unwrap();
     socket.local_addr().unwrap()
 }
 
