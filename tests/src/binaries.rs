@@ -24,6 +24,8 @@ fn folder() -> &'static Path {
                 "domain-ctl",
                 "--bin",
                 "isthmus-csi",
+                "--bin",
+                "isthmus-operator",
             ])
             .current_dir(workspace())
             .status()
@@ -62,4 +64,10 @@ pub fn domain_ctl() -> PathBuf {
 #[must_use]
 pub fn isthmus_csi() -> PathBuf {
     folder().join("isthmus-csi")
+}
+
+/// The Kubernetes operator.
+#[must_use]
+pub fn isthmus_operator() -> PathBuf {
+    folder().join("isthmus-operator")
 }

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 21] = [
+const ARROWS: [(&str, &[&str]); 25] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -53,7 +53,23 @@ const ARROWS: [(&str, &[&str]); 21] = [
         &["isthmus-engine", "isthmus-catalog", "isthmus-mutation"],
     ),
     ("isthmus-manual", &[]),
-    ("domain-ctl", &["isthmus-api", "isthmus-manual"]),
+    ("isthmus-resources", &[]),
+    ("isthmus-applications", &["isthmus-resources"]),
+    (
+        "isthmus-operator",
+        &["isthmus-api", "isthmus-resources", "isthmus-applications"],
+    ),
+    (
+        "domain-ctl",
+        &[
+            "isthmus-api",
+            "isthmus-manual",
+            "isthmus-resources",
+            "isthmus-applications",
+        ],
+    ),
+    // It shares no code with the operator, whose mistakes it is to show.
+    ("test-kubernetes", &[]),
     ("isthmus-csi-interface", &[]),
     ("isthmus-attach", &[]),
     (

@@ -1,0 +1,1 @@
+//! An application's objects in a Kubernetes cluster.

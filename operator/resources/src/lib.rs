@@ -1,0 +1,45 @@
+//! The custom resources of application failover, and the connection to a Kubernetes cluster that holds them.
+//!
+//! Kinds, fields and values are stork's, so its manifests apply unchanged. Fields that stork lacks say "Isthmus only".
+//!
+//! Reading order: [`pair`], [`policy`], [`migration`], [`schedule`], [`action`], [`domains`], [`registration`]. They share
+//! [`kind`] (what makes a type a resource), [`marks`] (annotations) and [`times`]. [`cluster`] reads and writes them.
+
+pub mod action;
+pub mod cluster;
+pub mod domains;
+pub mod kind;
+pub mod marks;
+pub mod migration;
+pub mod pair;
+pub mod policy;
+pub mod registration;
+pub mod schedule;
+pub mod times;
+
+pub use action::Action;
+pub use cluster::{Cluster, Error};
+pub use domains::{ClusterDomainUpdate, ClusterDomainsStatus};
+pub use migration::Migration;
+pub use pair::ClusterPair;
+pub use policy::{NamespacedSchedulePolicy, SchedulePolicy};
+pub use registration::ApplicationRegistration;
+pub use schedule::MigrationSchedule;
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+
+/// The definitions of all kinds.
+#[must_use]
+pub fn definitions() -> Vec<CustomResourceDefinition> {
+    vec![
+        kind::definition::<ClusterPair>(),
+        kind::definition::<SchedulePolicy>(),
+        kind::definition::<NamespacedSchedulePolicy>(),
+        kind::definition::<MigrationSchedule>(),
+        kind::definition::<Migration>(),
+        kind::definition::<Action>(),
+        kind::definition::<ClusterDomainsStatus>(),
+        kind::definition::<ClusterDomainUpdate>(),
+        kind::definition::<ApplicationRegistration>(),
+    ]
+}

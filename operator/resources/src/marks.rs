@@ -1,0 +1,55 @@
+//! The annotations and labels that carry state between the two clusters.
+
+use kube::Resource;
+
+/// The prefix of stork's marks.
+pub const STORK: &str = "stork.libopenstorage.org/";
+/// On every copied object; on a stopped workload also as a label.
+pub const MIGRATED: &str = "stork.libopenstorage.org/migrated";
+/// On a stopped workload: the replicas to start it with.
+pub const MIGRATION_REPLICAS: &str = "stork.libopenstorage.org/migrationReplicas";
+/// On the destination's copy of a schedule.
+pub const STATIC_COPY: &str = "stork.libopenstorage.org/static-copy";
+/// On a migration: the schedule that started it.
+pub const SCHEDULE_NAME: &str = "stork.libopenstorage.org/migration-schedule-name";
+
+/// On a static copy: the cluster domain of the cluster that holds the original.
+pub const SOURCE_DOMAIN: &str = "isthmus.dev/source-domain";
+/// On a static copy: the storage cluster behind the original, as its `ClusterDomainsStatus` gives it in [`STORAGE`].
+pub const SOURCE_STORAGE: &str = "isthmus.dev/source-storage";
+/// On a static copy: the namespaces that the original selected last, separated by commas.
+pub const NAMESPACES: &str = "isthmus.dev/namespaces";
+/// On a `ClusterDomainsStatus`: what tells its storage cluster from others of the same name.
+pub const STORAGE: &str = "isthmus.dev/storage";
+/// On a migration: it copies from the paired cluster to this one, for a failback.
+pub const REVERSE: &str = "isthmus.dev/reverse";
+/// On a copied workload that was started: no migration may overwrite it.
+pub const ACTIVATED: &str = "isthmus.dev/activated";
+/// On a stopped workload or a suspended schedule: the action that did it, so that it can undo exactly that.
+pub const STOPPED_BY: &str = "isthmus.dev/stopped-by";
+/// On a last-mile migration: the action that started it.
+pub const ACTION: &str = "isthmus.dev/action";
+
+/// The value of an annotation.
+pub fn get<'a>(object: &'a impl Resource, key: &str) -> Option<&'a str> {
+    Some(object.meta().annotations.as_ref()?.get(key)?)
+}
+
+/// Whether an annotation is true, in one of the spellings that Go accepts.
+pub fn is_set(object: &impl Resource, key: &str) -> bool {
+    get(object, key)
+        .is_some_and(|value| matches!(value, "true" | "True" | "TRUE" | "t" | "T" | "1"))
+}
+
+/// Sets an annotation.
+pub fn set(object: &mut impl Resource, key: &str, value: impl Into<String>) {
+    let annotations = object.meta_mut().annotations.get_or_insert_default();
+    annotations.insert(key.to_owned(), value.into());
+}
+
+/// Removes an annotation.
+pub fn remove(object: &mut impl Resource, key: &str) {
+    if let Some(annotations) = &mut object.meta_mut().annotations {
+        annotations.remove(key);
+    }
+}

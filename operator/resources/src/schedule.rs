@@ -1,0 +1,124 @@
+//! `MigrationSchedule`: migrations on a policy, and the destination's static copy that a failover starts from.
+
+use crate::kind::kind;
+use crate::marks;
+use crate::migration::{MigrationSpec, MigrationState};
+use crate::policy::DEFAULT_FOR_MIGRATIONS;
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+kind! {
+    /// Keeps the paired cluster's copy of an application up to date.
+    MigrationSchedule {
+        /// What to copy, and when.
+        spec: ScheduleSpec,
+        /// The runs that are kept.
+        status: ScheduleStatus,
+    }
+    plural: "migrationschedules", scope: Namespaced, short: [],
+    columns: [
+        ("PolicyName", "string", ".spec.schedulePolicyName"),
+        ("ClusterPair", "string", ".spec.template.spec.clusterPair"),
+        ("Suspend", "boolean", ".spec.suspend"),
+        ("Reason", "string", ".status.reason"),
+    ]
+}
+
+impl MigrationSchedule {
+    /// Whether this is the destination's copy, which never runs.
+    #[must_use]
+    pub fn is_static_copy(&self) -> bool {
+        marks::is_set(self, marks::STATIC_COPY)
+    }
+
+    /// The name of its policy.
+    #[must_use]
+    pub fn policy_name(&self) -> &str {
+        match self.spec.schedule_policy_name.as_str() {
+            "" => DEFAULT_FOR_MIGRATIONS,
+            name => name,
+        }
+    }
+
+    /// The namespaces that it lists and, for a static copy, those that the original selected by label. Sorted.
+    #[must_use]
+    pub fn namespaces(&self) -> Vec<String> {
+        let selected = marks::get(self, marks::NAMESPACES).unwrap_or_default();
+        let mut names = self.spec.template.spec.namespaces.clone();
+        names.extend(selected.split_terminator(',').map(str::to_owned));
+        names.sort();
+        names.dedup();
+        names
+    }
+}
+
+/// What to copy, and when.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ScheduleSpec {
+    /// What each migration looks like.
+    pub template: Template,
+    /// A NamespacedSchedulePolicy or a SchedulePolicy. If empty, default-migration-policy.
+    pub schedule_policy_name: String,
+    /// Starts no more migrations.
+    pub suspend: bool,
+    /// Suspends the schedule once the applications run at the destination.
+    pub auto_suspend: bool,
+    /// Isthmus only: what to call after a failover or failback, to move users' traffic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub post_failover: Option<Hook>,
+}
+
+/// What each migration looks like.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Template {
+    /// What to copy.
+    pub spec: MigrationSpec,
+}
+
+/// What to call once the applications have started at a site. If both are set, the command runs first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Hook {
+    /// A program and its arguments, in which {site} becomes the site's name. The operator needs --allow-hook PROGRAM.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+    /// Gets a POST with the site's name in a JSON body. {site} in the URL becomes that name, too.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub url: String,
+}
+
+/// A schedule's runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ScheduleStatus {
+    /// Oldest first, under Interval, Daily, Weekly and Monthly.
+    pub items: BTreeMap<String, Vec<Run>>,
+    /// On the static copy: the applications run at the destination.
+    pub application_activated: bool,
+    /// Isthmus only, on the static copy: the namespaces that have failed over, and not yet back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_over: Vec<String>,
+    /// Isthmus only: what is wrong, and what to do.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+}
+
+/// One migration of a schedule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Run {
+    /// The Migration's name.
+    pub name: String,
+    /// When it started.
+    #[schemars(with = "Option<String>")]
+    pub creation_timestamp: Option<Timestamp>,
+    /// When it ended.
+    #[schemars(with = "Option<String>")]
+    pub finish_timestamp: Option<Timestamp>,
+    /// The outcome so far.
+    pub status: MigrationState,
+}
