@@ -9,3 +9,6 @@ resources:
   - controller.yaml
   - node.yaml
   - storageclass.yaml
+  - operator-rbac.yaml
+  - pair-rbac.yaml
+  - applications-rbac.yaml
