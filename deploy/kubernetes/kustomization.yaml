@@ -1,14 +1,19 @@
 # kubectl apply -k deploy/kubernetes
+# The Helm chart reads this list and these files, too.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: isthmus-system
 resources:
   - namespace.yaml
+  # The CSI driver.
   - csidriver.yaml
   - rbac.yaml
   - controller.yaml
   - node.yaml
   - storageclass.yaml
+  # The operator. crds.yaml is the output of `isthmus-operator crds`.
+  - crds.yaml
   - operator-rbac.yaml
   - pair-rbac.yaml
   - applications-rbac.yaml
+  - operator.yaml

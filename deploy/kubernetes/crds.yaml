@@ -1,0 +1,1231 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: clusterpairs.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ClusterPair
+    plural: clusterpairs
+    singular: clusterpair
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.storageStatus
+      name: Storage-Status
+      type: string
+    - jsonPath: .status.schedulerStatus
+      name: Scheduler-Status
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: The address and credentials of the Kubernetes cluster at the other site.
+        properties:
+          spec:
+            description: How to reach it.
+            properties:
+              config:
+                description: A kubeconfig with its credentials inline.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              options:
+                additionalProperties:
+                  type: string
+                description: "Leave this empty: both clusters use one storage cluster, so there is no storage to pair."
+                type: object
+              platformOptions:
+                description: Accepted and ignored.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+          status:
+            description: Whether it answers. The operator checks this every 10 s.
+            properties:
+              reason:
+                description: "Isthmus only: what is wrong, and what to do."
+                type: string
+              remoteStorageId:
+                description: Always empty.
+                type: string
+              schedulerStatus:
+                description: Whether the other Kubernetes cluster answers and accepts the credentials.
+                enum:
+                - ""
+                - Pending
+                - Ready
+                - Error
+                - Degraded
+                - Deleting
+                - NotProvided
+                type: string
+              storageStatus:
+                description: NotProvided, unless the options ask for a second storage cluster.
+                enum:
+                - ""
+                - Pending
+                - Ready
+                - Error
+                - Degraded
+                - Deleting
+                - NotProvided
+                type: string
+            type: object
+        title: ClusterPair
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: schedulepolicies.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: SchedulePolicy
+    plural: schedulepolicies
+    singular: schedulepolicy
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .policy.interval.intervalMinutes
+      name: Interval-Minutes
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: When schedules run, for use in any namespace.
+        properties:
+          policy:
+            description: Any of the four may be set together.
+            properties:
+              daily:
+                description: Once a day.
+                nullable: true
+                properties:
+                  forceFullSnapshotDay:
+                    description: Accepted and ignored.
+                    type: string
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 30.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Such as 10:14PM, in the operator's time zone.
+                    type: string
+                type: object
+              interval:
+                description: Every so many minutes.
+                nullable: true
+                properties:
+                  intervalMinutes:
+                    description: At least 1.
+                    format: int64
+                    type: integer
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 10.
+                    format: int64
+                    type: integer
+                type: object
+              monthly:
+                description: Once a month.
+                nullable: true
+                properties:
+                  date:
+                    description: 1 to 31. A shorter month uses its last day.
+                    format: int64
+                    type: integer
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 12.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Such as 10:14PM, in the operator's time zone.
+                    type: string
+                type: object
+              weekly:
+                description: Once a week.
+                nullable: true
+                properties:
+                  day:
+                    description: Such as Sunday or Sun.
+                    type: string
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 7.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Such as 10:14PM, in the operator's time zone.
+                    type: string
+                type: object
+            type: object
+        title: SchedulePolicy
+        type: object
+    served: true
+    storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: namespacedschedulepolicies.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: NamespacedSchedulePolicy
+    plural: namespacedschedulepolicies
+    singular: namespacedschedulepolicy
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .policy.interval.intervalMinutes
+      name: Interval-Minutes
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          When schedules in this namespace run. It hides a SchedulePolicy of the same
+          name.
+        properties:
+          policy:
+            description: Any of the four may be set together.
+            properties:
+              daily:
+                description: Once a day.
+                nullable: true
+                properties:
+                  forceFullSnapshotDay:
+                    description: Accepted and ignored.
+                    type: string
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 30.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Such as 10:14PM, in the operator's time zone.
+                    type: string
+                type: object
+              interval:
+                description: Every so many minutes.
+                nullable: true
+                properties:
+                  intervalMinutes:
+                    description: At least 1.
+                    format: int64
+                    type: integer
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 10.
+                    format: int64
+                    type: integer
+                type: object
+              monthly:
+                description: Once a month.
+                nullable: true
+                properties:
+                  date:
+                    description: 1 to 31. A shorter month uses its last day.
+                    format: int64
+                    type: integer
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 12.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Such as 10:14PM, in the operator's time zone.
+                    type: string
+                type: object
+              weekly:
+                description: Once a week.
+                nullable: true
+                properties:
+                  day:
+                    description: Such as Sunday or Sun.
+                    type: string
+                  options:
+                    additionalProperties:
+                      type: string
+                    description: Accepted and ignored.
+                    type: object
+                  retain:
+                    description: Finished runs to keep; 0 means 7.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Such as 10:14PM, in the operator's time zone.
+                    type: string
+                type: object
+            type: object
+        title: NamespacedSchedulePolicy
+        type: object
+    served: true
+    storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: migrationschedules.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: MigrationSchedule
+    plural: migrationschedules
+    singular: migrationschedule
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.schedulePolicyName
+      name: PolicyName
+      type: string
+    - jsonPath: .spec.template.spec.clusterPair
+      name: ClusterPair
+      type: string
+    - jsonPath: .spec.suspend
+      name: Suspend
+      type: boolean
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Keeps the paired cluster's copy of an application up to date.
+        properties:
+          spec:
+            description: What to copy, and when.
+            properties:
+              autoSuspend:
+                default: false
+                description: Suspends the schedule once the applications run at the destination.
+                type: boolean
+              postFailover:
+                description: "Isthmus only: what to call after a failover or failback, to move users' traffic."
+                nullable: true
+                properties:
+                  command:
+                    description: >-
+                      A program and its arguments, in which {site} becomes the site's name. The
+                      operator needs --allow-hook PROGRAM.
+                    items:
+                      type: string
+                    type: array
+                  url:
+                    description: >-
+                      Gets a POST with the site's name in a JSON body. {site} in the URL becomes that
+                      name, too.
+                    type: string
+                type: object
+              schedulePolicyName:
+                description: >-
+                  A NamespacedSchedulePolicy or a SchedulePolicy. If empty,
+                  default-migration-policy.
+                type: string
+              suspend:
+                default: false
+                description: Starts no more migrations.
+                type: boolean
+              template:
+                description: What each migration looks like.
+                properties:
+                  spec:
+                    description: What to copy.
+                    properties:
+                      adminClusterPair:
+                        description: A ClusterPair in the admin namespace, used for cluster-scoped objects.
+                        type: string
+                      clusterPair:
+                        description: A ClusterPair in this namespace.
+                        type: string
+                      excludeResourceTypes:
+                        description: Kinds to leave out.
+                        items:
+                          type: string
+                        type: array
+                      excludeSelectors:
+                        additionalProperties:
+                          type: string
+                        description: No objects with any of these labels.
+                        type: object
+                      ignoreOwnerReferencesCheck:
+                        default: false
+                        description: Also copies objects whose owner is copied.
+                        type: boolean
+                      includeNetworkPolicyWithCIDR:
+                        default: false
+                        description: Also copies NetworkPolicies that name address ranges.
+                        type: boolean
+                      includeOptionalResourceTypes:
+                        description: "Kinds that are copied only on request: Job."
+                        items:
+                          type: string
+                        type: array
+                      includeResources:
+                        default: true
+                        description: If false, only volumes and claims are copied.
+                        type: boolean
+                      includeVolumes:
+                        default: true
+                        description: >-
+                          If true, the migration fails unless each volume is in sync. No data is copied
+                          either way.
+                        type: boolean
+                      namespaceSelectors:
+                        additionalProperties:
+                          type: string
+                        description: Also the namespaces that have any of these labels.
+                        type: object
+                      namespaces:
+                        description: The namespaces to copy. Outside the admin namespace, only this one.
+                        items:
+                          type: string
+                        type: array
+                      postExecRule:
+                        description: "Not supported: a migration that sets it fails."
+                        type: string
+                      preExecRule:
+                        description: "Not supported: a migration that sets it fails."
+                        type: string
+                      purgeDeletedResources:
+                        default: false
+                        description: Deletes earlier copies of objects that the source no longer has.
+                        type: boolean
+                      selectors:
+                        additionalProperties:
+                          type: string
+                        description: Only objects with all of these labels.
+                        type: object
+                      skipDeletedNamespaces:
+                        default: true
+                        description: If false, a missing namespace fails the migration.
+                        type: boolean
+                      skipServiceUpdate:
+                        default: false
+                        description: Copies Services with their addresses.
+                        type: boolean
+                      startApplications:
+                        default: false
+                        description: If false, workloads arrive stopped.
+                        type: boolean
+                      transformSpecs:
+                        description: "Not supported: a migration that sets it fails."
+                        items:
+                          type: string
+                        type: array
+                    type: object
+                type: object
+            type: object
+          status:
+            description: The runs that are kept.
+            properties:
+              applicationActivated:
+                default: false
+                description: "On the static copy: the applications run at the destination."
+                type: boolean
+              failedOver:
+                description: "Isthmus only, on the static copy: the namespaces that have failed over, and not yet back."
+                items:
+                  type: string
+                type: array
+              items:
+                additionalProperties:
+                  items:
+                    description: One migration of a schedule.
+                    properties:
+                      creationTimestamp:
+                        description: When it started.
+                        nullable: true
+                        type: string
+                      finishTimestamp:
+                        description: When it ended.
+                        nullable: true
+                        type: string
+                      name:
+                        description: The Migration's name.
+                        type: string
+                      status:
+                        description: The outcome so far.
+                        enum:
+                        - ""
+                        - Pending
+                        - InProgress
+                        - Failed
+                        - PartialSuccess
+                        - Successful
+                        - Purged
+                        type: string
+                    type: object
+                  type: array
+                description: Oldest first, under Interval, Daily, Weekly and Monthly.
+                type: object
+              reason:
+                description: "Isthmus only: what is wrong, and what to do."
+                type: string
+            type: object
+        title: MigrationSchedule
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: migrations.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: Migration
+    plural: migrations
+    singular: migration
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterPair
+      name: ClusterPair
+      type: string
+    - jsonPath: .status.stage
+      name: Stage
+      type: string
+    - jsonPath: .status.status
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Copies the objects of some namespaces to the paired cluster, once.
+        properties:
+          spec:
+            description: What to copy.
+            properties:
+              adminClusterPair:
+                description: A ClusterPair in the admin namespace, used for cluster-scoped objects.
+                type: string
+              clusterPair:
+                description: A ClusterPair in this namespace.
+                type: string
+              excludeResourceTypes:
+                description: Kinds to leave out.
+                items:
+                  type: string
+                type: array
+              excludeSelectors:
+                additionalProperties:
+                  type: string
+                description: No objects with any of these labels.
+                type: object
+              ignoreOwnerReferencesCheck:
+                default: false
+                description: Also copies objects whose owner is copied.
+                type: boolean
+              includeNetworkPolicyWithCIDR:
+                default: false
+                description: Also copies NetworkPolicies that name address ranges.
+                type: boolean
+              includeOptionalResourceTypes:
+                description: "Kinds that are copied only on request: Job."
+                items:
+                  type: string
+                type: array
+              includeResources:
+                default: true
+                description: If false, only volumes and claims are copied.
+                type: boolean
+              includeVolumes:
+                default: true
+                description: >-
+                  If true, the migration fails unless each volume is in sync. No data is copied
+                  either way.
+                type: boolean
+              namespaceSelectors:
+                additionalProperties:
+                  type: string
+                description: Also the namespaces that have any of these labels.
+                type: object
+              namespaces:
+                description: The namespaces to copy. Outside the admin namespace, only this one.
+                items:
+                  type: string
+                type: array
+              postExecRule:
+                description: "Not supported: a migration that sets it fails."
+                type: string
+              preExecRule:
+                description: "Not supported: a migration that sets it fails."
+                type: string
+              purgeDeletedResources:
+                default: false
+                description: Deletes earlier copies of objects that the source no longer has.
+                type: boolean
+              selectors:
+                additionalProperties:
+                  type: string
+                description: Only objects with all of these labels.
+                type: object
+              skipDeletedNamespaces:
+                default: true
+                description: If false, a missing namespace fails the migration.
+                type: boolean
+              skipServiceUpdate:
+                default: false
+                description: Copies Services with their addresses.
+                type: boolean
+              startApplications:
+                default: false
+                description: If false, workloads arrive stopped.
+                type: boolean
+              transformSpecs:
+                description: "Not supported: a migration that sets it fails."
+                items:
+                  type: string
+                type: array
+            type: object
+          status:
+            description: How far it is.
+            properties:
+              finishTimestamp:
+                description: When it ended.
+                nullable: true
+                type: string
+              reason:
+                description: "Isthmus only: why it failed, and what to do."
+                type: string
+              resourceMigrationFinishTimestamp:
+                description: When the objects were copied.
+                nullable: true
+                type: string
+              resources:
+                description: The outcome for each object.
+                items:
+                  description: The outcome for one object.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    reason:
+                      description: The outcome in words.
+                      type: string
+                    status:
+                      description: The outcome.
+                      enum:
+                      - ""
+                      - Pending
+                      - InProgress
+                      - Failed
+                      - PartialSuccess
+                      - Successful
+                      - Purged
+                      type: string
+                    transformedBy:
+                      description: Always empty.
+                      type: string
+                    version:
+                      description: Its API version.
+                      type: string
+                  type: object
+                type: array
+              stage:
+                description: The step that it is at.
+                enum:
+                - ""
+                - PreExecRule
+                - PostExecRule
+                - Volumes
+                - Applications
+                - Final
+                type: string
+              status:
+                description: The outcome so far.
+                enum:
+                - ""
+                - Pending
+                - InProgress
+                - Failed
+                - PartialSuccess
+                - Successful
+                - Purged
+                type: string
+              summary:
+                description: Totals.
+                nullable: true
+                properties:
+                  elapsedTimeForResourceMigration:
+                    description: Such as 5m0s.
+                    type: string
+                  elapsedTimeForVolumeMigration:
+                    description: Such as 5m0s.
+                    type: string
+                  numOfMigratedResources:
+                    description: Objects copied.
+                    format: int64
+                    type: integer
+                  numOfMigratedVolumes:
+                    description: Volumes in sync.
+                    format: int64
+                    type: integer
+                  totalBytesMigrated:
+                    description: "Always 0: the data is already at both sites."
+                    format: int64
+                    type: integer
+                  totalNumberOfResources:
+                    description: Objects found.
+                    format: int64
+                    type: integer
+                  totalNumberOfVolumes:
+                    description: Volumes checked.
+                    format: int64
+                    type: integer
+                type: object
+              volumeMigrationFinishTimestamp:
+                description: When the volumes were checked.
+                nullable: true
+                type: string
+              volumes:
+                description: The outcome for each volume.
+                items:
+                  description: The outcome for one volume.
+                  properties:
+                    bytesTotal:
+                      description: "Always 0: the data is already at both sites."
+                      format: int64
+                      type: integer
+                    namespace:
+                      description: The claim's namespace.
+                      type: string
+                    persistentVolumeClaim:
+                      description: Its claim.
+                      type: string
+                    reason:
+                      description: The outcome in words.
+                      type: string
+                    status:
+                      description: The outcome.
+                      enum:
+                      - ""
+                      - Pending
+                      - InProgress
+                      - Failed
+                      - PartialSuccess
+                      - Successful
+                      - Purged
+                      type: string
+                    volume:
+                      description: Its PersistentVolume.
+                      type: string
+                  type: object
+                type: array
+            type: object
+        title: Migration
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: actions.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: Action
+    plural: actions
+    singular: action
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.actionType
+      name: Type
+      type: string
+    - jsonPath: .status.stage
+      name: Stage
+      type: string
+    - jsonPath: .status.status
+      name: Status
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Moves the applications of a MigrationSchedule to the destination, or back.
+        properties:
+          spec:
+            description: Which way, and what.
+            properties:
+              actionParameter:
+                description: What.
+                properties:
+                  failbackParameter:
+                    description: For a failback.
+                    properties:
+                      failbackNamespaces:
+                        description: Some of the namespaces that failed over; if empty, all.
+                        items:
+                          type: string
+                        type: array
+                      migrationScheduleReference:
+                        description: A MigrationSchedule in this namespace.
+                        type: string
+                    type: object
+                  failoverParameter:
+                    description: For a failover.
+                    properties:
+                      failoverNamespaces:
+                        description: Some of the schedule's namespaces; if empty, all.
+                        items:
+                          type: string
+                        type: array
+                      migrationScheduleReference:
+                        description: A MigrationSchedule in this namespace.
+                        type: string
+                      skipSourceOperations:
+                        default: false
+                        description: >-
+                          Does not wait for the source to stop its applications. Its cluster domain is
+                          still deactivated.
+                        type: boolean
+                    type: object
+                type: object
+              actionType:
+                description: Which way.
+                enum:
+                - failover
+                - failback
+                - nearsyncFailover
+                type: string
+            required:
+            - actionType
+            type: object
+          status:
+            description: How far it is.
+            properties:
+              finishTimestamp:
+                description: When it ended.
+                nullable: true
+                type: string
+              progress:
+                description: "Isthmus only: what the operators of the two clusters have agreed on."
+                nullable: true
+                properties:
+                  deactivated:
+                    default: false
+                    description: >-
+                      This action deactivated the source's cluster domain, so undoing it activates
+                      the domain.
+                    type: boolean
+                  destinationDomain:
+                    description: The destination's cluster domain.
+                    type: string
+                  failure:
+                    description: Why the action is being undone.
+                    type: string
+                  fence:
+                    description: The proof that the source's cluster domain serves no more.
+                    type: string
+                  namespaces:
+                    description: The namespaces that move.
+                    items:
+                      type: string
+                    type: array
+                  schedule:
+                    description: The schedule that failed over, or is to.
+                    type: string
+                  sourceBeat:
+                    description: Rises while the source's operator works on this action.
+                    format: int64
+                    type: integer
+                  sourceDomain:
+                    description: The source's cluster domain.
+                    type: string
+                  withoutSource:
+                    default: false
+                    description: The destination has gone on without the source's operator.
+                    type: boolean
+                type: object
+              reason:
+                description: What it waits for, or why it failed.
+                type: string
+              stage:
+                description: The step that it is at.
+                enum:
+                - ""
+                - ScaleDownSource
+                - ActivateSource
+                - ScaleDownDestination
+                - WaitAfterScaleDown
+                - LastMileMigration
+                - DeactivateSource
+                - ScaleUpDestination
+                - ScaleUpSource
+                - PostFailover
+                - Final
+                type: string
+              status:
+                description: The outcome so far.
+                enum:
+                - ""
+                - Scheduled
+                - In-Progress
+                - Failed
+                - Successful
+                - RollbackSuccessful
+                - RollbackFailed
+                type: string
+              summary:
+                description: The outcome for each namespace.
+                nullable: true
+                properties:
+                  failbackSummary:
+                    description: Of a failback.
+                    items:
+                      description: The outcome for one namespace.
+                      properties:
+                        namespace:
+                          description: Its name.
+                          type: string
+                        reason:
+                          description: The outcome in words.
+                          type: string
+                        status:
+                          description: The outcome.
+                          enum:
+                          - ""
+                          - Scheduled
+                          - In-Progress
+                          - Failed
+                          - Successful
+                          - RollbackSuccessful
+                          - RollbackFailed
+                          type: string
+                      type: object
+                    type: array
+                  failoverSummary:
+                    description: Of a failover.
+                    items:
+                      description: The outcome for one namespace.
+                      properties:
+                        namespace:
+                          description: Its name.
+                          type: string
+                        reason:
+                          description: The outcome in words.
+                          type: string
+                        status:
+                          description: The outcome.
+                          enum:
+                          - ""
+                          - Scheduled
+                          - In-Progress
+                          - Failed
+                          - Successful
+                          - RollbackSuccessful
+                          - RollbackFailed
+                          type: string
+                      type: object
+                    type: array
+                type: object
+            type: object
+        title: Action
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: clusterdomainsstatuses.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ClusterDomainsStatus
+    plural: clusterdomainsstatuses
+    shortNames:
+    - cds
+    singular: clusterdomainsstatus
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.localDomain
+      name: Local-Domain
+      type: string
+    - jsonPath: .status.active
+      name: Active
+      type: string
+    - jsonPath: .status.inactive
+      name: Inactive
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: The storage cluster's domains. The operator keeps it up to date.
+        properties:
+          status:
+            description: How they stand.
+            properties:
+              active:
+                description: "Isthmus only: the active domains in one line, for tables."
+                type: string
+              clusterDomainInfos:
+                description: Each domain.
+                items:
+                  description: How one domain stands.
+                  properties:
+                    name:
+                      description: Its name.
+                      type: string
+                    state:
+                      description: "Active or Inactive. While it changes: Activating or Deactivating."
+                      type: string
+                    syncStatus:
+                      description: InSync, SyncInProgress, NotInSync or SyncStatusUnknown.
+                      type: string
+                  type: object
+                type: array
+              inactive:
+                description: "Isthmus only: the inactive domains in one line, for tables."
+                type: string
+              localDomain:
+                description: The domain that this Kubernetes cluster runs in.
+                type: string
+              reason:
+                description: "Isthmus only: why this may be out of date."
+                type: string
+            type: object
+        title: ClusterDomainsStatus
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: clusterdomainupdates.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ClusterDomainUpdate
+    plural: clusterdomainupdates
+    shortNames:
+    - cdu
+    singular: clusterdomainupdate
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterdomain
+      name: ClusterDomain
+      type: string
+    - jsonPath: .spec.active
+      name: Active
+      type: boolean
+    - jsonPath: .status.status
+      name: Status
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Activates or deactivates a cluster domain, once.
+        properties:
+          spec:
+            description: Which domain, and which way.
+            properties:
+              active:
+                description: True activates it, false deactivates it.
+                type: boolean
+              clusterdomain:
+                description: The domain's name.
+                type: string
+            required:
+            - active
+            - clusterdomain
+            type: object
+          status:
+            description: How far it is.
+            properties:
+              reason:
+                description: What it waits for, or why it failed.
+                type: string
+              status:
+                description: The outcome so far.
+                enum:
+                - ""
+                - Pending
+                - Failed
+                - Successful
+                type: string
+            type: object
+        title: ClusterDomainUpdate
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: applicationregistrations.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ApplicationRegistration
+    plural: applicationregistrations
+    singular: applicationregistration
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Makes migrations copy the objects of custom kinds.
+        properties:
+          resources:
+            description: The kinds.
+            items:
+              description: One custom kind.
+              properties:
+                customSuspendOptions:
+                  description: More fields that stop it.
+                  items:
+                    description: A field that stops an object's pods.
+                    properties:
+                      path:
+                        description: Such as spec.replicas. If empty, there is no such field.
+                        type: string
+                      type:
+                        description: int, bool or string.
+                        type: string
+                      value:
+                        description: >-
+                          The value that stops it. An int stops at 0, and a bool at true unless this says
+                          false.
+                        type: string
+                    type: object
+                  type: array
+                group:
+                  description: Its API group.
+                  type: string
+                keepStatus:
+                  default: false
+                  description: Copies the status, too.
+                  type: boolean
+                kind:
+                  description: Its kind.
+                  type: string
+                podsPath:
+                  description: Accepted and ignored.
+                  type: string
+                stashStrategy:
+                  description: Accepted and ignored.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                suspendOptions:
+                  description: The field that stops it.
+                  properties:
+                    path:
+                      description: Such as spec.replicas. If empty, there is no such field.
+                      type: string
+                    type:
+                      description: int, bool or string.
+                      type: string
+                    value:
+                      description: >-
+                        The value that stops it. An int stops at 0, and a bool at true unless this says
+                        false.
+                      type: string
+                  type: object
+                version:
+                  description: Its API version.
+                  type: string
+              type: object
+            type: array
+        title: ApplicationRegistration
+        type: object
+    served: true
+    storage: true
