@@ -1,0 +1,33 @@
+{{- /*
+The chart has no manifests of its own. `kubernetes` is a link to deploy/kubernetes: this renders the files that its
+kustomization lists, with the values applied. Helm makes the namespace, and installs the definitions from crds/.
+*/}}
+{{- $skipped := list "namespace.yaml" "crds.yaml" }}
+{{- if not .Values.storageClasses }}
+  {{- $skipped = append $skipped "storageclass.yaml" }}
+{{- end }}
+{{- if not .Values.operator.enabled }}
+  {{- $skipped = concat $skipped (list "operator.yaml" "operator-rbac.yaml" "pair-rbac.yaml" "applications-rbac.yaml") }}
+{{- end }}
+{{- $image := print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $kustomization := .Files.Get "kubernetes/kustomization.yaml" | fromYaml }}
+
+{{- range $file := required "the link `kubernetes` is broken: use the chart in its source tree, or `helm package` it there" $kustomization.resources }}
+{{- if not (has $file $skipped) }}
+  {{- $text := $.Files.Get (print "kubernetes/" $file) }}
+  {{- $text = replace "namespace: isthmus-system" (print "namespace: " (quote $.Release.Namespace)) $text }}
+  {{- $text = replace (print "image: isthmus-csi:" $.Chart.AppVersion) (print "image: " (quote $image)) $text }}
+  {{- $text = replace "/var/lib/kubelet" $.Values.kubeletDir $text }}
+  {{- range splitList "\n---\n" $text }}
+    {{- $object := fromYaml . }}
+    {{- if not (has $object.kind (list "CSIDriver" "ClusterRole" "ClusterRoleBinding" "StorageClass")) }}
+      {{- $_ := set $object.metadata "namespace" $.Release.Namespace }}
+    {{- end }}
+    {{- with dig "spec" "template" "spec" nil $object }}
+      {{- include "isthmus.pod" (dict "pod" . "values" $.Values) }}
+    {{- end }}
+---
+{{ toYaml $object }}
+  {{- end }}
+{{- end }}
+{{- end }}
