@@ -14,6 +14,7 @@ mod diskless;
 mod kernel_nbd;
 mod kubelet;
 mod takeover;
+mod two_clusters;
 mod used;
 mod volumes;
 mod wrong;
