@@ -144,6 +144,8 @@ pub struct Progress {
     pub destination_domain: String,
     /// Rises while the source's operator works on this action.
     pub source_beat: i64,
+    /// The source's storage served nothing when the failover began, so there is no going back to it.
+    pub source_is_down: bool,
     /// The destination has gone on without the source's operator.
     pub without_source: bool,
     /// This action deactivated the source's cluster domain, so undoing it activates the domain.

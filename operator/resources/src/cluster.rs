@@ -30,6 +30,9 @@ pub enum Error {
     /// The API server did not answer. A change may still have taken effect.
     #[error("the Kubernetes API does not answer: {0}")]
     Unreachable(String),
+    /// Something else is in the way for now, such as the storage.
+    #[error("{0}")]
+    Passing(String),
     /// We said no: what, why, and what to do.
     #[error("{0}")]
     Refused(String),
@@ -41,14 +44,24 @@ impl Error {
     pub fn code(&self) -> Option<u16> {
         match self {
             Error::Api(status) => Some(status.code),
-            Error::Unreachable(_) | Error::Refused(_) => None,
+            Error::Unreachable(_) | Error::Passing(_) | Error::Refused(_) => None,
         }
     }
 
     /// Whether the same request may work later, without anybody's help.
     #[must_use]
     pub fn is_passing(&self) -> bool {
-        matches!(self, Error::Unreachable(_)) || matches!(self.code(), Some(409 | 429 | 500..))
+        matches!(self, Error::Unreachable(_) | Error::Passing(_))
+            || matches!(self.code(), Some(409 | 429 | 500..))
+    }
+
+    /// The same with the object that it is about.
+    #[must_use]
+    pub fn about(self, object: impl fmt::Display) -> Error {
+        match self.is_passing() {
+            true => Error::Passing(format!("{object}: {self}")),
+            false => Error::Refused(format!("{object}: {self}")),
+        }
     }
 }
 

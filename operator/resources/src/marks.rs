@@ -12,6 +12,8 @@ pub const MIGRATION_REPLICAS: &str = "stork.libopenstorage.org/migrationReplicas
 pub const STATIC_COPY: &str = "stork.libopenstorage.org/static-copy";
 /// On a migration: the schedule that started it.
 pub const SCHEDULE_NAME: &str = "stork.libopenstorage.org/migration-schedule-name";
+/// On a last-mile migration: the schedule of its action.
+pub const LAST_MILE: &str = "stork.libopenstorage.org/lastmile-migration-schedule-name";
 
 /// On a static copy: the cluster domain of the cluster that holds the original.
 pub const SOURCE_DOMAIN: &str = "isthmus.dev/source-domain";
@@ -27,8 +29,10 @@ pub const REVERSE: &str = "isthmus.dev/reverse";
 pub const ACTIVATED: &str = "isthmus.dev/activated";
 /// On a stopped workload or a suspended schedule: the action that did it, so that it can undo exactly that.
 pub const STOPPED_BY: &str = "isthmus.dev/stopped-by";
-/// On a last-mile migration: the action that started it.
-pub const ACTION: &str = "isthmus.dev/action";
+/// On a static copy: when the last migration ended that copied anything (RFC 3339).
+pub const COPIED: &str = "isthmus.dev/copied";
+/// On a schedule: the failover for which the source's workloads have been stopped.
+pub const STOPPED_FOR: &str = "isthmus.dev/stopped-for";
 
 /// The value of an annotation.
 pub fn get<'a>(object: &'a impl Resource, key: &str) -> Option<&'a str> {

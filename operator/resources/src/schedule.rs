@@ -102,6 +102,9 @@ pub struct ScheduleStatus {
     /// Isthmus only, on the static copy: the namespaces that have failed over, and not yet back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed_over: Vec<String>,
+    /// Isthmus only, on the static copy: the uid of the newest Action. Older ones may change nothing more.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub action: String,
     /// Isthmus only: what is wrong, and what to do.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
