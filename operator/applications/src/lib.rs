@@ -1,1 +1,27 @@
-//! An application's objects in a Kubernetes cluster.
+//! An application's objects in a Kubernetes cluster: collecting, copying, stopping and starting them.
+//!
+//! Objects are plain JSON, so fields that this crate does not know travel unchanged.
+//!
+//! Reading order: `kinds` (what can be collected), `object`, `store` (requests), `inventory`,
+//! [`Selection`] and `collect` (what is taken), `switch` and `workload` (stopping), `portable` (what belongs to no
+//! cluster). On these stand [`claims`], [`scale`] and [`copy`].
+
+pub mod claims;
+mod collect;
+pub mod copy;
+mod inventory;
+mod kinds;
+mod object;
+mod portable;
+pub mod scale;
+mod selection;
+mod store;
+mod switch;
+mod workload;
+
+pub use isthmus_resources::Error;
+pub use object::ObjectName;
+pub use selection::Selection;
+
+/// The usual name of our CSI driver.
+pub const DRIVER: &str = "csi.isthmus.dev";

@@ -1,0 +1,30 @@
+//! Copying an application's objects from one cluster to the other.
+//!
+//! ```text
+//! survey > groundwork > volumes and claims > the rest, rank by rank > owners of claims > purge > receipts
+//! ```
+//!
+//! Invariants:
+//! - Nothing is written before both clusters were read completely.
+//! - Every change and deletion names the version that it was decided on. A started copy is never written.
+//! - No step lets Kubernetes delete a volume's data, or give a volume to another claim.
+//! - On the way back, only namespaced objects, missing namespaces and volumes of our driver are written.
+//!
+//! Reading order: `change` (the terms), `survey`, `merge` and `arrival` (what an object becomes; no requests), `write`,
+//! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `purge`, `order`.
+
+mod arrival;
+mod change;
+mod groundwork;
+mod merge;
+mod order;
+mod purge;
+mod quantity;
+mod receipts;
+mod removal;
+mod survey;
+mod volumes;
+mod write;
+
+pub use change::{Change, Direction, Route, Stamp, Verb};
+pub use order::{plan, run};

@@ -1,0 +1,183 @@
+//! The order of a copy's steps. A plan takes the same steps, and leaves out their writes.
+
+use super::arrival::Arrival;
+use super::change::{Change, Failure, Route, Stamp, Verb};
+use super::groundwork::{self, NOT_BACK};
+use super::survey::{Side, Task, survey};
+use super::volumes::{self, Bound};
+use super::write::{Done, put};
+use super::{purge, receipts};
+use crate::collect;
+use crate::kinds::{CLAIM, VOLUME};
+use crate::object::Object;
+use crate::portable::HASH;
+use crate::selection::Selection;
+use crate::store::together;
+use futures_util::FutureExt;
+use isthmus_resources::Error;
+
+/// Objects that are written at once.
+const WORKERS: usize = 4;
+
+/// What [`run`] would do now. It writes nothing, so it does not know what the API server would refuse.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn plan(route: &Route, selection: &Selection) -> Result<Vec<Change>, Error> {
+    let task = Task {
+        route,
+        selection,
+        stamp: None,
+    };
+    carry_out(task).boxed().await
+}
+
+/// Copies the selected objects. An object that fails has its error in its change, and the others go on. A repeat writes
+/// nothing.
+///
+/// # Errors
+/// If a cluster can't be read completely or stops answering, or if the application was started at `to`.
+pub async fn run(
+    route: &Route,
+    selection: &Selection,
+    stamp: &Stamp,
+) -> Result<Vec<Change>, Error> {
+    let task = Task {
+        route,
+        selection,
+        stamp: Some(stamp),
+    };
+    carry_out(task).boxed().await
+}
+
+async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
+    let (from, mut to) = survey(task).await?;
+    let mut changes = groundwork::lay(task, &from, &mut to).await?;
+    let done = copy_volumes(task, &from, &to).await?;
+    note(done, &mut changes, &mut to);
+    let objects = collect::objects(&from.objects, task.selection);
+    for now in [Rank::Rights, Rank::Settings, Rank::Workloads, Rank::Guards] {
+        let mut jobs = Vec::new();
+        for source in &objects {
+            if rank(source) == now {
+                jobs.push(copy_object(task, source, &to).boxed());
+            }
+        }
+        let done = together(WORKERS, jobs).await?;
+        note(done, &mut changes, &mut to);
+    }
+    link_owners(task, &from, &to, &objects, &mut changes).await?;
+    let (gone, kept) = purge::choose(task, &from, &to);
+    changes.extend(kept);
+    // Volumes last: their claims hold them.
+    for volumes in [false, true] {
+        let mut jobs = Vec::new();
+        for object in &gone {
+            if (object.id() == VOLUME) == volumes {
+                jobs.push(purge::purge(task, object).boxed());
+            }
+        }
+        changes.extend(together(WORKERS, jobs).await?);
+    }
+    if !task.is_back() && !task.is_plan() {
+        receipts::record(task, &from.objects, &to.objects).await?;
+    }
+    Ok(changes)
+}
+
+/// What an object needs comes before it, and what could refuse it comes after it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rank {
+    Rights,
+    Settings,
+    Workloads,
+    Guards,
+}
+
+fn rank(object: &Object) -> Rank {
+    match object.id() {
+        "ServiceAccount" | "Role" | "ClusterRole" | "PriorityClass" => Rank::Rights,
+        "ResourceQuota" | "LimitRange" => Rank::Guards,
+        "ValidatingWebhookConfiguration" | "MutatingWebhookConfiguration" => Rank::Guards,
+        _ if object.kind.is_workload() || object.kind.registration.is_some() => Rank::Workloads,
+        _ => Rank::Settings,
+    }
+}
+
+fn note(done: Vec<Done>, changes: &mut Vec<Change>, to: &mut Side) {
+    for Done { change, object } in done {
+        changes.push(change);
+        if let Some(object) = object {
+            to.objects.insert(object);
+        }
+    }
+}
+
+async fn copy_volumes(task: Task<'_>, from: &Side, to: &Side) -> Result<Vec<Done>, Error> {
+    let (mut pairs, mut done) = (Vec::new(), Vec::new());
+    for (claim, volume) in collect::claims(&from.objects, task.selection) {
+        match volume {
+            Ok(volume) => pairs.push(Bound { claim, volume }),
+            Err(why) if task.selection.takes_kind(&claim.kind) => {
+                done.push(Done::skip(claim, &why))
+            }
+            Err(_) => {}
+        }
+    }
+    let mut jobs = Vec::new();
+    for (place, bound) in pairs.iter().enumerate() {
+        jobs.push(volumes::copy(task, *bound, &pairs[..place], &to.objects).boxed());
+    }
+    done.extend(together(WORKERS, jobs).await?.into_iter().flatten());
+    done.sort_by_key(|done| done.change.object.kind == CLAIM);
+    Ok(done)
+}
+
+async fn copy_object(task: Task<'_>, source: &Object, to: &Side) -> Result<Done, Error> {
+    let existing = to.objects.twin(source);
+    if !to.serves(&source.kind) {
+        let (kind, version) = (&source.kind.name, source.kind.api_version());
+        let why = format!("the other cluster does not serve {kind} in {version}");
+        return Ok(Done::skip(source, &why));
+    }
+    if task.is_back() && !source.kind.namespaced {
+        let is_as_copied = source.annotation(HASH) == Some(&Arrival::fresh(task, source).hash);
+        let why = if is_as_copied && existing.is_some() {
+            "it has not changed, and a failback does not write cluster-scoped objects"
+        } else {
+            NOT_BACK
+        };
+        return Ok(Done::skip(source, why));
+    }
+    put(task, source, existing).await
+}
+
+async fn link_owners(
+    task: Task<'_>,
+    from: &Side,
+    to: &Side,
+    copied: &[&Object],
+    changes: &mut [Change],
+) -> Result<(), Error> {
+    for change in changes {
+        let name = &change.object;
+        let claim = from.objects.get(CLAIM, &name.namespace, &name.name);
+        let Some(claim) = claim.filter(|claim| claim.full_name() == *name) else {
+            continue;
+        };
+        // An original keeps its own owners.
+        let is_ours = change.verb == Verb::Create || (!task.is_back() && change.verb != Verb::Skip);
+        if !is_ours || change.error.is_some() {
+            continue;
+        }
+        match volumes::link_owners(task, claim, copied, &to.objects).await {
+            Ok(false) => {}
+            Ok(true) => {
+                change.verb = change.verb.min(Verb::Update);
+                change.notes.push("owners set".to_owned());
+            }
+            Err(error) => *change = Change::failed(claim, Verb::Update, Failure::from(error))?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,61 @@
+//! Which originals have reached the destination.
+//!
+//! If the destination lacks an original's twin, either somebody deleted it there, or the source failed before it was
+//! copied. A failback may purge the original only in the first case. So each namespace at the destination lists the
+//! originals that arrived, by the start of their uids' hashes.
+
+use super::survey::Task;
+use crate::inventory::Inventory;
+use crate::object::Object;
+use crate::portable::COPIED;
+use crate::store::{self, READERS, together};
+use futures_util::FutureExt;
+use isthmus_resources::Error;
+use std::collections::{BTreeMap, BTreeSet};
+
+const RECEIPT_DIGITS: usize = 10;
+/// A third of what an object's annotations may hold. Originals beyond it are not purged.
+const RECEIPTS_MAX: usize = 8000;
+
+/// Whether a namespace of the destination lists this original.
+pub(super) fn has_arrived(original: &Object, namespace: &Object) -> bool {
+    let (list, receipt) = (namespace.annotation(COPIED), receipt(original));
+    list.is_some_and(|list| list.split(' ').any(|entry| entry == receipt))
+}
+
+/// Lists the originals that have a copy now.
+pub(super) async fn record(task: Task<'_>, from: &Inventory, to: &Inventory) -> Result<(), Error> {
+    let mut receipts: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for original in from.all() {
+        if to.twin(original).is_some_and(Object::is_copy) {
+            let list = receipts.entry(original.namespace()).or_default();
+            list.insert(receipt(original));
+        }
+    }
+    let mut jobs = Vec::new();
+    for namespace in from.of("Namespace") {
+        if let Some(list) = receipts.remove(namespace.name()) {
+            let list: Vec<String> = list.into_iter().take(RECEIPTS_MAX).collect();
+            jobs.push(write(task, namespace, list.join(" ")).boxed());
+        }
+    }
+    together(READERS, jobs).await?;
+    Ok(())
+}
+
+/// If the cluster refuses, a failback purges less.
+async fn write(task: Task<'_>, namespace: &Object, list: String) -> Result<(), Error> {
+    let change = |namespace: &mut Object| {
+        namespace.annotate(COPIED, &list);
+        Ok(())
+    };
+    match store::edit(task.admin(), namespace, &change).await {
+        Ok(_) | Err(Error::Api(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn receipt(original: &Object) -> String {
+    let digest = blake3::hash(original.uid().as_bytes()).to_hex();
+    digest.chars().take(RECEIPT_DIGITS).collect()
+}

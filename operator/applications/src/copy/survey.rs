@@ -1,0 +1,134 @@
+//! Reading both clusters before anything is written, and refusing a copy that would hit a running application.
+
+use super::change::{Direction, Route, Stamp};
+use crate::inventory::{self, Inventory};
+use crate::kinds::{CLAIM, Kind, VOLUME};
+use crate::object::Object;
+use crate::selection::{Selection, read_namespaces};
+use crate::{collect, workload};
+use isthmus_resources::{Cluster, Error};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// What a copy was asked for.
+#[derive(Clone, Copy)]
+pub(super) struct Task<'a> {
+    pub route: &'a Route,
+    pub selection: &'a Selection,
+    /// Without one, nothing is written.
+    pub stamp: Option<&'a Stamp>,
+}
+
+impl<'a> Task<'a> {
+    pub fn is_back(self) -> bool {
+        self.route.direction == Direction::Back
+    }
+
+    pub fn is_plan(self) -> bool {
+        self.stamp.is_none()
+    }
+
+    /// The connection that writes this kind.
+    pub fn target(self, kind: &Kind) -> &'a Cluster {
+        if kind.namespaced {
+            &self.route.to
+        } else {
+            self.admin()
+        }
+    }
+
+    pub fn admin(self) -> &'a Cluster {
+        self.route.to_admin.as_ref().unwrap_or(&self.route.to)
+    }
+}
+
+/// One cluster as it was read.
+pub(super) struct Side {
+    pub kinds: Vec<Arc<Kind>>,
+    pub objects: Inventory,
+}
+
+impl Side {
+    pub fn serves(&self, kind: &Kind) -> bool {
+        (self.kinds.iter()).any(|served| served.id == kind.id && served.version == kind.version)
+    }
+}
+
+/// Both clusters. The objects of `from` include the selected namespaces that exist.
+pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side), Error> {
+    let (route, selection) = (task.route, task.selection);
+    let mut registrations = inventory::registrations(&route.from).await?;
+    if task.is_back() {
+        // The side with the originals decides; the other one fills in for a cluster that was rebuilt.
+        registrations.splice(0..0, inventory::registrations(&route.to).await?);
+    }
+    let all = Kind::all(&registrations);
+    let from = read_from(task, all.clone()).await?;
+
+    let mut needed = BTreeSet::from([CLAIM.to_owned()]);
+    for object in collect::objects(&from.objects, selection) {
+        needed.insert(object.id().to_owned());
+    }
+    if !collect::claims(&from.objects, selection).is_empty() {
+        needed.insert(VOLUME.to_owned());
+    }
+    let mut kinds: Vec<Kind> = from.kinds.iter().map(|kind| Kind::clone(kind)).collect();
+    kinds.retain(|kind| selection.spec.purge_deleted_resources || needed.contains(&kind.id));
+    // A started workload forbids the copy, even if it is not selected.
+    for kind in all {
+        let is_left_alone = kind.is_custom() && !selection.takes_kind(&kind);
+        if kind.is_workload() && !is_left_alone && kinds.iter().all(|other| other.id != kind.id) {
+            kinds.push(kind);
+        }
+    }
+    let kinds = inventory::served(&route.to, kinds).await?;
+    let (inner, outer): (Vec<_>, Vec<_>) = kinds.iter().cloned().partition(|kind| kind.namespaced);
+    let mut objects = Inventory::read(&route.to, &inner, &selection.namespaces).await?;
+    objects.absorb(Inventory::read(task.admin(), &outer, &[]).await?);
+    if !task.is_back() {
+        refuse_if_running(&from.objects, &objects)?;
+    }
+    Ok((from, Side { kinds, objects }))
+}
+
+/// The refusal to write where this copy was started.
+pub(super) fn started(workload: &Object) -> Error {
+    Error::Refused(format!(
+        "{} was started in the other cluster, and a migration would stop or alter the running application; \
+         fail back, or run `domain-ctl deactivate migrations -n {}` there",
+        workload.full_name(),
+        workload.namespace()
+    ))
+}
+
+async fn read_from(task: Task<'_>, mut kinds: Vec<Kind>) -> Result<Side, Error> {
+    let (cluster, selection) = (&task.route.from, task.selection);
+    kinds.retain(|kind| selection.takes_kind(kind) || kind.id == CLAIM || kind.id == VOLUME);
+    let kinds = inventory::served(cluster, kinds).await?;
+    let mut objects = Inventory::read(cluster, &kinds, &selection.namespaces).await?;
+    // Last, so that a namespace whose deletion emptied the lists is seen as missing.
+    let namespaces = read_namespaces(cluster, &selection.namespaces).await?;
+    for namespace in namespaces.into_iter().flatten() {
+        objects.insert(namespace);
+    }
+    Ok(Side { kinds, objects })
+}
+
+fn refuse_if_running(from: &Inventory, to: &Inventory) -> Result<(), Error> {
+    for object in to.all().filter(|object| !workload::is_revision(object)) {
+        if workload::is_activated(object) {
+            return Err(started(object));
+        }
+        if !object.is_copy()
+            && workload::runs(object)
+            && from.twin(object).is_some_and(Object::is_copy)
+        {
+            return Err(Error::Refused(format!(
+                "{} runs in the other cluster and is the original of the one here, so a migration would stop the \
+                 application; suspend the schedule that points that way",
+                object.full_name()
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,235 @@
+//! Bringing one object up to date in the other cluster.
+
+use super::arrival::{Arrival, needs_replacement};
+use super::change::{Change, Failure, Verb};
+use super::removal;
+use super::survey::{Task, started};
+use crate::collect::is_selected_subject;
+use crate::kinds::{CLAIM, VOLUME};
+use crate::object::Object;
+use crate::portable::HASH;
+use crate::store::{self, CONFLICTS_MAX};
+use crate::workload;
+use isthmus_resources::Error;
+use std::time::Duration;
+
+/// The pause after the API server asked for fewer requests.
+const BUSY_PAUSE: Duration = Duration::from_secs(1);
+
+/// A change, and the object as it is afterwards, if that is known.
+pub(super) struct Done {
+    pub change: Change,
+    pub object: Option<Object>,
+}
+
+impl Done {
+    pub fn skip(object: &Object, why: &str) -> Done {
+        Done {
+            change: Change::skip(object, why),
+            object: None,
+        }
+    }
+
+    pub fn failed(
+        source: &Object,
+        existing: Option<&Object>,
+        failure: Failure,
+    ) -> Result<Done, Error> {
+        let verb = existing.map_or(Verb::Create, |_| Verb::Update);
+        Ok(Done {
+            change: Change::failed(source, verb, failure)?,
+            object: None,
+        })
+    }
+}
+
+/// [`try_put`], with the object's own failure as part of the change.
+pub(super) async fn put(
+    task: Task<'_>,
+    source: &Object,
+    existing: Option<&Object>,
+) -> Result<Done, Error> {
+    let outcome = try_put(task, source, existing).await;
+    outcome.or_else(|failure| Done::failed(source, existing, failure))
+}
+
+/// Creates or updates the twin of `source`. After a conflict it reads again and decides anew.
+pub(super) async fn try_put(
+    task: Task<'_>,
+    source: &Object,
+    existing: Option<&Object>,
+) -> Result<Done, Failure> {
+    let mut existing = existing.cloned();
+    let mut conflicts = 0;
+    loop {
+        let outcome = match &existing {
+            None => create(task, Arrival::fresh(task, source), Verb::Create).await,
+            Some(existing) => update(task, source, existing).await,
+        };
+        match outcome.as_ref().err().and_then(Failure::code) {
+            Some(429) if conflicts < CONFLICTS_MAX => tokio::time::sleep(BUSY_PAUSE).await,
+            Some(409) if conflicts < CONFLICTS_MAX => {}
+            Some(404) if conflicts < CONFLICTS_MAX && existing.is_some() => {}
+            _ => return outcome,
+        }
+        conflicts += 1;
+        existing = store::refresh(task.target(&source.kind), source).await?;
+    }
+}
+
+async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done, Failure> {
+    let mut object = None;
+    if let Some(stamp) = task.stamp {
+        arrival.stamp(task, stamp);
+        let written = store::create(task.target(&arrival.object.kind), &arrival.object).await?;
+        object = Some(with_status(task, written, &arrival.object).await?);
+    }
+    let change = Change::new(&arrival.object, verb, arrival.notes);
+    Ok(Done { change, object })
+}
+
+async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Done, Failure> {
+    if workload::is_activated(existing) {
+        return Err(Failure::Run(started(existing)));
+    }
+    let handle = ["spec", "csi", "volumeHandle"];
+    if source.id() == VOLUME && existing.at(&handle) != source.at(&handle) {
+        return Err(Failure::refused("another volume took its name meanwhile"));
+    }
+    if existing.is_being_deleted() || needs_replacement(source, existing) {
+        return replace(task, source, existing, None).await;
+    }
+    let done = |verb, notes, object: &Object| Done {
+        change: Change::new(source, verb, notes),
+        object: Some(object.clone()),
+    };
+    let mut arrival = Arrival::onto(task, source, existing);
+    let takes_subjects =
+        source.id() == "ClusterRoleBinding" && source.at(&["roleRef"]) == existing.at(&["roleRef"]);
+    let is_foreign = !source.kind.namespaced && source.id() != VOLUME && !existing.is_copy();
+    let is_same = arrival.object.body == existing.body;
+    if is_foreign && !takes_subjects && (!is_same || source.id() == "ClusterRoleBinding") {
+        let why = "the other cluster has its own, which differs and is left as it is";
+        return Ok(Done::skip(source, why));
+    }
+    if is_same {
+        return Ok(done(Verb::Unchanged, Vec::new(), existing));
+    }
+    if source.id() == "ClusterRoleBinding" && !takes_subjects {
+        let mut subjects = existing.items(&["subjects"]).iter();
+        if !subjects.all(|subject| is_selected_subject(subject, task.selection)) {
+            return Err(Failure::refused(
+                "it names another role in the other cluster, and other namespaces use it there; delete it there",
+            ));
+        }
+    }
+    let Some(stamp) = task.stamp else {
+        return Ok(done(Verb::Update, arrival.notes, existing));
+    };
+    // If the source is as it was, the difference may be a default of the other cluster. Without a new time in it, the
+    // update then stores nothing.
+    if existing.annotation(HASH) != Some(arrival.hash.as_str()) {
+        arrival.stamp(task, stamp);
+    }
+    match store::replace(task.target(&source.kind), &arrival.object).await {
+        Ok(written) => {
+            let written = with_status(task, written, &arrival.object).await?;
+            Ok(if written.version() == existing.version() {
+                done(Verb::Unchanged, Vec::new(), &written)
+            } else {
+                done(Verb::Update, arrival.notes, &written)
+            })
+        }
+        Err(error) if is_immutable(source, &error) => {
+            replace(task, source, existing, Some(error)).await
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn is_immutable(source: &Object, error: &Error) -> bool {
+    match error.code() {
+        Some(422) => !error.to_string().contains("already allocated"),
+        // Admission refuses to grow a claim whose class does not allow it.
+        Some(403) => source.id() == CLAIM,
+        _ => false,
+    }
+}
+
+/// Deletes the object and makes it again.
+async fn replace(
+    task: Task<'_>,
+    source: &Object,
+    existing: &Object,
+    refusal: Option<Error>,
+) -> Result<Done, Failure> {
+    if source.id() == VOLUME || (source.id() == CLAIM && (task.is_back() || !existing.is_copy())) {
+        let why = if existing.is_being_deleted() {
+            "it is being deleted in the other cluster; try again when it is gone".to_owned()
+        } else {
+            format!(
+                "in the other cluster it is bound to volume {}, which may hold other data; \
+                 give that volume the reclaim policy Retain and delete the claim there",
+                existing.text(&["spec", "volumeName"])
+            )
+        };
+        return Err(refusal.map_or_else(|| Failure::refused(why), Failure::Object));
+    }
+    let mut arrival = Arrival::fresh(task, source);
+    let kept: [&[&str]; 3] = [
+        &["metadata", "ownerReferences"],
+        &[
+            "metadata",
+            "annotations",
+            isthmus_resources::marks::STOPPED_BY,
+        ],
+        &["spec", "loadBalancerIP"],
+    ];
+    for path in kept {
+        if !existing.at(path).is_null() && arrival.object.at(path).is_null() {
+            arrival.object.set(path, existing.at(path).clone());
+        }
+    }
+    let note = "deleted and made again: it can't be changed in place";
+    arrival.notes.push(note.to_owned());
+    if !task.is_plan() {
+        let trial = without_held_addresses(&arrival.object, existing);
+        store::rehearse(task.target(&source.kind), &trial).await?;
+        removal::remove(task, existing).await?;
+        removal::await_gone(task, existing).await?;
+    }
+    create(task, arrival, Verb::Update).await
+}
+
+/// A trial must not fail over what the deletion will free.
+fn without_held_addresses(object: &Object, existing: &Object) -> Object {
+    let mut trial = object.clone();
+    if object.id() == "Service" {
+        let held = existing.items(&["spec", "ports"]);
+        for port in trial.items_mut(&["spec", "ports"]) {
+            if (held.iter()).any(|old| old.get("nodePort") == port.get("nodePort")) {
+                port.remove("nodePort");
+            }
+        }
+        for field in ["clusterIP", "clusterIPs", "healthCheckNodePort"] {
+            if object.at(&["spec", field]) == existing.at(&["spec", field]) {
+                trial.remove(&["spec", field]);
+            }
+        }
+    }
+    trial
+}
+
+/// A kind with a status subresource takes the status only there.
+async fn with_status(
+    task: Task<'_>,
+    mut written: Object,
+    wanted: &Object,
+) -> Result<Object, Error> {
+    let status = wanted.at(&["status"]);
+    if !wanted.kind.keep_status || status.is_null() || written.at(&["status"]) == status {
+        return Ok(written);
+    }
+    written.set(&["status"], status.clone());
+    store::replace_status(task.target(&wanted.kind), &written).await
+}

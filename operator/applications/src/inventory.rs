@@ -1,0 +1,130 @@
+//! What one cluster serves and holds. A read that fails is an error, never an empty answer.
+
+use crate::kinds::Kind;
+use crate::object::Object;
+use crate::store::{self, READERS, together};
+use futures_util::FutureExt;
+use isthmus_resources::{ApplicationRegistration, Cluster, Error, cluster};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIGroup, APIResource};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Objects by kind, namespace and name.
+#[derive(Default)]
+pub(crate) struct Inventory {
+    objects: BTreeMap<(String, String, String), Object>,
+}
+
+impl Inventory {
+    pub async fn read(
+        cluster: &Cluster,
+        kinds: &[Arc<Kind>],
+        namespaces: &[String],
+    ) -> Result<Inventory, Error> {
+        let mut jobs = Vec::new();
+        for kind in kinds {
+            jobs.push(store::list(cluster, kind, namespaces).boxed());
+        }
+        let mut inventory = Inventory::default();
+        for object in together(READERS, jobs).await?.into_iter().flatten() {
+            inventory.insert(object);
+        }
+        Ok(inventory)
+    }
+
+    pub fn insert(&mut self, object: Object) {
+        let key = key(object.id(), object.namespace(), object.name());
+        self.objects.insert(key, object);
+    }
+
+    pub fn absorb(&mut self, other: Inventory) {
+        self.objects.extend(other.objects);
+    }
+
+    pub fn get(&self, id: &str, namespace: &str, name: &str) -> Option<&Object> {
+        self.objects.get(&key(id, namespace, name))
+    }
+
+    /// The object with the same kind and name as one of another cluster.
+    pub fn twin(&self, object: &Object) -> Option<&Object> {
+        self.get(object.id(), object.namespace(), object.name())
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Object> {
+        self.objects.values()
+    }
+
+    pub fn of(&self, id: &str) -> Vec<&Object> {
+        let from = self.objects.range(key(id, "", "")..);
+        let objects = from.map(|(_, object)| object);
+        objects.take_while(|object| object.id() == id).collect()
+    }
+}
+
+/// A cluster's registrations; none if it lacks their definition.
+pub(crate) async fn registrations(
+    cluster: &Cluster,
+) -> Result<Vec<ApplicationRegistration>, Error> {
+    match cluster::list(&cluster.all()).await {
+        Err(error) if error.code() == Some(404) => Ok(Vec::new()),
+        outcome => outcome,
+    }
+}
+
+/// Those of the kinds that a cluster serves. A registered kind whose version is gone comes in the preferred one.
+pub(crate) async fn served(cluster: &Cluster, kinds: Vec<Kind>) -> Result<Vec<Arc<Kind>>, Error> {
+    let groups = cluster.client().list_api_groups().await?.groups;
+    let mut candidates = Vec::new();
+    for mut kind in kinds {
+        if let Some(version) = version(&groups, &kind) {
+            kind.version = version;
+            candidates.push(kind);
+        }
+    }
+    let versions: BTreeSet<String> = candidates.iter().map(Kind::api_version).collect();
+    let mut jobs = Vec::new();
+    for version in &versions {
+        jobs.push(resources(cluster, version).boxed());
+    }
+    let lists = together(READERS, jobs).await?;
+    let lists: BTreeMap<&String, Vec<APIResource>> = versions.iter().zip(lists).collect();
+    let mut served = Vec::new();
+    for mut kind in candidates {
+        let mut resources = lists.get(&kind.api_version()).into_iter().flatten();
+        let found = resources.find(|resource| {
+            resource.kind == kind.name
+                && resource.namespaced == kind.namespaced
+                && !resource.name.contains('/')
+                && (kind.plural.is_empty() || kind.plural == resource.name)
+        });
+        if let Some(resource) = found {
+            kind.plural.clone_from(&resource.name);
+            served.push(Arc::new(kind));
+        }
+    }
+    Ok(served)
+}
+
+fn version(groups: &[APIGroup], kind: &Kind) -> Option<String> {
+    if kind.group.is_empty() {
+        return Some("v1".to_owned());
+    }
+    let group = groups.iter().find(|group| group.name == kind.group)?;
+    let named = (group.versions.iter()).find(|served| served.version == kind.version);
+    let preferred = (group.preferred_version.as_ref()).filter(|_| kind.registration.is_some());
+    Some(named.or(preferred)?.version.clone())
+}
+
+async fn resources(cluster: &Cluster, version: &str) -> Result<Vec<APIResource>, Error> {
+    let client = cluster.client();
+    let list = if version.contains('/') {
+        client.list_api_group_resources(version).await
+    } else {
+        client.list_core_api_resources(version).await
+    };
+    Ok(list?.resources)
+}
+
+fn key(id: &str, namespace: &str, name: &str) -> (String, String, String) {
+    (id.to_owned(), namespace.to_owned(), name.to_owned())
+}

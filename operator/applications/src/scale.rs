@@ -1,0 +1,185 @@
+//! Stopping and starting an application's workloads.
+//!
+//! A stopped workload keeps the value to start with in an annotation, written together with the field. So every step can
+//! be repeated, and none needs a memory outside the object.
+
+use crate::inventory::{self, Inventory};
+use crate::kinds::Kind;
+use crate::object::{Object, ObjectName};
+use crate::selection::Selection;
+use crate::{collect, store, workload};
+use isthmus_resources::marks::{ACTIVATED, STOPPED_BY};
+use isthmus_resources::{Cluster, Error};
+use serde::Serialize;
+use std::fmt;
+use std::sync::Arc;
+
+/// What to do with the workloads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Wish {
+    /// Stop them, and keep what they ran with.
+    Stop {
+        /// The action that does it.
+        by: Option<String>,
+    },
+    /// Start them with what was kept.
+    Start {
+        /// If given, only what this action stopped.
+        stopped_by: Option<String>,
+    },
+}
+
+/// Which workloads a wish is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Originals and copies.
+    All,
+    /// Only what a migration wrote.
+    Copies,
+}
+
+/// The change of one workload.
+#[derive(Clone, Debug, Serialize)]
+pub struct Step {
+    /// The workload.
+    pub object: ObjectName,
+    /// Such as `replicas 0 -> 3`.
+    pub change: String,
+    #[serde(skip)]
+    kind: Arc<Kind>,
+    #[serde(skip)]
+    wish: Wish,
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}: {}", self.object, self.change)
+    }
+}
+
+/// The steps that a wish needs, sorted. Workloads that are as wished have none. It writes nothing.
+///
+/// # Errors
+/// If the workloads can't be listed.
+pub async fn plan(
+    cluster: &Cluster,
+    selection: &Selection,
+    wish: &Wish,
+    scope: Scope,
+) -> Result<Vec<Step>, Error> {
+    let mut kinds = Kind::all(&inventory::registrations(cluster).await?);
+    // A registered kind without a switch may still own workloads.
+    kinds.retain(|kind| {
+        selection.takes_kind(kind) && (kind.is_workload() || kind.registration.is_some())
+    });
+    let kinds = inventory::served(cluster, kinds).await?;
+    let inventory = Inventory::read(cluster, &kinds, &selection.namespaces).await?;
+    let mut steps = Vec::new();
+    for before in collect::objects(&inventory, selection) {
+        if workload::is_revision(before) || (scope == Scope::Copies && !before.is_copy()) {
+            continue;
+        }
+        let mut after = before.clone();
+        grant(wish, &mut after);
+        if after != *before {
+            steps.push(Step {
+                object: before.full_name(),
+                change: describe(before, &after),
+                kind: Arc::clone(&before.kind),
+                wish: wish.clone(),
+            });
+        }
+    }
+    Ok(steps)
+}
+
+impl Step {
+    /// Grants the wish on the workload as it is now, and says what storkctl would. A repeat changes nothing.
+    ///
+    /// # Errors
+    /// If the workload can't be read or written. It is no error that it was deleted.
+    pub async fn apply(&self, cluster: &Cluster) -> Result<String, Error> {
+        let name = &self.object;
+        let metadata = serde_json::json!({"name": name.name, "namespace": name.namespace});
+        let named = Object::new(&self.kind, serde_json::json!({ "metadata": metadata }));
+        let change = |object: &mut Object| {
+            grant(&self.wish, object);
+            Ok(())
+        };
+        let Some(object) = store::edit(cluster, &named, &change).await? else {
+            return Ok(format!("Skipped {name}: it was deleted"));
+        };
+        let Some(switch) = self.kind.switches.first() else {
+            return Ok(format!("Updated CR for {name}"));
+        };
+        let now = workload::position(&object, switch);
+        Ok(match object.id() {
+            _ if switch.is_replicas() => format!("Updated replicas for {name} to {now}"),
+            "CronJob" | "Job" => format!("Updated suspend option for {name} to {now}"),
+            "DaemonSet" => format!("Updated node selector for {name}"),
+            _ => format!("Updated CR for {name}"),
+        })
+    }
+}
+
+fn grant(wish: &Wish, object: &mut Object) {
+    match wish {
+        Wish::Stop { by } => stop(object, by.as_deref()),
+        Wish::Start { stopped_by: None } => start(object),
+        Wish::Start { stopped_by } if object.annotation(STOPPED_BY) == stopped_by.as_deref() => {
+            start(object);
+        }
+        Wish::Start { .. } => {}
+    }
+}
+
+fn stop(object: &mut Object, by: Option<&str>) {
+    if !workload::runs(object) && !workload::is_activated(object) {
+        return;
+    }
+    for switch in workload::switches(object) {
+        let wanted = workload::wanted(object, &switch);
+        workload::turn_off(object, &switch, &wanted);
+    }
+    object.remove_annotation(ACTIVATED);
+    match by {
+        Some(action) => object.annotate(STOPPED_BY, action),
+        None => object.remove_annotation(STOPPED_BY),
+    }
+}
+
+fn start(object: &mut Object) {
+    let switches = workload::switches(object);
+    if switches.is_empty() {
+        return;
+    }
+    for switch in &switches {
+        // The field itself: a machine that was started a moment ago still has the status Stopped.
+        let is_off = *object.at(&switch.path) == switch.off || object.at(&switch.path).is_null();
+        match workload::kept(object, switch) {
+            Some(kept) if is_off && workload::position(object, switch) == switch.off => {
+                workload::turn(object, switch, &kept);
+            }
+            _ => {}
+        }
+        if !object.is_copy() {
+            object.remove_annotation(&switch.annotation);
+        }
+    }
+    object.remove_annotation(STOPPED_BY);
+    if object.is_copy() {
+        object.annotate(ACTIVATED, "true");
+    }
+}
+
+fn describe(before: &Object, after: &Object) -> String {
+    // The status tells of the time before the step.
+    let mut after = after.clone();
+    after.remove(&["status"]);
+    let switches = workload::switches(before);
+    let moves = switches.iter().map(|switch| {
+        let from = workload::position(before, switch);
+        switch.describe(&from, &workload::position(&after, switch))
+    });
+    moves.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,128 @@
+//! A field that stops a workload, and the annotation that keeps its value meanwhile.
+
+use isthmus_resources::marks::{MIGRATION_REPLICAS, STORK};
+use isthmus_resources::registration::{self, RegisteredKind};
+use serde_json::{Value, json};
+
+/// A node label that no node has.
+const NO_NODE: &str = "isthmus.dev/stopped";
+
+/// A field that stops a workload.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Switch {
+    pub path: Vec<String>,
+    /// The value that stops it.
+    pub off: Value,
+    /// What a missing field means; null if only the object's controller knows.
+    pub unset: Value,
+    pub annotation: String,
+    /// What follows the value in the annotation.
+    suffix: String,
+}
+
+impl Switch {
+    pub fn built_in(kind: &str) -> Option<Switch> {
+        match kind {
+            "Deployment" | "StatefulSet" | "ReplicaSet" | "DeploymentConfig" => {
+                Some(Switch::replicas())
+            }
+            "CronJob" | "Job" => Some(Switch {
+                unset: json!(false),
+                ..Switch::field("spec.suspend", json!(true), "true")
+            }),
+            "VirtualMachine" => Some(Switch::field("spec.runStrategy", json!("Halted"), "Halted")),
+            "DaemonSet" => Some(Switch {
+                path: ["spec", "template", "spec", "nodeSelector", NO_NODE]
+                    .map(str::to_owned)
+                    .to_vec(),
+                annotation: NO_NODE.to_owned(),
+                ..Switch::field("", json!("true"), "true")
+            }),
+            _ => None,
+        }
+    }
+
+    pub fn registered(kind: &RegisteredKind) -> Vec<Switch> {
+        let options = std::iter::once(&kind.suspend_options).chain(&kind.custom_suspend_options);
+        let mut switches: Vec<Switch> = Vec::new();
+        for switch in options.filter_map(Switch::of_option) {
+            if switches.iter().all(|other| other.path != switch.path) {
+                switches.push(switch);
+            }
+        }
+        if switches.is_empty() && kind.group == "ibp.com" && kind.kind.starts_with("IBP") {
+            switches.push(Switch::replicas());
+        }
+        switches
+    }
+
+    pub fn is_replicas(&self) -> bool {
+        self.annotation == MIGRATION_REPLICAS
+    }
+
+    /// The annotation's text for a value.
+    pub fn encode(&self, value: &Value) -> String {
+        match value {
+            Value::Null => self.suffix.clone(),
+            Value::String(text) => format!("{text}{}", self.suffix),
+            other => format!("{other}{}", self.suffix),
+        }
+    }
+
+    /// The value in an annotation's text, if it has the field's type.
+    pub fn decode(&self, text: &str) -> Option<Value> {
+        let first = || text.split(',').next().unwrap_or_default();
+        let text = text.strip_suffix(&self.suffix).unwrap_or_else(first);
+        match &self.off {
+            _ if text.is_empty() => Some(self.unset.clone()),
+            Value::Number(_) => text.parse::<u32>().ok().map(Value::from),
+            Value::Bool(_) => text.parse::<bool>().ok().map(Value::from),
+            _ => Some(Value::from(text)),
+        }
+    }
+
+    /// Such as `replicas 3 -> 0`.
+    pub fn describe(&self, from: &Value, to: &Value) -> String {
+        let show = |value: &Value| match value {
+            Value::Null => "unset".to_owned(),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        let field = self.path.last().map_or("", String::as_str);
+        let selector = if field == NO_NODE {
+            "node selector "
+        } else {
+            ""
+        };
+        format!("{selector}{field} {} -> {}", show(from), show(to))
+    }
+
+    fn replicas() -> Switch {
+        Switch {
+            unset: json!(1),
+            annotation: MIGRATION_REPLICAS.to_owned(),
+            suffix: String::new(),
+            ..Switch::field("spec.replicas", json!(0), "")
+        }
+    }
+
+    fn of_option(option: &registration::Switch) -> Option<Switch> {
+        let off = match option.r#type.as_str() {
+            _ if option.path.is_empty() => return None,
+            "int" => json!(0),
+            "bool" => json!(!option.value.eq_ignore_ascii_case("false")),
+            _ => json!(option.value),
+        };
+        Some(Switch::field(&option.path, off, &option.value))
+    }
+
+    fn field(path: &str, off: Value, off_text: &str) -> Switch {
+        Switch {
+            path: path.split('.').map(str::to_owned).collect(),
+            off,
+            unset: Value::Null,
+            annotation: format!("{STORK}{path}"),
+            suffix: format!(",{off_text}"),
+        }
+    }
+}
