@@ -6,82 +6,106 @@ kind: ClusterRole
 metadata:
   name: isthmus-applications
 rules:
-  # Copied: configuration, addresses, accounts and volumes.
+  # Copied: configuration, addresses, accounts and claims.
   - apiGroups: [""]
-    resources: [configmaps, endpoints, limitranges, persistentvolumeclaims, persistentvolumes, resourcequotas, secrets, serviceaccounts, services]
-    verbs: [get, list, create, update, patch, delete]
-  # Copied, stopped and started: workloads.
-  - apiGroups: [apps]
-    resources: [daemonsets, deployments, replicasets, statefulsets]
-    verbs: [get, list, create, update, patch, delete]
-  # The same for jobs.
-  - apiGroups: [batch]
-    resources: [cronjobs, jobs]
-    verbs: [get, list, create, update, patch, delete]
-  # The same for KubeVirt's machines.
-  - apiGroups: [kubevirt.io]
-    resources: [virtualmachines]
-    verbs: [get, list, create, update, patch, delete]
-  # Copied: ways in, and their limits.
-  - apiGroups: [networking.k8s.io]
-    resources: [ingresses, networkpolicies]
-    verbs: [get, list, create, update, patch, delete]
-  # Copied: limits on evictions.
-  - apiGroups: [policy]
-    resources: [poddisruptionbudgets]
-    verbs: [get, list, create, update, patch, delete]
-  # Copied if a workload names one.
-  - apiGroups: [scheduling.k8s.io]
-    resources: [priorityclasses]
-    verbs: [get, list, create, update, patch, delete]
-  # Copied if they call one of the application's Services.
-  - apiGroups: [admissionregistration.k8s.io]
-    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
-    verbs: [get, list, create, update, patch, delete]
-  # Copied: the application's own rights.
-  - apiGroups: [rbac.authorization.k8s.io]
-    resources: [clusterrolebindings, clusterroles, rolebindings, roles]
-    verbs: [get, list, create, update, patch, delete]
-  # Without these, Kubernetes refuses the copy of a role or binding that grants anything that is not in this file.
-  - apiGroups: [rbac.authorization.k8s.io]
-    resources: [clusterroles, roles]
-    verbs: [bind, escalate]
-  # OpenShift: copied, stopped and started.
-  - apiGroups: [apps.openshift.io]
-    resources: [deploymentconfigs]
-    verbs: [get, list, create, update, patch, delete]
-  # OpenShift: copied.
-  - apiGroups: [image.openshift.io]
-    resources: [imagestreams]
-    verbs: [get, list, create, update, patch, delete]
-  # OpenShift: copied.
-  - apiGroups: [route.openshift.io]
-    resources: [routes]
-    verbs: [get, list, create, update, patch, delete]
-  # OpenShift: copied.
-  - apiGroups: [template.openshift.io]
-    resources: [templates]
-    verbs: [get, list, create, update, patch, delete]
-  # Selected by label, and made where they are missing.
+    resources: [configmaps, endpoints, limitranges, persistentvolumeclaims, resourcequotas, secrets, serviceaccounts, services]
+    verbs: [get, list, create, update, delete]
+  # A copied claim shows the size that its volume has grown to.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims/status]
+    verbs: [update]
+  # Copied, bound to the copied claim, and given the reclaim policy Retain.
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get, list, create, update]
+  # Selected by label, and made if they are missing.
   - apiGroups: [""]
     resources: [namespaces]
-    verbs: [get, list, create, update, patch]
-  # A claim's class is made where it is missing.
-  - apiGroups: [storage.k8s.io]
-    resources: [storageclasses]
-    verbs: [get, list, create]
-  # So is the definition of a registered kind.
-  - apiGroups: [apiextensions.k8s.io]
-    resources: [customresourcedefinitions]
-    verbs: [get, list, create]
-  # Which custom kinds to copy, and how to stop them.
-  - apiGroups: [stork.libopenstorage.org]
-    resources: [applicationregistrations]
     verbs: [get, list, create]
   # An action waits until no pod uses the volumes.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]
+  # Copied, stopped and started.
+  - apiGroups: [apps]
+    resources: [daemonsets, deployments, replicasets, statefulsets]
+    verbs: [get, list, create, update, delete]
+  # Copied, stopped and started.
+  - apiGroups: [batch]
+    resources: [cronjobs, jobs]
+    verbs: [get, list, create, update, delete]
+  # Copied.
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses, networkpolicies]
+    verbs: [get, list, create, update, delete]
+  # Copied.
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [get, list, create, update, delete]
+  # Copied: the application's own rights.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings, roles]
+    verbs: [get, list, create, update, delete]
+  # Without these, Kubernetes refuses the copy of a Role or RoleBinding that grants more than this account has.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles]
+    verbs: [bind, escalate]
+  # The same for a binding to a ClusterRole.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterroles]
+    verbs: [bind]
+  # Both clusters' are compared; only isthmus-pair writes them.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterrolebindings, clusterroles]
+    verbs: [list]
+  # The same.
+  - apiGroups: [scheduling.k8s.io]
+    resources: [priorityclasses]
+    verbs: [list]
+  # The same.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+    verbs: [list]
+  # The other cluster needs a claim's class.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [get]
+  # It also needs the definition of a custom kind.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    verbs: [get]
+  # Which custom kinds to copy, and how to stop them.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [applicationregistrations]
+    verbs: [get, list]
+  # KubeVirt: copied, stopped and started.
+  - apiGroups: [kubevirt.io]
+    resources: [virtualmachines]
+    verbs: [get, list, create, update, delete]
+  # KubeVirt: copied, because machines name them.
+  - apiGroups: [instancetype.kubevirt.io]
+    resources: [virtualmachineinstancetypes, virtualmachinepreferences]
+    verbs: [get, list, create, update, delete]
+  # OpenShift: copied, stopped and started.
+  - apiGroups: [apps.openshift.io]
+    resources: [deploymentconfigs]
+    verbs: [get, list, create, update, delete]
+  # OpenShift: copied.
+  - apiGroups: [image.openshift.io]
+    resources: [imagestreams]
+    verbs: [get, list, create, update, delete]
+  # OpenShift: copied.
+  - apiGroups: [route.openshift.io]
+    resources: [routes]
+    verbs: [get, list, create, update, delete]
+  # OpenShift: a copied Route keeps its host name.
+  - apiGroups: [route.openshift.io]
+    resources: [routes/custom-host]
+    verbs: [create, update]
+  # OpenShift: copied.
+  - apiGroups: [template.openshift.io]
+    resources: [templates]
+    verbs: [get, list, create, update, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -11,28 +11,36 @@ metadata:
 rules:
   # It watches what users ask for.
   - apiGroups: [stork.libopenstorage.org]
-    resources: [clusterpairs, migrationschedules, migrations, actions, clusterdomainupdates, clusterdomainsstatuses, schedulepolicies, namespacedschedulepolicies]
+    resources: [actions, clusterdomainupdates, clusterpairs, migrations, migrationschedules]
     verbs: [get, list, watch]
   # It reports how far each is.
   - apiGroups: [stork.libopenstorage.org]
-    resources: [clusterpairs/status, migrationschedules/status, migrations/status, actions/status, clusterdomainupdates/status, clusterdomainsstatuses/status]
+    resources: [actions/status, clusterdomainupdates/status, clusterpairs/status, migrations/status, migrationschedules/status]
     verbs: [update]
-  # It suspends and resumes schedules.
+  # It holds an unfinished action with a finalizer, and suspends and resumes schedules.
   - apiGroups: [stork.libopenstorage.org]
-    resources: [migrationschedules]
+    resources: [actions, migrationschedules]
     verbs: [update]
   # Schedules and actions start migrations; retention deletes them.
   - apiGroups: [stork.libopenstorage.org]
     resources: [migrations]
     verbs: [create, delete]
+  # It reads a schedule's policy.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [namespacedschedulepolicies, schedulepolicies]
+    verbs: [get]
   # It makes the default policies.
   - apiGroups: [stork.libopenstorage.org]
     resources: [schedulepolicies]
     verbs: [create]
-  # It keeps the one status of the storage cluster.
+  # It keeps the status of the storage cluster.
   - apiGroups: [stork.libopenstorage.org]
     resources: [clusterdomainsstatuses]
-    verbs: [create, update, delete]
+    verbs: [get, list, create, update]
+  # The same.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [clusterdomainsstatuses/status]
+    verbs: [update]
   # It records what happened.
   - apiGroups: [""]
     resources: [events]

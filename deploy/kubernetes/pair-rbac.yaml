@@ -23,11 +23,11 @@ rules:
   # The pair's health: this cluster must be at the other site of the same storage cluster.
   - apiGroups: [stork.libopenstorage.org]
     resources: [clusterdomainsstatuses]
-    verbs: [get, list]
+    verbs: [list]
   # It keeps the static copy of each schedule.
   - apiGroups: [stork.libopenstorage.org]
     resources: [migrationschedules]
-    verbs: [get, list, watch, create, update, delete]
+    verbs: [get, create, update]
   # It does the source's steps of the actions that are made here.
   - apiGroups: [stork.libopenstorage.org]
     resources: [actions]
@@ -39,6 +39,43 @@ rules:
   # It records what happened to those actions.
   - apiGroups: [""]
     resources: [events]
+    verbs: [create]
+  # The remaining rules are for cluster-scoped objects, which a migration writes and a failback does not.
+  # It adds the labels and annotations of the source's namespaces.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [update]
+  # It purges the copy of a PersistentVolume that the source no longer has.
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [delete]
+  # Copied if they grant rights to the application's accounts.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterrolebindings, clusterroles]
+    verbs: [get, create, update, delete]
+  # Without this, Kubernetes refuses the copy of a ClusterRole that grants more than this account has.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterroles]
+    verbs: [escalate]
+  # Copied if a workload names one.
+  - apiGroups: [scheduling.k8s.io]
+    resources: [priorityclasses]
+    verbs: [get, create, update, delete]
+  # Copied if they call one of the application's Services.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+    verbs: [get, create, update, delete]
+  # A claim's class is made if it is missing.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [create]
+  # So is the definition of a custom kind.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    verbs: [create]
+  # So is its registration.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [applicationregistrations]
     verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

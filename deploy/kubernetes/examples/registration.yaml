@@ -19,4 +19,4 @@ rules:
   # Copied, stopped and started.
   - apiGroups: [example.com]
     resources: [databases]
-    verbs: [get, list, create, update, patch, delete]
+    verbs: [get, list, create, update, delete]
