@@ -1,0 +1,32 @@
+//! Failover and failback. Both operators work on one `Action`, and its status says whose turn it is.
+//!
+//! ```text
+//! failover  ""  ScaleDownSource  WaitAfterScaleDown  LastMileMigration  DeactivateSource  ScaleUpDestination  PostFailover
+//!               └───────────────── the source's operator ────────────┘  └────────── the destination's operator ──────────┘
+//!   undone      ScaleDownDestination  ActivateSource  ScaleUpSource
+//!
+//! failback  ""  ActivateSource  ScaleDownDestination  WaitAfterScaleDown  LastMileMigration  ScaleUpSource  PostFailover
+//!               └──────────────────────────────────────── the source's operator ────────────────────────────────────────┘
+//!   undone      ScaleDownSource  ScaleUpDestination
+//! ```
+//!
+//! * A failover starts nothing before the storage has proven that the source's domain serves no more.
+//! * A failback, or an undo, starts nothing while a pod or a client at the other site has one of the volumes.
+//! * Every stage can be repeated, and is recorded by compare-and-set before it begins.
+//! * If the source's operator falls silent, the destination's goes on without it, or ends the action.
+//!
+//! Reading order: `course` (which stage follows which), `record` (the status), `worker` (whose turn it is), `validation`,
+//! `job` (what a stage works with), `stages` (how one is run), and their steps: `stopping`, `last_mile`, `switching`, `starting`.
+
+mod course;
+mod job;
+mod last_mile;
+mod record;
+mod stages;
+mod starting;
+mod stopping;
+mod switching;
+mod validation;
+mod worker;
+
+pub use worker::{follow_own, follow_remote};

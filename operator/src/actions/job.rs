@@ -1,0 +1,176 @@
+//! What a stage works with.
+
+use super::course;
+use super::record::Record;
+use crate::site::{Site, namespace_of, static_copy};
+use crate::workers::{LOOK_EVERY, subject};
+use isthmus_applications::Selection;
+use isthmus_applications::scale::{self, Scope, Wish};
+use isthmus_resources::action::Progress;
+use isthmus_resources::cluster::edit_status;
+use isthmus_resources::{Cluster, Error, MigrationSchedule};
+use kube::ResourceExt;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Names that a status shows at most.
+const NAMES_MAX: usize = 5;
+
+/// One stage of one action.
+#[derive(Debug)]
+pub struct Job<'a> {
+    /// The operator that runs it. In the source's stages, its cluster is the source.
+    pub site: &'a Site,
+    /// The action.
+    pub record: &'a Record,
+    /// What the validation found.
+    pub progress: Progress,
+    /// This site's own schedule: the original, or the static copy.
+    pub schedule: MigrationSchedule,
+    /// The destination's cluster.
+    pub destination: Cluster,
+}
+
+impl<'a> Job<'a> {
+    /// Checks that the action, which may come from the other cluster, asks for no more than the schedule allows.
+    pub fn new(
+        site: &'a Site,
+        record: &'a Record,
+        schedule: MigrationSchedule,
+        destination: Cluster,
+    ) -> Result<Job<'a>, Error> {
+        let progress = course::progress(&record.action);
+        site.check_namespaces(&namespace_of(&schedule), &progress.namespaces)?;
+        let own = match schedule.is_static_copy() {
+            true => &progress.destination_domain,
+            false => &progress.source_domain,
+        };
+        if let Some(place) = site.place().filter(|place| place.domain != *own) {
+            return Err(Error::Refused(format!(
+                "this operator runs in cluster domain {}, but the action expects it in {own}; check its --api or --domain",
+                place.domain
+            )));
+        }
+        Ok(Job {
+            site,
+            record,
+            progress,
+            schedule,
+            destination,
+        })
+    }
+
+    /// The objects that move.
+    pub fn selection(&self) -> Result<Selection, Error> {
+        self.site
+            .selection(&self.schedule, &self.progress.namespaces)
+    }
+
+    /// The action, for the storage's audit trail.
+    pub fn cause(&self) -> String {
+        subject(&self.record.action)
+    }
+
+    /// Whether a newer action has the schedule.
+    pub fn is_superseded(&self, copy: &MigrationSchedule) -> bool {
+        Some(&copy.status.action) != self.record.action.metadata.uid.as_ref()
+    }
+
+    /// Fails if a newer action has the schedule.
+    pub async fn check_current(&self) -> Result<(), Error> {
+        match static_copy(&self.destination, &self.schedule).await? {
+            Some(copy) if self.is_superseded(&copy) => Err(superseded()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Records on the static copy whether the namespaces run at the destination. Returns whether any namespace does.
+    pub async fn set_failed_over(&self, are_there: bool) -> Result<bool, Error> {
+        let moving = &self.progress.namespaces;
+        let api = self
+            .destination
+            .within::<MigrationSchedule>(&namespace_of(&self.schedule));
+        let copy = edit_status(&api, &self.schedule.name_any(), |copy| {
+            if self.is_superseded(copy) {
+                return;
+            }
+            let there = &mut copy.status.failed_over;
+            there.retain(|name| !moving.contains(name));
+            there.extend(moving.iter().filter(|_| are_there).cloned());
+            there.sort();
+            copy.status.application_activated = !there.is_empty();
+        })
+        .await?;
+        match self.is_superseded(&copy) {
+            true => Err(superseded()),
+            false => Ok(copy.status.application_activated),
+        }
+    }
+
+    /// Stops or starts workloads.
+    pub async fn scale(
+        &self,
+        cluster: &Cluster,
+        selection: &Selection,
+        wish: &Wish,
+        scope: Scope,
+    ) -> Result<(), Error> {
+        for step in scale::plan(cluster, selection, wish, scope).await? {
+            step.apply(cluster)
+                .await
+                .map_err(|error| error.about(&step.object))?;
+            tracing::info!(subject = self.cause(), cluster = cluster.server(), %step);
+        }
+        Ok(())
+    }
+
+    /// Waits until `look` finds nothing in the way, and shows what it finds meanwhile. `limit` is named after its flag.
+    pub async fn wait<F>(
+        &self,
+        (flag, limit): (&str, Duration),
+        mut look: impl FnMut() -> F,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = Result<Vec<String>, Error>>,
+    {
+        let began = Instant::now();
+        loop {
+            let in_the_way = match look().await {
+                Ok(found) if found.is_empty() => return Ok(()),
+                Ok(found) => some_of(&found),
+                Err(error) if error.is_passing() => error.to_string(),
+                Err(error) => return Err(error),
+            };
+            if began.elapsed() > limit {
+                return Err(Error::Refused(format!(
+                    "gave up after {limit:?} (the operator's {flag}): {in_the_way}"
+                )));
+            }
+            drop(self.record.say(&format!("waiting: {in_the_way}")).await);
+            // Short waits end quickly, and long ones do not load the API servers.
+            tokio::time::sleep((began.elapsed() / 4).clamp(LOOK_EVERY, LOOK_EVERY * 8)).await;
+        }
+    }
+
+    /// The limit for pods and migrations.
+    pub const fn stop_timeout(&self) -> (&'static str, Duration) {
+        ("--stop-timeout", self.site.options.stop_timeout)
+    }
+
+    /// The limit for the storage.
+    pub const fn sync_timeout(&self) -> (&'static str, Duration) {
+        ("--sync-timeout", self.site.options.sync_timeout)
+    }
+}
+
+fn superseded() -> Error {
+    Error::Refused("a newer action has taken over this MigrationSchedule".to_owned())
+}
+
+fn some_of(all: &[String]) -> String {
+    let shown = all[..all.len().min(NAMES_MAX)].join("; ");
+    match all.len().saturating_sub(NAMES_MAX) {
+        0 => shown,
+        more => format!("{shown}; and {more} more"),
+    }
+}

@@ -1,0 +1,104 @@
+//! The stages that start workloads.
+
+use super::job::Job;
+use super::{course, switching};
+use crate::schedules;
+use isthmus_api::{DomainState, SyncStatus};
+use isthmus_applications::scale::{Scope, Wish};
+use isthmus_resources::action::{ActionState, NamespaceSummary};
+use isthmus_resources::{Cluster, Error};
+use kube::ResourceExt;
+
+const ALL: Wish = Wish::Start { stopped_by: None };
+
+/// Failover: starts the destination's workloads.
+pub async fn fail_over(job: &Job<'_>) -> Result<(), Error> {
+    job.set_failed_over(true).await?;
+    // The operator may have been away since the fence, and somebody may have lifted it.
+    switching::fence(job).await?;
+    start(job, &job.destination, &ALL).await
+}
+
+/// Undoing a failover: starts the workloads that it stopped.
+pub async fn restart_source(job: &Job<'_>) -> Result<(), Error> {
+    // This action marked no namespace, or has taken its marks back. Others may still be failed over.
+    let are_others_there = job.set_failed_over(false).await?;
+    let wish = Wish::Start {
+        stopped_by: Some(job.record.action.name_any()),
+    };
+    start(job, &job.site.cluster, &wish).await?;
+    resume_unless(job, are_others_there).await
+}
+
+/// Failback: starts the source's workloads.
+pub async fn fail_back(job: &Job<'_>) -> Result<(), Error> {
+    let domain = job.site.storage.domain(&job.progress.source_domain).await?;
+    if domain.state != DomainState::Active || domain.sync_status == Some(SyncStatus::NotInSync) {
+        return Err(Error::Refused(format!(
+            "cluster domain {} is no longer in sync: {}",
+            domain.name, domain.reason
+        )));
+    }
+    let are_others_there = {
+        let _handover = job.site.handover.lock().await;
+        job.set_failed_over(false).await?
+    };
+    start(job, &job.site.cluster, &ALL).await?;
+    resume_unless(job, are_others_there).await
+}
+
+/// Undoing a failback: starts the destination's workloads again.
+pub async fn restart_destination(job: &Job<'_>) -> Result<(), Error> {
+    job.set_failed_over(true).await?;
+    start(job, &job.destination, &ALL).await
+}
+
+async fn resume_unless(job: &Job<'_>, are_others_there: bool) -> Result<(), Error> {
+    match are_others_there {
+        true => Ok(()),
+        false => schedules::resume(job.site, &job.schedule).await,
+    }
+}
+
+/// Starts each namespace, also after one has failed, and records how each went.
+async fn start(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Error> {
+    let action = &job.record.action;
+    let (worked, failed) = match course::is_undoing(action) {
+        false => (ActionState::Successful, ActionState::Failed),
+        true => (ActionState::RollbackSuccessful, ActionState::RollbackFailed),
+    };
+    // No later stage undoes a failover whose source is gone.
+    let is_alone = !course::is_failback(action)
+        && (job.progress.without_source || job.progress.source_is_down);
+    let mut summary = Vec::new();
+    let mut first_error = None;
+    for namespace in &job.progress.namespaces {
+        let selection = job
+            .site
+            .selection(&job.schedule, std::slice::from_ref(namespace))?;
+        let (status, reason) = match job.scale(cluster, &selection, wish, Scope::All).await {
+            Ok(()) => (
+                worked,
+                format!("scaling up apps in namespace {namespace} successful"),
+            ),
+            Err(error) => {
+                if is_alone && !error.is_passing() && !course::is_undoing(action) {
+                    job.scale(cluster, &selection, &Wish::Stop { by: None }, Scope::Copies)
+                        .await?;
+                }
+                let reason = format!("scaling up apps in namespace {namespace} failed: {error}");
+                first_error.get_or_insert(error);
+                (failed, reason)
+            }
+        };
+        summary.push(NamespaceSummary {
+            namespace: namespace.clone(),
+            status,
+            reason,
+        });
+    }
+    job.record
+        .commit(|action| course::set_summary(action, summary.clone()))
+        .await?;
+    first_error.map_or(Ok(()), Err)
+}

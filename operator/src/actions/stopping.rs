@@ -1,0 +1,131 @@
+//! The stages that stop workloads, and wait until they have let go of their volumes.
+
+use super::job::Job;
+use crate::schedules;
+use isthmus_api::DomainState;
+use isthmus_applications::claims::{self, Claim};
+use isthmus_applications::scale::{Scope, Wish};
+use isthmus_resources::cluster::word;
+use isthmus_resources::{Cluster, Error};
+use kube::ResourceExt;
+
+/// Failover: stops the source's workloads.
+pub async fn stop_source(job: &Job<'_>) -> Result<(), Error> {
+    pause_schedule(job).await?;
+    let (source, selection) = (&job.site.cluster, job.selection()?);
+    // From now on, cleaning up the source must not delete a volume that the destination uses.
+    claims::retain(source, &claims::list(source, &selection).await?).await?;
+    let wish = Wish::Stop {
+        by: Some(job.record.action.name_any()),
+    };
+    job.scale(source, &selection, &wish, Scope::All).await
+}
+
+/// Failover: lets the source's pods end cleanly before their storage is taken away.
+pub async fn wait_for_source(job: &Job<'_>) -> Result<(), Error> {
+    if job.progress.source_is_down {
+        return Ok(());
+    }
+    let source = &job.site.cluster;
+    let claims = claims::list(source, &job.selection()?).await?;
+    job.wait(job.stop_timeout(), || async {
+        let pods = pods(source, &claims).await?;
+        if pods.is_empty() {
+            return Ok(pods);
+        }
+        // Another application's failover may have fenced them, and then they may never end.
+        let domain = job.site.storage.domain(&job.progress.source_domain).await?;
+        Ok(if domain.state == DomainState::Inactive {
+            Vec::new()
+        } else {
+            pods
+        })
+    })
+    .await
+}
+
+/// Undoing a failover: stops what it started.
+pub async fn undo_destination(job: &Job<'_>) -> Result<(), Error> {
+    job.scale(
+        &job.destination,
+        &job.selection()?,
+        &Wish::Stop { by: None },
+        Scope::Copies,
+    )
+    .await?;
+    wait_for_destination(job).await?;
+    job.set_failed_over(false).await.map(drop)
+}
+
+/// Failback: stops the destination's workloads, also those that were created there.
+pub async fn stop_destination(job: &Job<'_>) -> Result<(), Error> {
+    let selection = job.selection()?;
+    claims::retain(
+        &job.destination,
+        &claims::list(&job.destination, &selection).await?,
+    )
+    .await?;
+    job.scale(
+        &job.destination,
+        &selection,
+        &Wish::Stop { by: None },
+        Scope::All,
+    )
+    .await
+}
+
+/// Waits until the source could have the volumes to itself.
+pub async fn wait_for_destination(job: &Job<'_>) -> Result<(), Error> {
+    wait_until_free(job, &job.destination, &job.progress.source_domain).await
+}
+
+/// Undoing a failback: stops what it started.
+pub async fn undo_source(job: &Job<'_>) -> Result<(), Error> {
+    let source = &job.site.cluster;
+    job.scale(
+        source,
+        &job.selection()?,
+        &Wish::Stop { by: None },
+        Scope::All,
+    )
+    .await?;
+    wait_until_free(job, source, &job.progress.destination_domain).await
+}
+
+/// Suspends the schedule, and waits for a migration that is under way.
+pub async fn pause_schedule(job: &Job<'_>) -> Result<(), Error> {
+    let why = format!(
+        "Suspending migration schedule for a {}",
+        word(job.record.action.spec.action_type)
+    );
+    schedules::suspend(job.site, job.schedule.clone(), &why).await?;
+    job.wait(job.stop_timeout(), || async {
+        let is_busy = schedules::is_busy(job.site, &job.schedule).await?;
+        Ok(Vec::from_iter(
+            is_busy.then(|| "a scheduled migration is under way".to_owned()),
+        ))
+    })
+    .await
+}
+
+/// The pods that use these claims, in words.
+pub async fn pods(cluster: &Cluster, claims: &[Claim]) -> Result<Vec<String>, Error> {
+    let pods = claims::pods(cluster, claims).await?;
+    Ok(pods
+        .iter()
+        .map(|pod| format!("pod {pod} has not ended"))
+        .collect())
+}
+
+/// Kubernetes forgets pods that are deleted by force, so the storage is asked, too.
+async fn wait_until_free(job: &Job<'_>, cluster: &Cluster, for_domain: &str) -> Result<(), Error> {
+    let claims = claims::list(cluster, &job.selection()?).await?;
+    let volumes: Vec<String> = claims.iter().map(|claim| claim.handle.clone()).collect();
+    job.wait(job.stop_timeout(), || async {
+        match pods(cluster, &claims).await? {
+            pods if pods.is_empty() => job.site.storage.users(&volumes, for_domain).await,
+            pods => Ok(pods),
+        }
+    })
+    .await
+}

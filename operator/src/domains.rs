@@ -1,0 +1,246 @@
+//! The storage's cluster domains as Kubernetes objects: the status that shows them, and the updates that change them.
+
+use crate::events::{self, Severity};
+use crate::site::{Place, Site};
+use crate::storage::{Switch, Switched};
+use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
+use isthmus_api::{DomainRole, DomainState, SyncStatus, UpdateAction};
+use isthmus_resources::cluster::{edit, edit_status, list, word};
+use isthmus_resources::domains::{DomainInfo, Domains, UpdateState, UpdateStatus};
+use isthmus_resources::kind::Kind;
+use isthmus_resources::{Cluster, ClusterDomainUpdate, ClusterDomainsStatus, Error, marks};
+use kube::ResourceExt;
+use kube::api::PostParams;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+
+/// Keeps the `ClusterDomainsStatus` and [`Site::place`] up to date.
+#[derive(Debug)]
+pub struct Report {
+    /// This site's domain. The first node may be dead later, and another site's node would give its own.
+    local: Option<String>,
+}
+
+impl Report {
+    /// Finds out where this site is: from the storage or, if that is down, from the last report.
+    ///
+    /// # Errors
+    /// If the storage says that this site's domain holds no data.
+    pub async fn begin(site: &Site) -> Result<Report, Error> {
+        site.place
+            .send_replace(place_of(&site.cluster).await.ok().flatten());
+        let mut report = Report {
+            local: site.options.domain.clone(),
+        };
+        match report.renew(site).await {
+            Err(error @ Error::Refused(_)) => Err(error),
+            _ => Ok(report),
+        }
+    }
+
+    /// Never returns.
+    pub async fn keep(&mut self, site: &Site) {
+        let mut complaint = Complaint::default();
+        loop {
+            tokio::time::sleep(REPORT_EVERY).await;
+            complaint.note("cluster domains", self.renew(site).await);
+        }
+    }
+
+    async fn renew(&mut self, site: &Site) -> Result<(), Error> {
+        let api = site.cluster.all::<ClusterDomainsStatus>();
+        let (name, place, domains) = match self.look(site).await {
+            Ok(seen) => seen,
+            Err(error) => {
+                for old in list(&api).await? {
+                    edit_status(&api, &old.name_any(), |old| {
+                        outdate(&mut old.status, &error)
+                    })
+                    .await?;
+                }
+                return Err(error);
+            }
+        };
+        site.place.send_replace(Some(place.clone()));
+        if api.get_opt(&name).await?.is_none() {
+            api.create(&PostParams::default(), &ClusterDomainsStatus::named(&name))
+                .await?;
+        }
+        edit(&api, &name, |object| {
+            marks::set(object, marks::STORAGE, &place.storage)
+        })
+        .await?;
+        edit_status(&api, &name, |object| object.status = domains.clone()).await?;
+        Ok(())
+    }
+
+    async fn look(&mut self, site: &Site) -> Result<(String, Place, Domains), Error> {
+        if self.local.is_none() {
+            self.local = site.storage.first_domain().await.ok();
+        }
+        let status = site.storage.domains().await?;
+        let local = self
+            .local
+            .clone()
+            .or(site.place().map(|place| place.domain));
+        let local = local.ok_or_else(|| {
+            Error::Passing("the first --api node does not answer; give --domain".to_owned())
+        })?;
+        let data = || {
+            status
+                .domains
+                .iter()
+                .filter(|domain| domain.role == DomainRole::Data)
+        };
+        let Some(own) = data().find(|domain| domain.name == local) else {
+            let text =
+                format!("{local} is no data domain of the storage; give this site's with --domain");
+            // A cluster that is being founded has no domains yet.
+            return Err(if data().next().is_some() {
+                Error::Refused(text)
+            } else {
+                Error::Passing(text)
+            });
+        };
+        let place = Place {
+            storage: format!("{}/{}", status.name, status.created_ms),
+            domain: local.clone(),
+            is_active: own.state == DomainState::Active,
+        };
+        let mut domains = Domains {
+            local_domain: local,
+            cluster_domain_infos: data()
+                .map(|domain| DomainInfo {
+                    name: domain.name.clone(),
+                    state: word(domain.state),
+                    sync_status: word(domain.sync_status.unwrap_or(SyncStatus::SyncStatusUnknown)),
+                })
+                .collect(),
+            ..Domains::default()
+        };
+        if !status.observed.confirmed {
+            domains.reason =
+                "no majority of kvdb's voters confirmed this; see `domain-ctl status`".to_owned();
+        }
+        summarize(&mut domains);
+        Ok((object_name(&status.name), place, domains))
+    }
+}
+
+/// Where a Kubernetes cluster is, as its operator last reported.
+pub async fn place_of(cluster: &Cluster) -> Result<Option<Place>, Error> {
+    let reports = list(&cluster.all::<ClusterDomainsStatus>()).await?;
+    let reports = reports
+        .iter()
+        .filter(|report| !report.status.local_domain.is_empty());
+    let newest = reports.max_by_key(|report| report.creation_timestamp());
+    Ok(newest.and_then(|report| {
+        let Domains {
+            local_domain,
+            cluster_domain_infos,
+            ..
+        } = &report.status;
+        let is_active = |info: &DomainInfo| {
+            info.name == *local_domain && info.state == word(DomainState::Active)
+        };
+        Some(Place {
+            storage: marks::get(report, marks::STORAGE)?.to_owned(),
+            domain: local_domain.clone(),
+            is_active: cluster_domain_infos.iter().any(is_active),
+        })
+    }))
+}
+
+fn outdate(domains: &mut Domains, why: &Error) {
+    domains.reason = why.to_string();
+    for info in &mut domains.cluster_domain_infos {
+        info.sync_status = word(SyncStatus::SyncStatusUnknown);
+    }
+    summarize(domains);
+}
+
+fn summarize(domains: &mut Domains) {
+    let cell = |active: bool| {
+        let infos = domains.cluster_domain_infos.iter();
+        let wanted = infos.filter(|info| (info.state == word(DomainState::Active)) == active);
+        let words: Vec<String> = wanted
+            .map(|info| format!("{} ({})", info.name, info.sync_status))
+            .collect();
+        words.join(", ")
+    };
+    (domains.active, domains.inactive) = (cell(true), cell(false));
+}
+
+/// A storage cluster's name in the letters that Kubernetes allows.
+fn object_name(cluster: &str) -> String {
+    let name = cluster
+        .to_ascii_lowercase()
+        .replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+    match name.trim_matches('-') {
+        "" => "isthmus".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+/// Carries out one update, unless it has ended.
+pub async fn update(site: Arc<Site>, mut watched: Watched<ClusterDomainUpdate>) {
+    let mut update = watched.latest();
+    let action = match update.spec.active {
+        true => UpdateAction::Activate,
+        false => UpdateAction::Deactivate,
+    };
+    let subject = subject(&update);
+    let mut switch = Switch::new(&update.spec.clusterdomain, action, &subject);
+    let mut complaint = Complaint::default();
+    // An update that the storage never got must not take effect days later.
+    let deadline = Instant::now() + site.options.sync_timeout;
+    let mut status = update.status.clone();
+    while !has_ended(&update.status) {
+        if !has_ended(&status) {
+            let (state, reason) = match site.storage.switch(&mut switch).await {
+                Ok(Switched::Done(_)) => (UpdateState::Successful, String::new()),
+                Ok(Switched::Waiting(what)) => (UpdateState::Pending, what),
+                Err(error) if error.is_passing() && Instant::now() < deadline => {
+                    (UpdateState::Pending, error.to_string())
+                }
+                Err(error) => (UpdateState::Failed, error.to_string()),
+            };
+            status = UpdateStatus {
+                status: state,
+                reason,
+            };
+        }
+        let (api, name) = (site.cluster.all(), update.name_any());
+        let written = edit_status(&api, &name, |it: &mut ClusterDomainUpdate| {
+            it.status = status.clone()
+        });
+        let Some(written) = complaint.note(&subject, written.await) else {
+            tokio::time::sleep(RETRY_AFTER).await;
+            continue;
+        };
+        update = written;
+        if has_ended(&status) {
+            let severity = Severity::unless(status.status == UpdateState::Successful);
+            let text = format!(
+                "{action:?} cluster domain {}: {:?} {}",
+                update.spec.clusterdomain, status.status, status.reason
+            );
+            events::record(
+                &site.cluster,
+                &update,
+                severity,
+                &word(status.status),
+                text.trim_end(),
+            )
+            .await;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+const fn has_ended(status: &UpdateStatus) -> bool {
+    matches!(status.status, UpdateState::Successful | UpdateState::Failed)
+}

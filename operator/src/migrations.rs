@@ -1,0 +1,338 @@
+//! Carrying out one migration. Copying is idempotent, so a restarted operator begins it again.
+
+use crate::events::{self, Severity};
+use crate::site::{Site, namespace_of, static_copy};
+use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
+use isthmus_api::SyncStatus;
+use isthmus_applications::copy::{self, Change, Direction, Route, Stamp, Verb};
+use isthmus_applications::{Selection, claims};
+use isthmus_resources::cluster::{edit_status, word};
+use isthmus_resources::kind::Kind;
+use isthmus_resources::migration::{
+    MigrationSpec, MigrationStage, MigrationState, MigrationStatus, MigrationSummary, ResourceInfo,
+    VolumeInfo,
+};
+use isthmus_resources::{Error, Migration, MigrationSchedule, marks, times};
+use jiff::Timestamp;
+use kube::ResourceExt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a migration keeps trying while a cluster does not answer.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// Objects, and volumes, that a status lists: it must fit into etcd's 1.5 MiB. Failed ones come first.
+const LISTED_MAX: usize = 1500;
+const REASON_CHARACTERS_MAX: usize = 400;
+
+/// Runs a migration to its end. Deleting the object cancels it.
+pub async fn run(site: Arc<Site>, mut watched: Watched<Migration>) {
+    let mut migration = watched.latest();
+    if migration.status.stage == MigrationStage::Final {
+        return;
+    }
+    let deadline = Instant::now() + PATIENCE;
+    let mut complaint = Complaint::default();
+    loop {
+        match migrate(&site, &mut migration).await {
+            Ok(()) => break,
+            Err(error) if error.is_passing() && Instant::now() < deadline => {
+                complaint.note(&subject(&migration), Err::<(), _>(error));
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            Err(error) => {
+                migration.status.status = MigrationState::Failed;
+                migration.status.reason = error.to_string();
+                break;
+            }
+        }
+    }
+    finish(&mut migration);
+    while complaint
+        .note(&subject(&migration), save(&site, &migration).await)
+        .is_none()
+    {
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+    let MigrationStatus { status, reason, .. } = &migration.status;
+    let text = match reason.as_str() {
+        "" => "Migration completed successfully",
+        reason => reason,
+    };
+    events::record(
+        &site.cluster,
+        &migration,
+        Severity::unless(reason.is_empty()),
+        &word(status),
+        text,
+    )
+    .await;
+}
+
+async fn migrate(site: &Site, migration: &mut Migration) -> Result<(), Error> {
+    let (namespace, spec) = (namespace_of(migration), migration.spec.clone());
+    check_supported(&spec)?;
+    site.check_namespaces(&namespace, &spec.namespaces)?;
+    let route = route(site, migration).await?;
+    let selection = Selection::resolve(&route.from, &spec, &site.options.driver_name).await?;
+    site.check_namespaces(&namespace, &selection.namespaces)?;
+    check_allowed(site, migration, &route).await?;
+
+    migration.status = MigrationStatus {
+        stage: MigrationStage::Volumes,
+        status: MigrationState::InProgress,
+        ..MigrationStatus::default()
+    };
+    if spec.include_volumes {
+        save(site, migration).await?;
+        migration.status.volumes = volumes(site, &route, &selection).await?;
+        if let Some(failed) =
+            (migration.status.volumes.iter()).find(|volume| volume.status == MigrationState::Failed)
+        {
+            return Err(Error::Refused(failed.reason.clone()));
+        }
+    }
+    migration.status.volume_migration_finish_timestamp = Some(times::now());
+    migration.status.stage = MigrationStage::Applications;
+    save(site, migration).await?;
+
+    let stamp = Stamp {
+        migration: migration.name_any(),
+        namespace,
+        time: times::now(),
+    };
+    note_changes(
+        &mut migration.status,
+        &copy::run(&route, &selection, &stamp).await?,
+    );
+    Ok(())
+}
+
+fn check_supported(spec: &MigrationSpec) -> Result<(), Error> {
+    for (field, is_set) in [
+        ("preExecRule", !spec.pre_exec_rule.is_empty()),
+        ("postExecRule", !spec.post_exec_rule.is_empty()),
+        ("transformSpecs", !spec.transform_specs.is_empty()),
+    ] {
+        if is_set {
+            return Err(Error::Refused(format!(
+                "Isthmus does not support {field}; remove it"
+            )));
+        }
+    }
+    if spec.namespaces.is_empty()
+        && spec.namespace_selectors.is_empty()
+        && !spec.cluster_pair.is_empty()
+    {
+        return Err(Error::Refused(
+            "nothing to migrate: set namespaces or namespaceSelectors".to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+async fn route(site: &Site, migration: &Migration) -> Result<Route, Error> {
+    let MigrationSpec {
+        cluster_pair,
+        admin_cluster_pair,
+        ..
+    } = &migration.spec;
+    let own = site.cluster.clone();
+    let paired = own.paired(&namespace_of(migration), cluster_pair).await?;
+    if marks::is_set(migration, marks::REVERSE) {
+        return Ok(Route {
+            from: paired,
+            to: own,
+            to_admin: None,
+            direction: Direction::Back,
+        });
+    }
+    let to_admin = match admin_cluster_pair.as_str() {
+        "" => None,
+        pair => Some(own.paired(&site.options.admin_namespace, pair).await?),
+    };
+    Ok(Route {
+        from: own,
+        to: paired,
+        to_admin,
+        direction: Direction::Forward,
+    })
+}
+
+/// After a failover the destination has the newer objects, even while its workloads are stopped.
+async fn check_allowed(site: &Site, migration: &Migration, route: &Route) -> Result<(), Error> {
+    let refuse = |why: &str| Err(Error::Refused(why.to_owned()));
+    if marks::get(migration, marks::LAST_MILE).is_some() {
+        return Ok(());
+    }
+    if site.is_inactive() {
+        return refuse("Failing migration since local clusterdomain is inactive");
+    }
+    if let Some(name) = marks::get(migration, marks::SCHEDULE_NAME) {
+        let mut schedule = MigrationSchedule::named(name);
+        schedule.metadata.namespace = migration.namespace();
+        let copy = static_copy(&route.to, &schedule).await?;
+        if copy.is_some_and(|copy| copy.status.application_activated) {
+            return refuse("migrated applications are active on remote cluster");
+        }
+    }
+    Ok(())
+}
+
+/// The data needs no copying, but it must be at both sites.
+async fn volumes(
+    site: &Site,
+    route: &Route,
+    selection: &Selection,
+) -> Result<Vec<VolumeInfo>, Error> {
+    let claims = claims::list(&route.from, selection).await?;
+    let stored = site.storage.volumes().await?;
+    let examined = claims.into_iter().map(|claim| {
+        let handle = &claim.handle;
+        let flaw = match stored.get(handle) {
+            None => Some(format!("the storage has no volume {handle}")),
+            Some(volume) if volume.sync_status != SyncStatus::InSync => Some(format!(
+                "volume {handle} is {}; see `domain-ctl status`",
+                volume.sync_status.as_str()
+            )),
+            Some(volume)
+                if volume
+                    .replicas
+                    .windows(2)
+                    .all(|pair| pair[0].domain == pair[1].domain) =>
+            {
+                Some(format!(
+                    "volume {handle} has replicas at one site only; add one at the other"
+                ))
+            }
+            Some(_) => None,
+        };
+        VolumeInfo {
+            persistent_volume_claim: claim.name,
+            namespace: claim.namespace,
+            volume: claim.persistent_volume,
+            status: if flaw.is_some() {
+                MigrationState::Failed
+            } else {
+                MigrationState::Successful
+            },
+            bytes_total: 0,
+            reason: flaw.unwrap_or_else(|| "Volume is in sync at both sites".to_owned()),
+        }
+    });
+    Ok(examined.collect())
+}
+
+fn note_changes(status: &mut MigrationStatus, changes: &[Change]) {
+    let is_skipped = |change: &&Change| matches!(change.verb, Verb::Skip) && change.error.is_none();
+    let (skipped, done): (Vec<&Change>, Vec<&Change>) = changes.iter().partition(is_skipped);
+    status.resources = done.iter().map(|change| resource(change)).collect();
+    status.resource_migration_finish_timestamp = Some(times::now());
+    let failed: Vec<(&Change, &String)> = (done.iter())
+        .filter_map(|change| Some((*change, change.error.as_ref()?)))
+        .collect();
+    (status.status, status.reason) = match (failed.first(), skipped.first()) {
+        (Some((first, why)), _) => (
+            MigrationState::PartialSuccess,
+            format!(
+                "{} of {} objects failed, such as {}: {why}",
+                failed.len(),
+                done.len(),
+                first.object
+            ),
+        ),
+        (None, Some(first)) => (
+            MigrationState::Successful,
+            format!(
+                "left out {} (of {} such objects): {}",
+                first.object,
+                skipped.len(),
+                first.notes.join("; ")
+            ),
+        ),
+        (None, None) => (MigrationState::Successful, String::new()),
+    };
+}
+
+fn resource(change: &Change) -> ResourceInfo {
+    let (status, reason) = match (&change.error, &change.verb) {
+        (Some(why), _) => (
+            MigrationState::Failed,
+            format!("Error applying resource: {why}"),
+        ),
+        (None, Verb::Purge) => (
+            MigrationState::Purged,
+            "Resource purged successfully".to_owned(),
+        ),
+        (None, _) => (
+            MigrationState::Successful,
+            "Resource migrated successfully".to_owned(),
+        ),
+    };
+    let object = change.object.clone();
+    ResourceInfo {
+        name: object.name,
+        namespace: object.namespace,
+        group: if object.group.is_empty() {
+            "core".to_owned()
+        } else {
+            object.group
+        },
+        version: object.version,
+        kind: object.kind,
+        status,
+        reason: reason.chars().take(REASON_CHARACTERS_MAX).collect(),
+        transformed_by: String::new(),
+    }
+}
+
+fn finish(migration: &mut Migration) {
+    let created = migration.creation_timestamp().map(|time| time.0);
+    let status = &mut migration.status;
+    let count = |states: &mut dyn Iterator<Item = MigrationState>| {
+        states.fold((0, 0), |(all, good), state| match state {
+            MigrationState::Purged => (all, good),
+            MigrationState::Successful => (all + 1, good + 1),
+            _ => (all + 1, good),
+        })
+    };
+    let between = |from: Option<Timestamp>, to: Option<Timestamp>| match from.zip(to) {
+        Some((from, to)) => times::duration(to.duration_since(from)),
+        None => "NA".to_owned(),
+    };
+    let volumes = count(&mut status.volumes.iter().map(|volume| volume.status));
+    let resources = count(&mut status.resources.iter().map(|resource| resource.status));
+    let checked = status.volume_migration_finish_timestamp;
+    status.summary = Some(MigrationSummary {
+        total_number_of_volumes: volumes.0,
+        num_of_migrated_volumes: volumes.1,
+        total_number_of_resources: resources.0,
+        num_of_migrated_resources: resources.1,
+        total_bytes_migrated: 0,
+        elapsed_time_for_volume_migration: between(created, checked),
+        elapsed_time_for_resource_migration: between(
+            checked,
+            status.resource_migration_finish_timestamp,
+        ),
+    });
+    status.stage = MigrationStage::Final;
+    status.finish_timestamp = Some(times::now());
+}
+
+async fn save(site: &Site, migration: &Migration) -> Result<(), Error> {
+    let mut status = migration.status.clone();
+    status
+        .resources
+        .sort_by_key(|it| it.status != MigrationState::Failed);
+    status.resources.truncate(LISTED_MAX);
+    status
+        .volumes
+        .sort_by_key(|it| it.status != MigrationState::Failed);
+    status.volumes.truncate(LISTED_MAX);
+    let api = site.cluster.within::<Migration>(&namespace_of(migration));
+    edit_status(&api, &migration.name_any(), |stored| {
+        stored.status = status.clone()
+    })
+    .await?;
+    Ok(())
+}

@@ -1,0 +1,60 @@
+//! The flags of `isthmus-operator run`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// How the operator runs.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Kubeconfig of this site's cluster [default: KUBECONFIG, ~/.kube/config, or the pod's service account]
+    #[arg(long, value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    /// Context in the kubeconfig
+    #[arg(long)]
+    pub context: Option<String>,
+    /// Admin API addresses of the storage nodes; list one at this site first. HTTPS needs ISTHMUS_AUTHORITY and ISTHMUS_TOKEN_FILE
+    #[arg(
+        long,
+        env = "ISTHMUS_API",
+        value_name = "URL",
+        value_delimiter = ',',
+        default_value = "http://127.0.0.1:9440"
+    )]
+    pub api: Vec<String>,
+    /// Cluster domain that this Kubernetes cluster runs in [default: that of the first --api node]
+    #[arg(long, value_name = "NAME")]
+    pub domain: Option<String>,
+    /// The one namespace whose migrations may copy other namespaces
+    #[arg(long, value_name = "NAME", default_value = "kube-system")]
+    pub admin_namespace: String,
+    /// Name of the CSI driver whose volumes are at both sites
+    #[arg(long, value_name = "NAME", default_value = isthmus_applications::DRIVER)]
+    pub driver_name: String,
+    /// A program that postFailover hooks may run; repeat for more
+    #[arg(long, value_name = "PROGRAM")]
+    pub allow_hook: Vec<String>,
+    /// How long a failover waits for a silent source before it fences it; a failback waits six times as long
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
+    pub source_timeout: Duration,
+    /// How long pods may take to stop before the action is undone
+    #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = seconds)]
+    pub stop_timeout: Duration,
+    /// How long a cluster domain may take to become inactive, or active and in sync
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
+    pub sync_timeout: Duration,
+    /// How often pairs and schedules are checked
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
+    pub check_interval: Duration,
+    /// Answer GET /healthz at this address, such as 127.0.0.1:9446
+    #[arg(long, value_name = "ADDRESS")]
+    pub health_listen: Option<SocketAddr>,
+}
+
+fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
+    let seconds = seconds.filter(|seconds| (1..=86_400).contains(seconds));
+    seconds
+        .map(Duration::from_secs)
+        .ok_or("use a number of seconds from 1 to 86400")
+}

@@ -1,0 +1,178 @@
+//! Migration schedules.
+//!
+//! Each round notes how the runs ended ([`runs`]), looks at the destination, suspends the schedule if the applications
+//! have moved there, renews the destination's [`copy`], and starts the run that is due.
+
+mod copy;
+mod runs;
+
+use crate::events::{self, Severity};
+use crate::site::{Site, namespace_of, static_copy};
+use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
+use crate::{hook, leftovers};
+use isthmus_resources::cluster::{edit, edit_status};
+use isthmus_resources::policy::Pace;
+use isthmus_resources::{
+    Error, MigrationSchedule, NamespacedSchedulePolicy, SchedulePolicy, marks,
+};
+use kube::ResourceExt;
+use std::sync::Arc;
+
+const ACTIVE_THERE: &str =
+    "Suspending migration schedule since migrated apps on remote cluster are active";
+const INACTIVE_HERE: &str = "Suspending migration schedule since local clusterdomain is inactive";
+
+/// Looks after one schedule for as long as it exists.
+pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
+    let mut complaint = Complaint::default();
+    let mut reported = watched.latest().status.reason;
+    loop {
+        let schedule = watched.latest();
+        let outcome = match schedule.is_static_copy() {
+            true => Ok(()),
+            false => round(&site, schedule.clone()).await,
+        };
+        let wait = match outcome.is_err() || runs::is_busy(&schedule) {
+            true => RETRY_AFTER,
+            false => site.options.check_interval,
+        };
+        // A hook that can't run should be known before the failover that needs it.
+        let trouble = outcome
+            .and_then(|()| hook::check(&site.options, &schedule))
+            .err();
+        let trouble = trouble.map(|error| error.to_string()).unwrap_or_default();
+        let api = site
+            .cluster
+            .within::<MigrationSchedule>(&namespace_of(&schedule));
+        let name = schedule.name_any();
+        let written = edit_status(&api, &name, |it| it.status.reason.clone_from(&trouble)).await;
+        complaint.note(&subject(&schedule), written);
+        if trouble != reported && !trouble.is_empty() {
+            events::record(
+                &site.cluster,
+                &schedule,
+                Severity::Warning,
+                "Failed",
+                &trouble,
+            )
+            .await;
+        }
+        reported = trouble;
+        // Our own write wakes this up, too. A trouble whose text varies must not make it spin.
+        if !reported.is_empty() {
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+        watched.changed_within(wait).await;
+    }
+}
+
+async fn round(site: &Site, schedule: MigrationSchedule) -> Result<(), Error> {
+    let mut schedule = runs::follow(site, &schedule).await?;
+    if site.is_inactive() {
+        schedule = suspend(site, schedule, INACTIVE_HERE).await?;
+    }
+    let paces = paces(site, &schedule).await;
+    if let Ok(paces) = &paces {
+        schedule = runs::prune(site, &schedule, paces).await?;
+    }
+    let destination = site.destination(&schedule).await?;
+    if let Some(copy) = static_copy(&destination, &schedule).await?
+        && copy.status.application_activated
+    {
+        if schedule.spec.auto_suspend || !copy.status.failed_over.is_empty() {
+            schedule = suspend(site, schedule, ACTIVE_THERE).await?;
+        }
+        leftovers::stop(site, &schedule, &destination).await?;
+    }
+    copy::renew(site, &schedule, &destination).await?;
+    if schedule.spec.suspend {
+        return Ok(());
+    }
+    if marks::get(&schedule, marks::STOPPED_BY).is_some() {
+        // Somebody resumed it. If they suspend it again, a failback must leave that alone.
+        let api = site
+            .cluster
+            .within::<MigrationSchedule>(&namespace_of(&schedule));
+        let unmark = |it: &mut MigrationSchedule| {
+            if !it.spec.suspend {
+                marks::remove(it, marks::STOPPED_BY);
+            }
+        };
+        edit(&api, &schedule.name_any(), unmark).await?;
+    }
+    runs::start_due(site, &schedule, &paces?).await
+}
+
+async fn paces(site: &Site, schedule: &MigrationSchedule) -> Result<Vec<Pace>, Error> {
+    let name = schedule.policy_name();
+    let namespaced = site
+        .cluster
+        .within::<NamespacedSchedulePolicy>(&namespace_of(schedule));
+    let policy = match namespaced.get_opt(name).await? {
+        Some(found) => found.policy,
+        None => site.cluster.all::<SchedulePolicy>().get(name).await?.policy,
+    };
+    match policy.paces() {
+        Ok(paces) if paces.is_empty() => Err(Error::Refused(format!(
+            "schedule policy {name} is empty; set interval, daily, weekly or monthly under `policy`"
+        ))),
+        paces => paces.map_err(Error::Refused),
+    }
+}
+
+/// Suspends a schedule until a failback, or a person, resumes it.
+pub async fn suspend(
+    site: &Site,
+    schedule: MigrationSchedule,
+    why: &str,
+) -> Result<MigrationSchedule, Error> {
+    let api = site
+        .cluster
+        .within::<MigrationSchedule>(&namespace_of(&schedule));
+    let mut was_running = false;
+    let suspended = edit(&api, &schedule.name_any(), |it| {
+        was_running = !std::mem::replace(&mut it.spec.suspend, true);
+        if was_running {
+            marks::set(it, marks::STOPPED_BY, "isthmus-operator");
+        }
+    })
+    .await?;
+    if was_running {
+        events::record(
+            &site.cluster,
+            &suspended,
+            Severity::Warning,
+            "Suspended",
+            why,
+        )
+        .await;
+    }
+    Ok(suspended)
+}
+
+/// Undoes [`suspend`]. A schedule that a person suspended stays so.
+pub async fn resume(site: &Site, schedule: &MigrationSchedule) -> Result<(), Error> {
+    // The schedule would suspend itself again if the last report still showed its domain inactive.
+    let mut place = site.place.subscribe();
+    let is_active = place.wait_for(|place| place.as_ref().is_none_or(|place| place.is_active));
+    drop(tokio::time::timeout(RETRY_AFTER * 10, is_active).await);
+    let api = site
+        .cluster
+        .within::<MigrationSchedule>(&namespace_of(schedule));
+    edit(&api, &schedule.name_any(), |it| {
+        if marks::get(it, marks::STOPPED_BY).is_some() {
+            marks::remove(it, marks::STOPPED_BY);
+            it.spec.suspend = false;
+        }
+    })
+    .await?;
+    Ok(())
+}
+
+/// Whether one of a schedule's migrations is under way.
+pub async fn is_busy(site: &Site, schedule: &MigrationSchedule) -> Result<bool, Error> {
+    let api = site
+        .cluster
+        .within::<MigrationSchedule>(&namespace_of(schedule));
+    Ok(runs::is_busy(&api.get(&schedule.name_any()).await?))
+}

@@ -1,0 +1,164 @@
+//! Start-up: the definitions, the default policies, and then all controllers until a signal comes.
+
+use crate::options::Options;
+use crate::site::Site;
+use crate::storage::Storage;
+use crate::workers::{Complaint, RETRY_AFTER, Task, keep};
+use crate::{actions, domains, migrations, pairs, schedules};
+use anyhow::Context;
+use isthmus_resources::kind::Kind;
+use isthmus_resources::policy::{DEFAULT_FOR_MIGRATIONS, Policy};
+use isthmus_resources::{Cluster, Error, SchedulePolicy, kind};
+use kube::ResourceExt;
+use kube::api::PostParams;
+use serde_json::json;
+use std::sync::Arc;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Runs until SIGTERM or SIGINT.
+pub fn run(options: Options) -> anyhow::Result<()> {
+    // A task that died alone would leave its object unattended. A new process goes on where this one was.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
+    let outcome = runtime.block_on(serve(options));
+    runtime.shutdown_background();
+    outcome
+}
+
+async fn serve(options: Options) -> anyhow::Result<()> {
+    let site = Arc::new(Site {
+        cluster: Cluster::open(options.kubeconfig.as_deref(), options.context.as_deref()).await?,
+        storage: Storage::new(&options.api).map_err(anyhow::Error::msg)?,
+        options,
+        place: tokio::sync::watch::Sender::new(None),
+        handover: tokio::sync::Mutex::new(()),
+    });
+    let _health = match site.options.health_listen {
+        Some(address) => {
+            let listener = TcpListener::bind(address).await;
+            let listener = listener
+                .with_context(|| format!("can't listen on {address}; change --health-listen"))?;
+            let routes = axum::Router::new().route("/healthz", axum::routing::get(async || "ok\n"));
+            Some(Task::spawn(async {
+                drop(axum::serve(listener, routes).await)
+            }))
+        }
+        None => None,
+    };
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        outcome = control(site) => Ok(outcome?),
+        _ = terminate.recv() => Ok(()),
+        _ = tokio::signal::ctrl_c() => Ok(()),
+    }
+}
+
+/// Ends only if the operator is set up wrongly.
+async fn control(site: Arc<Site>) -> Result<(), Error> {
+    let cluster = &site.cluster;
+    let mut complaint = Complaint::default();
+    while complaint
+        .note(cluster.server(), prepare(cluster).await)
+        .is_none()
+    {
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+    let mut report = domains::Report::begin(&site).await?;
+    tracing::info!(
+        kubernetes = cluster.server(),
+        domain = site.place().map(|place| place.domain),
+        time_zone = jiff::tz::TimeZone::system().iana_name(),
+        "the operator is running"
+    );
+    let own = || Arc::clone(&site);
+    tokio::join!(
+        report.keep(&site),
+        keep(cluster.all(), |update| domains::update(own(), update)),
+        keep(cluster.all(), |pair| pairs::keep(own(), pair)),
+        keep(cluster.all(), |migration| migrations::run(own(), migration)),
+        keep(cluster.all(), |schedule| schedules::keep(own(), schedule)),
+        keep(cluster.all(), |action| actions::follow_own(own(), action)),
+    );
+    Ok(())
+}
+
+/// Creates the definitions and default policies that are missing.
+async fn prepare(cluster: &Cluster) -> Result<(), Error> {
+    let group = format!("{}/{}", kind::GROUP, kind::VERSION);
+    let served = match cluster
+        .client()
+        .list_api_group_resources(&group)
+        .await
+        .map_err(Error::from)
+    {
+        Err(error) if error.code() == Some(404) => Vec::new(),
+        answer => answer?.resources,
+    };
+    let mut missing = isthmus_resources::definitions();
+    missing.retain(|wanted| !served.iter().any(|it| it.name == wanted.spec.names.plural));
+    for definition in &missing {
+        match cluster
+            .all()
+            .create(&PostParams::default(), definition)
+            .await
+            .map_err(Error::from)
+        {
+            Err(error) if error.code() != Some(409) => {
+                return Err(Error::Refused(format!(
+                    "the definition {} is missing ({error}); run `isthmus-operator crds | kubectl apply -f -`",
+                    definition.name_any()
+                )));
+            }
+            _ => {}
+        }
+    }
+    if !missing.is_empty() {
+        return Err(Error::Passing(
+            "the new definitions are not served yet".to_owned(),
+        ));
+    }
+    let midnight = "12:00am";
+    for (name, policy) in [
+        (
+            DEFAULT_FOR_MIGRATIONS,
+            json!({"interval": {"intervalMinutes": 30}}),
+        ),
+        (
+            "default-interval-policy",
+            json!({"interval": {"intervalMinutes": 15, "retain": 10}}),
+        ),
+        (
+            "default-daily-policy",
+            json!({"daily": {"time": midnight, "retain": 7}}),
+        ),
+        (
+            "default-weekly-policy",
+            json!({"weekly": {"day": "Sunday", "time": midnight, "retain": 4}}),
+        ),
+        (
+            "default-monthly-policy",
+            json!({"monthly": {"date": 15, "time": midnight, "retain": 12}}),
+        ),
+    ] {
+        let mut wanted = SchedulePolicy::named(name);
+        wanted.policy = serde_json::from_value::<Policy>(policy).expect("this is a policy");
+        match cluster
+            .all()
+            .create(&PostParams::default(), &wanted)
+            .await
+            .map_err(Error::from)
+        {
+            Err(error) if error.code() != Some(409) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}

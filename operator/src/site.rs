@@ -1,0 +1,91 @@
+//! What all controllers share: this site's Kubernetes cluster, the storage, and the options.
+
+use crate::options::Options;
+use crate::storage::Storage;
+use isthmus_applications::Selection;
+use isthmus_resources::{Cluster, Error, MigrationSchedule};
+use kube::ResourceExt;
+use tokio::sync::{Mutex, watch};
+
+/// This site.
+#[derive(Debug)]
+pub struct Site {
+    /// Its Kubernetes cluster.
+    pub cluster: Cluster,
+    /// The storage cluster of both sites.
+    pub storage: Storage,
+    /// How the operator runs.
+    pub options: Options,
+    /// Where it is; none until the storage has answered once.
+    pub place: watch::Sender<Option<Place>>,
+    /// Held while a failover's leftovers are stopped here, and while a failback ends that failover.
+    pub handover: Mutex<()>,
+}
+
+/// Where a Kubernetes cluster is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place {
+    /// What tells its storage cluster from any other.
+    pub storage: String,
+    /// Its cluster domain.
+    pub domain: String,
+    /// Whether that domain was active when the storage last answered.
+    pub is_active: bool,
+}
+
+impl Site {
+    /// Where this site is, if that is known.
+    pub fn place(&self) -> Option<Place> {
+        self.place.borrow().clone()
+    }
+
+    /// Whether this site's domain is known not to serve.
+    pub fn is_inactive(&self) -> bool {
+        self.place().is_some_and(|place| !place.is_active)
+    }
+
+    /// Checks that an object in namespace `own` may move these namespaces.
+    pub fn check_namespaces(&self, own: &str, namespaces: &[String]) -> Result<(), Error> {
+        if own == self.options.admin_namespace || namespaces.iter().all(|name| name == own) {
+            return Ok(());
+        }
+        Err(Error::Refused(
+            "migration namespaces should only contain the current namespace".to_owned(),
+        ))
+    }
+
+    /// A schedule's objects in these namespaces.
+    pub fn selection(
+        &self,
+        schedule: &MigrationSchedule,
+        namespaces: &[String],
+    ) -> Result<Selection, Error> {
+        self.check_namespaces(&namespace_of(schedule), namespaces)?;
+        Ok(Selection {
+            namespaces: namespaces.to_vec(),
+            spec: schedule.spec.template.spec.clone(),
+            driver: self.options.driver_name.clone(),
+        })
+    }
+
+    /// The cluster that a schedule of this site copies to.
+    pub async fn destination(&self, schedule: &MigrationSchedule) -> Result<Cluster, Error> {
+        let pair = &schedule.spec.template.spec.cluster_pair;
+        self.cluster.paired(&namespace_of(schedule), pair).await
+    }
+}
+
+/// The namespace of a namespaced object.
+pub fn namespace_of(object: &impl ResourceExt) -> String {
+    object.namespace().unwrap_or_default()
+}
+
+/// The static copy that a cluster holds of a schedule, if any.
+pub async fn static_copy(
+    cluster: &Cluster,
+    schedule: &MigrationSchedule,
+) -> Result<Option<MigrationSchedule>, Error> {
+    let schedules = cluster.within::<MigrationSchedule>(&namespace_of(schedule));
+    let found = schedules.get_opt(&schedule.name_any()).await?;
+    Ok(found.filter(MigrationSchedule::is_static_copy))
+}

@@ -1,0 +1,257 @@
+//! The storage cluster, through its admin API. Nothing here ever accepts data loss.
+
+use isthmus_api::client::{Client, ClientError, Method, Options, Route, is_confirmed, segment};
+use isthmus_api::{
+    ClusterDomain, ClusterDomainUpdateList, ClusterDomainsStatus, DomainChange, DomainChanged,
+    DomainState, NbdClientList, NodeList, UpdateAction, UpdateStatus, Volume, VolumeList,
+};
+use isthmus_resources::Error;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// The audit trail takes 512 bytes, and names are ASCII.
+const REASON_CHARACTERS_MAX: usize = 500;
+
+/// The storage cluster.
+#[derive(Debug)]
+pub struct Storage {
+    client: Arc<Client>,
+}
+
+/// A domain on its way to active or inactive. Call [`Storage::switch`] until it is there.
+#[derive(Debug)]
+pub struct Switch {
+    domain: String,
+    action: UpdateAction,
+    reason: String,
+    /// The storage's record of it, once there is one.
+    update: Option<String>,
+}
+
+/// How far a [`Switch`] is.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Switched {
+    /// What it waits for.
+    Waiting(String),
+    /// A majority of kvdb's voters has confirmed it. For a deactivation, this is the proof of the fence.
+    Done(String),
+}
+
+impl Switch {
+    /// Asks nothing yet. `reason` goes into the audit trail.
+    pub fn new(domain: &str, action: UpdateAction, reason: &str) -> Switch {
+        Switch {
+            domain: domain.to_owned(),
+            action,
+            reason: reason.chars().take(REASON_CHARACTERS_MAX).collect(),
+            update: None,
+        }
+    }
+}
+
+impl Storage {
+    /// A client that tries these addresses in this order.
+    pub fn new(addresses: &[String]) -> Result<Storage, String> {
+        let options = Options {
+            program: "isthmus-operator",
+            caller: "isthmus-operator".to_owned(),
+            silence_max: SILENCE_MAX,
+        };
+        let client = Arc::new(Client::new(addresses, options)?);
+        Ok(Storage { client })
+    }
+
+    /// The domain of the first address's node.
+    pub async fn first_domain(&self) -> Result<String, Error> {
+        let answer = self.call(|client| client.read_at_first("/v1/clusterdomains"));
+        Ok(decode::<ClusterDomainsStatus>(answer.await?)?.local_domain)
+    }
+
+    /// The domains; without a majority, as some node knew them last.
+    pub async fn domains(&self) -> Result<ClusterDomainsStatus, Error> {
+        decode(
+            self.call(|client| client.read("/v1/clusterdomains"))
+                .await?,
+        )
+    }
+
+    /// One domain, as a majority has it now.
+    pub async fn domain(&self, name: &str) -> Result<ClusterDomain, Error> {
+        let status: ClusterDomainsStatus = self.confirmed("/v1/clusterdomains").await?;
+        let found = status
+            .domains
+            .into_iter()
+            .find(|domain| domain.name == name);
+        found.ok_or_else(|| Error::Refused(format!("provided cluster domain {name} not found")))
+    }
+
+    /// Whether any node of a domain answers.
+    pub async fn is_heard(&self, domain: &str) -> Result<bool, Error> {
+        let nodes: NodeList = self.confirmed("/v1/nodes").await?;
+        Ok(nodes
+            .items
+            .iter()
+            .any(|node| node.domain == domain && node.answers))
+    }
+
+    /// Checks that a domain could be deactivated now without losing a write.
+    pub async fn check_deactivation(&self, domain: &str) -> Result<(), Error> {
+        let change = DomainChange {
+            dry_run: true,
+            ..DomainChange::default()
+        };
+        match self
+            .change(domain, UpdateAction::Deactivate, &change)
+            .await?
+            .refusal
+        {
+            refusal if refusal.is_empty() => Ok(()),
+            refusal => Err(Error::Refused(format!(
+                "`domain-ctl deactivate clusterdomain {domain}` would be refused: {refusal}"
+            ))),
+        }
+    }
+
+    /// Takes a switch one step further. Asking for the same one again does no harm.
+    pub async fn switch(&self, switch: &mut Switch) -> Result<Switched, Error> {
+        let Switch { domain, action, .. } = switch;
+        let (there, in_the_way) = match action {
+            UpdateAction::Activate => (DomainState::Active, DomainState::Deactivating),
+            UpdateAction::Deactivate => (DomainState::Inactive, DomainState::Activating),
+        };
+        let state = self.domain(domain).await?.state;
+        let updates: ClusterDomainUpdateList = self.confirmed("/v1/clusterdomainupdates").await?;
+        let mut updates = updates
+            .items
+            .iter()
+            .rev()
+            .filter(|update| update.cluster_domain == *domain);
+        let ours = updates
+            .clone()
+            .find(|update| Some(&update.name) == switch.update.as_ref());
+        match ours.map(|update| (update.status, update)) {
+            Some((UpdateStatus::Failed, update)) => {
+                return Err(Error::Refused(update.reason.clone()));
+            }
+            Some((UpdateStatus::Successful, update)) => {
+                return Ok(Switched::Done(update.detail.clone()));
+            }
+            Some((_, update)) => return Ok(Switched::Waiting(update.detail.clone())),
+            None => {}
+        }
+        let last = updates.next();
+        if state == in_the_way && last.is_some_and(|last| last.status == UpdateStatus::InProgress) {
+            return Ok(Switched::Waiting(format!(
+                "cluster domain {domain} is {state:?}"
+            )));
+        }
+        // Also where it is there already: a domain that the failover policy deactivated would come back by itself.
+        let change = DomainChange {
+            reason: switch.reason.clone(),
+            ..DomainChange::default()
+        };
+        switch.update = self.change(domain, *action, &change).await?.update;
+        Ok(match switch.update.is_none() && state == there {
+            true => Switched::Done(last.map(|last| last.detail.clone()).unwrap_or_default()),
+            false => Switched::Waiting(String::new()),
+        })
+    }
+
+    /// Who outside domain `free_for` has one of these volumes in use, in words.
+    pub async fn users(&self, names: &[String], free_for: &str) -> Result<Vec<String>, Error> {
+        let nodes: NodeList = self.confirmed("/v1/nodes").await?;
+        let volumes: VolumeList = self.confirmed("/v1/volumes").await?;
+        let clients: NbdClientList = self.confirmed("/v1/clients").await?;
+        let is_in_the_way = |name: &str| {
+            let node = nodes.items.iter().find(|node| node.name == name);
+            node.is_some_and(|node| {
+                node.domain != free_for && node.domain_state != DomainState::Inactive
+            })
+        };
+        let volumes: BTreeMap<&str, &Volume> = (volumes.items.iter())
+            .filter(|volume| names.contains(&volume.name))
+            .map(|volume| (volume.name.as_str(), volume))
+            .collect();
+        let mut users = Vec::new();
+        for (name, volume) in &volumes {
+            let published = volume.published.iter().map(|it| ("published", &it.node));
+            let attached = volume.attachments.iter().map(|it| ("attached", &it.node));
+            let open = (clients.items.iter())
+                .filter(|client| client.volume == *name)
+                .map(|client| ("open", client.via.as_ref().unwrap_or(&client.node)));
+            let mut uses = published.chain(attached).chain(open);
+            if let Some((how, node)) = uses.find(|(_, node)| is_in_the_way(node)) {
+                users.push(format!("volume {name} is {how} at {node}"));
+            }
+        }
+        Ok(users)
+    }
+
+    /// All volumes, by name.
+    pub async fn volumes(&self) -> Result<BTreeMap<String, Volume>, Error> {
+        let volumes: VolumeList = self.confirmed("/v1/volumes").await?;
+        Ok(volumes
+            .items
+            .into_iter()
+            .map(|volume| (volume.name.clone(), volume))
+            .collect())
+    }
+
+    async fn change(
+        &self,
+        domain: &str,
+        action: UpdateAction,
+        change: &DomainChange,
+    ) -> Result<DomainChanged, Error> {
+        let verb = match action {
+            UpdateAction::Activate => "activate",
+            UpdateAction::Deactivate => "deactivate",
+        };
+        let path = format!("/v1/clusterdomains/{}/{verb}", segment(domain));
+        let body = serde_json::to_string(change).ok();
+        decode(
+            self.call(move |client| client.change(Route::AwakeFirst, Method::POST, &path, body))
+                .await?,
+        )
+    }
+
+    async fn confirmed<T: DeserializeOwned>(&self, path: &'static str) -> Result<T, Error> {
+        let answer = self.call(move |client| client.read(path)).await?;
+        if !is_confirmed(&answer) {
+            return Err(Error::Passing(
+                "no storage node reaches a majority of kvdb's voters; see `domain-ctl status`"
+                    .to_owned(),
+            ));
+        }
+        decode(answer)
+    }
+
+    async fn call(
+        &self,
+        request: impl FnOnce(&Client) -> Result<Value, ClientError> + Send + 'static,
+    ) -> Result<Value, Error> {
+        let client = Arc::clone(&self.client);
+        match tokio::task::spawn_blocking(move || request(&client)).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(ClientError::Refused(refusal))) => {
+                Err(Error::Refused(refusal.error.to_string()))
+            }
+            Ok(Err(nobody)) => Err(Error::Passing(format!(
+                "no storage node answers ({nobody}); check the operator's --api"
+            ))),
+            Err(ended) => Err(Error::Passing(ended.to_string())),
+        }
+    }
+}
+
+fn decode<T: DeserializeOwned>(answer: Value) -> Result<T, Error> {
+    serde_json::from_value(answer).map_err(|error| {
+        Error::Refused(format!(
+            "can't parse the storage's response ({error}); check that isthmus-operator and isthmusd are the same version"
+        ))
+    })
+}
