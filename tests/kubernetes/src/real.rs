@@ -86,7 +86,7 @@ impl Real {
             "--etcd-servers {etcd} --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --secure-port {port} \
              --endpoint-reconciler-type none --tls-cert-file cert.pem --tls-private-key-file key.pem \
              --token-auth-file tokens.csv --authorization-mode RBAC --service-account-issuer {url} \
-             --service-account-key-file key.pem --service-account-signing-key-file key.pem \
+             --service-account-key-file cert.pem --service-account-signing-key-file key.pem \
              --service-cluster-ip-range 10.{}.0.0/16 --allow-privileged --disable-admission-plugins ServiceAccount",
             port % 256
         )));
@@ -101,7 +101,7 @@ impl Real {
         real
     }
 
-    fn wait_until_ready(&self, folder: &Path) {
+    fn wait_until_ready(&mut self, folder: &Path) {
         let end = Instant::now() + READY_WITHIN;
         let ask = || {
             self.agent
@@ -111,8 +111,12 @@ impl Real {
         };
         while !ask().is_ok_and(|answer| answer.status().is_success()) {
             let log = || fs::read_to_string(folder.join("kube-apiserver.log")).unwrap_or_default();
+            let all_run = self
+                .processes
+                .iter_mut()
+                .all(|process| matches!(process.try_wait(), Ok(None)));
             assert!(
-                Instant::now() < end,
+                all_run && Instant::now() < end,
                 "kube-apiserver is not ready:\n{}",
                 log()
             );
