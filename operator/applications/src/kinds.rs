@@ -168,7 +168,7 @@ impl Kind {
             name: name.to_owned(),
             plural: plural.to_owned(),
             namespaced,
-            switches: Switch::built_in(name).into_iter().collect(),
+            switches: Switch::built_in(name),
             keep_status: false,
             registration: None,
         }

@@ -6,6 +6,10 @@ use serde_json::{Value, json};
 
 /// A node label that no node has.
 const NO_NODE: &str = "isthmus.dev/stopped";
+const WHEN_SCALED: &str = "spec.persistentVolumeClaimRetentionPolicy.whenScaled";
+/// The longest name of an annotation, without its prefix.
+const ANNOTATION_BYTES_MAX: usize = 63;
+const PATH_KEYS_MAX: usize = 32;
 
 /// A field that stops a workload.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,24 +25,27 @@ pub(crate) struct Switch {
 }
 
 impl Switch {
-    pub fn built_in(kind: &str) -> Option<Switch> {
+    pub fn built_in(kind: &str) -> Vec<Switch> {
         match kind {
-            "Deployment" | "StatefulSet" | "ReplicaSet" | "DeploymentConfig" => {
-                Some(Switch::replicas())
-            }
-            "CronJob" | "Job" => Some(Switch {
+            "Deployment" | "ReplicaSet" | "DeploymentConfig" => vec![Switch::replicas()],
+            // With the policy Delete, scaling to nothing would delete every claim.
+            "StatefulSet" => vec![
+                Switch::replicas(),
+                Switch::field(WHEN_SCALED, json!("Retain"), "Retain"),
+            ],
+            "CronJob" | "Job" => vec![Switch {
                 unset: json!(false),
                 ..Switch::field("spec.suspend", json!(true), "true")
-            }),
-            "VirtualMachine" => Some(Switch::field("spec.runStrategy", json!("Halted"), "Halted")),
-            "DaemonSet" => Some(Switch {
+            }],
+            "VirtualMachine" => vec![Switch::field("spec.runStrategy", json!("Halted"), "Halted")],
+            "DaemonSet" => vec![Switch {
                 path: ["spec", "template", "spec", "nodeSelector", NO_NODE]
                     .map(str::to_owned)
                     .to_vec(),
                 annotation: NO_NODE.to_owned(),
                 ..Switch::field("", json!("true"), "true")
-            }),
-            _ => None,
+            }],
+            _ => Vec::new(),
         }
     }
 
@@ -58,6 +65,11 @@ impl Switch {
 
     pub fn is_replicas(&self) -> bool {
         self.annotation == MIGRATION_REPLICAS
+    }
+
+    /// Whether it stops nothing, and only makes stopping safe.
+    pub fn is_safeguard(&self) -> bool {
+        self.annotation.ends_with(WHEN_SCALED)
     }
 
     /// The annotation's text for a value.
@@ -107,8 +119,15 @@ impl Switch {
     }
 
     fn of_option(option: &registration::Switch) -> Option<Switch> {
+        // A switch must not turn an object into another one, such as one of another namespace.
+        let keys: Vec<&str> = option.path.splitn(4, '.').collect();
+        let is_field = match keys[..] {
+            ["metadata", "labels" | "annotations", _] => true,
+            ["" | "metadata" | "apiVersion" | "kind", ..] => false,
+            _ => true,
+        };
         let off = match option.r#type.as_str() {
-            _ if option.path.is_empty() => return None,
+            _ if !is_field => return None,
             "int" => json!(0),
             "bool" => json!(!option.value.eq_ignore_ascii_case("false")),
             _ => json!(option.value),
@@ -117,11 +136,19 @@ impl Switch {
     }
 
     fn field(path: &str, off: Value, off_text: &str) -> Switch {
+        let name = if path.len() > ANNOTATION_BYTES_MAX {
+            format!(
+                "path-{:.16}",
+                blake3::hash(path.as_bytes()).to_hex().as_str()
+            )
+        } else {
+            path.to_owned()
+        };
         Switch {
-            path: path.split('.').map(str::to_owned).collect(),
+            path: path.splitn(PATH_KEYS_MAX, '.').map(str::to_owned).collect(),
             off,
             unset: Value::Null,
-            annotation: format!("{STORK}{path}"),
+            annotation: format!("{STORK}{name}"),
             suffix: format!(",{off_text}"),
         }
     }

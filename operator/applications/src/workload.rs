@@ -10,10 +10,10 @@ const RUNNING: &[&str] = &["spec", "running"];
 
 /// The switches that apply. DaemonSets and Jobs without a claim harm nobody by running at both sites.
 pub(crate) fn switches(object: &Object) -> Vec<Switch> {
-    let applies = |switch: &&Switch| {
-        !matches!(object.id(), "DaemonSet" | "Job")
-            || object.annotation(&switch.annotation).is_some()
-            || !claims(pod_spec(object)).is_empty()
+    let applies = |switch: &&Switch| match object.id() {
+        _ if object.annotation(&switch.annotation).is_some() => true,
+        "DaemonSet" | "Job" => !claims(pod_spec(object)).is_empty(),
+        _ => !switch.is_safeguard() || object.at(&switch.path) == "Delete",
     };
     let all = object.kind.switches.iter();
     all.filter(applies).cloned().collect()
@@ -48,7 +48,8 @@ pub(crate) fn is_revision(object: &Object) -> bool {
 
 /// Whether any switch is on.
 pub(crate) fn runs(object: &Object) -> bool {
-    (switches(object).iter()).any(|switch| position(object, switch) != switch.off)
+    (switches(object).iter())
+        .any(|switch| !switch.is_safeguard() && position(object, switch) != switch.off)
 }
 
 /// Where a switch stands. What has run to its end counts as off, so that it does not run again elsewhere.
@@ -97,7 +98,11 @@ pub(crate) fn turn(object: &mut Object, switch: &Switch, value: &Value) {
 }
 
 fn run_strategy<'a>(machine: &Object, strategy: Option<&'a str>) -> &'a str {
-    let is_stopped = machine.text(&["status", "printableStatus"]) == "Stopped";
+    // A machine that is just being started still shows Stopped.
+    let observed = machine.at(&["status", "runStrategy"]).as_str();
+    let is_stopped = machine.text(&["status", "printableStatus"]) == "Stopped"
+        && machine.items(&["status", "stateChangeRequests"]).is_empty()
+        && (observed.is_none() || observed == strategy);
     match strategy {
         None if machine.at(RUNNING) == true => "Always",
         None => "Halted",

@@ -211,7 +211,12 @@ fn yield_to_existing(task: Task<'_>, wanted: &mut Object, before: &Object, exist
             };
             let (size, old) = (wanted.at(path).clone(), before.at(path));
             if task.is_back() {
+                let volume = wanted.remove(&["spec", "volumeName"]);
                 wanted.set(&["spec"], before.at(&["spec"]).clone());
+                // A claim that still waits must get this volume, not a new and empty one.
+                if let Some(volume) = volume {
+                    wanted.set(&["spec", "volumeName"], volume);
+                }
             }
             // A volume never shrinks.
             if !old.is_null() {

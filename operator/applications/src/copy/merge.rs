@@ -17,7 +17,7 @@ pub(super) fn merge(stored: &Value, before: &Value, after: &Value) -> Value {
         (Value::Object(map), Value::Object(_) | Value::Null) => {
             let mut merged = map.clone();
             for key in keys(before, after) {
-                if before.get(key) == after.get(key) {
+                if before[key] == after[key] {
                     continue;
                 }
                 match merge(&stored[key], &before[key], &after[key]) {

@@ -151,7 +151,8 @@ async fn copy_claim(
     if task.is_plan() {
         return try_put(task, claim, existing).await;
     }
-    if let Some(volume) = volume.filter(|_| existing.is_none()) {
+    let is_new = existing.is_none_or(|existing| existing.text(&["spec", "volumeName"]).is_empty());
+    if let Some(volume) = volume.filter(|_| is_new) {
         // With the uid of an earlier claim, the volume would count as released.
         reserve(task, volume, claim, None).await?;
     }
@@ -165,7 +166,7 @@ async fn copy_claim(
         return Ok(done);
     };
     // An original and its volume stay as they were bound.
-    if let Some(volume) = volume.filter(|_| !task.is_back() || existing.is_none()) {
+    if let Some(volume) = volume.filter(|_| !task.is_back() || is_new) {
         let is_bound = volume.text(&["spec", "claimRef", "uid"]) == written.uid();
         if !is_bound {
             reserve(task, volume, claim, Some(written.uid())).await?;

@@ -11,6 +11,7 @@ use crate::portable::HASH;
 use crate::store::{self, CONFLICTS_MAX};
 use crate::workload;
 use isthmus_resources::Error;
+use isthmus_resources::marks::STOPPED_BY;
 use std::time::Duration;
 
 /// The pause after the API server asked for fewer requests.
@@ -178,11 +179,7 @@ async fn replace(
     let mut arrival = Arrival::fresh(task, source);
     let kept: [&[&str]; 3] = [
         &["metadata", "ownerReferences"],
-        &[
-            "metadata",
-            "annotations",
-            isthmus_resources::marks::STOPPED_BY,
-        ],
+        &["metadata", "annotations", STOPPED_BY],
         &["spec", "loadBalancerIP"],
     ];
     for path in kept {
@@ -231,5 +228,9 @@ async fn with_status(
         return Ok(written);
     }
     written.set(&["status"], status.clone());
-    store::replace_status(task.target(&wanted.kind), &written).await
+    match store::replace_status(task.target(&wanted.kind), &written).await {
+        // There is none: the schema dropped some fields.
+        Err(error) if error.code() == Some(404) => Ok(written),
+        outcome => outcome,
+    }
 }

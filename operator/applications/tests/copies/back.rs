@@ -1,0 +1,205 @@
+//! Copying back to the originals.
+
+use crate::manifests::*;
+use crate::sites::*;
+use crate::volumes::{assert_bound, grow, sizes};
+use isthmus_applications::copy::{Direction, Verb};
+use serde_json::{Value, json};
+
+/// The source and the destination after a failover.
+pub fn failed_over(objects: &[Value]) -> (Site, Site) {
+    let (source, destination) = (Site::with(objects), Site::empty());
+    migrate(&source, &destination, &blue());
+    source.scale(&STOP);
+    destination.scale(&START);
+    (source, destination)
+}
+
+fn application() -> Vec<Value> {
+    vec![
+        class(true),
+        volume("data"),
+        claim("data"),
+        workload("Deployment", "web", 3),
+        workload("Deployment", "idle", 0),
+        cron("paused", true),
+        daemons("writer", Some("data")),
+        job("writer", Some("data")),
+        settings("plain", "1"),
+        service(
+            "web",
+            json!({"type": "LoadBalancer", "loadBalancerIP": "192.0.2.1"}),
+        ),
+        webhook("ValidatingWebhookConfiguration", "check", "blue"),
+    ]
+}
+
+#[test]
+fn originals_are_not_written_if_their_copies_did_not_change() {
+    let (source, destination) = failed_over(&application());
+    destination.scale(&STOP);
+    let writes = source.writes();
+    let changes = fail_back(
+        &destination,
+        &source,
+        &selection(json!({"purgeDeletedResources": true})),
+    );
+    assert_eq!(
+        named(&changes, Verb::Skip),
+        ["validatingwebhookconfiguration check"]
+    );
+    fail_back(&destination, &source, &blue());
+    assert_eq!(source.writes(), writes);
+}
+
+#[test]
+fn what_changed_comes_back_and_the_rest_of_an_original_stays() {
+    let (source, destination) = failed_over(&application());
+    let (service, stored) = (
+        source.read("Service", "web"),
+        source.read("PersistentVolumeClaim", "data"),
+    );
+    destination.change(
+        "Service",
+        "web",
+        json!({"spec": {"selector": {"app": "web"}}}),
+    );
+    destination.change("Deployment", "web", json!({"spec": {"replicas": 5}}));
+    grow(&destination, "2Gi");
+    destination.add(&[
+        settings("plain", "2"),
+        workload("StatefulSet", "new", 2),
+        volume("new"),
+        claim("new"),
+        global(
+            RBAC,
+            "ClusterRoleBinding",
+            "root",
+            grant("cluster-admin", &[account("blue", "app")]),
+        ),
+    ]);
+    destination.scale(&STOP);
+    let changes = fail_back(
+        &destination,
+        &source,
+        &selection(json!({"startApplications": true})),
+    );
+
+    assert!(!source.has("ClusterRoleBinding", "root"));
+    assert_eq!(source.read("ConfigMap", "plain")["data"]["key"], "2");
+    assert_eq!(
+        content(source.read("Service", "web")),
+        content(with(service, json!({"spec": {"selector": {"app": "web"}}})))
+    );
+    assert_eq!(sizes(&source), ["2Gi", "2Gi"]);
+    assert_eq!(
+        uid(&source.read("PersistentVolumeClaim", "data")),
+        uid(&stored)
+    );
+    assert_eq!(
+        source.read("PersistentVolume", "pv-data")["spec"]["persistentVolumeReclaimPolicy"],
+        "Delete"
+    );
+    assert_bound(&source, "new", "pv-new");
+    for change in changes.iter().filter(|change| change.verb != Verb::Skip) {
+        let object = source
+            .read(&change.object.kind, &change.object.name)
+            .to_string();
+        assert!(
+            !object.contains("/migrated") && !object.contains("/migrationName"),
+            "{object}"
+        );
+    }
+    let replicas = || {
+        [("Deployment", "web"), ("StatefulSet", "new")]
+            .map(|(kind, name)| source.read(kind, name)["spec"]["replicas"].take())
+    };
+    assert_eq!(replicas(), [0, 0]);
+    source.scale(&START);
+    assert_eq!(replicas(), [5, 2]);
+
+    // The schedule goes on, and takes over what was made at the destination.
+    migrate(&source, &destination, &blue());
+    assert_bound(&destination, "new", "pv-new");
+    assert_eq!(
+        mark(&destination.read("StatefulSet", "new"), "migrated"),
+        "true"
+    );
+}
+
+#[test]
+fn only_originals_whose_copies_were_deleted_are_purged() {
+    let (source, destination) = failed_over(&application());
+    source.add(&[settings("never-copied", "")]);
+    for (kind, name) in [
+        ("Deployment", "web"),
+        ("ConfigMap", "plain"),
+        ("PersistentVolumeClaim", "data"),
+        ("PersistentVolume", "pv-data"),
+    ] {
+        destination.erase(kind, name);
+    }
+    destination.scale(&STOP);
+    let changes = fail_back(&destination, &source, &blue());
+    assert!(said(&changes, "deployment blue/web").contains("stays here"));
+    let changes = fail_back(
+        &destination,
+        &source,
+        &selection(json!({"purgeDeletedResources": true})),
+    );
+    assert_eq!(
+        named(&changes, Verb::Purge),
+        ["configmap blue/plain", "deployment blue/web"]
+    );
+    assert!(source.has("ConfigMap", "never-copied") && !source.has("ConfigMap", "plain"));
+    assert!(
+        source.read("PersistentVolumeClaim", "data")["metadata"]["deletionTimestamp"].is_null()
+    );
+}
+
+#[test]
+fn an_owner_of_claims_is_deleted_without_them() {
+    let source = Site::with(&[volume("data")]);
+    let owner = source.add(&[workload("StatefulSet", "db", 0)]);
+    source.add(&[owned(claim("data"), &owner)]);
+    let destination = Site::empty();
+    migrate(&source, &destination, &blue());
+    destination.erase("StatefulSet", "db");
+    fail_back(
+        &destination,
+        &source,
+        &selection(json!({"purgeDeletedResources": true})),
+    );
+    assert_eq!(
+        source.read("StatefulSet", "db")["metadata"]["finalizers"],
+        json!(["orphan"])
+    );
+}
+
+#[test]
+fn a_rebuilt_source_gets_the_application_and_keeps_its_own_claims() {
+    let (_, destination) = failed_over(&application());
+    destination.scale(&STOP);
+    let rebuilt = Site::empty();
+    let changes = fail_back(&destination, &rebuilt, &blue());
+    assert!(said(&changes, "storageclass isthmus").contains("by hand"));
+    assert_bound(&rebuilt, "data", "pv-data");
+    assert!(
+        rebuilt
+            .scale(&START)
+            .contains(&"Updated replicas for deployment blue/web to 3".to_owned())
+    );
+
+    let waiting = Site::with(&[with(claim("data"), json!({"spec": {"volumeName": ""}}))]);
+    fail_back(&destination, &waiting, &blue());
+    assert_bound(&waiting, "data", "pv-data");
+
+    let provisioned = Site::with(&[]);
+    let own = provisioned.add(&[with(
+        claim("data"),
+        json!({"spec": {"volumeName": "empty"}}),
+    )]);
+    let changes = run(&route(&destination, &provisioned, Direction::Back), &blue()).unwrap();
+    assert!(said(&changes, "persistentvolumeclaim blue/data").contains("bound to volume empty"));
+    assert_eq!(provisioned.read("PersistentVolumeClaim", "data"), own);
+}

@@ -1,0 +1,11 @@
+//! Copies and scales applications between two API servers. With `ISTHMUS_REAL_KUBERNETES`, they are real ones.
+
+mod back;
+mod collection;
+mod custom;
+mod forward;
+mod manifests;
+mod purge;
+mod scale;
+mod sites;
+mod volumes;
