@@ -1,6 +1,7 @@
 //! The command line's grammar. Every command's help ends with examples; a test parses them.
 
 mod access;
+pub mod applications;
 mod recovery;
 mod rotation;
 mod upgrade;
@@ -49,7 +50,13 @@ pub struct Arguments {
     /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t)]
     pub output: Format,
-    /// Ignored; accepted for compatibility with storkctl
+    /// `--context` of a command that goes to Kubernetes, where it names no login.
+    #[arg(skip)]
+    pub kubernetes_context: Option<String>,
+    /// Only for commands that go to Kubernetes, whose help shows it
+    #[arg(long, global = true, value_name = "FILE", hide = true)]
+    pub kubeconfig: Option<PathBuf>,
+    /// Only for commands that go to Kubernetes; the others ignore it
     #[arg(
         short = 'n',
         long = "namespace",
@@ -57,7 +64,7 @@ pub struct Arguments {
         global = true,
         hide = true
     )]
-    _namespace: Option<String>,
+    pub namespace: Option<String>,
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
@@ -68,6 +75,9 @@ impl Arguments {
     pub fn read() -> Arguments {
         let matches = Arguments::command().get_matches();
         let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|it| it.exit());
+        if arguments.is_for_kubernetes() {
+            arguments.kubernetes_context = arguments.context.take();
+        }
         match (matches.value_source("api"), &arguments.context) {
             (Some(ValueSource::CommandLine), _) | (Some(ValueSource::EnvVariable), None) => {
                 arguments.is_api_given = true;
@@ -75,6 +85,28 @@ impl Arguments {
             _ => arguments.api = API_DEFAULT.split(',').map(str::to_owned).collect(),
         }
         arguments
+    }
+
+    /// Whether the command goes to a Kubernetes cluster instead of the admin API.
+    pub fn is_for_kubernetes(&self) -> bool {
+        match &self.command {
+            Command::Get {
+                what: Get::ClusterDomainsStatus(_) | Get::ClusterDomainUpdate(_),
+            }
+            | Command::Activate {
+                what: Activate::ClusterDomain { .. },
+            }
+            | Command::Deactivate {
+                what: Deactivate::ClusterDomain { .. },
+            } => self.kubeconfig.is_some(),
+            Command::Get { what } => matches!(what, Get::Applications(_)),
+            Command::Create { what } => matches!(what, Create::Applications(_)),
+            Command::Delete { what } => matches!(what, Delete::Applications(_)),
+            Command::Activate { .. } | Command::Deactivate { .. } | Command::Applications(_) => {
+                true
+            }
+            _ => false,
+        }
     }
 }
 
@@ -93,25 +125,25 @@ pub enum Format {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show cluster domains, their updates, volumes, nodes, links or events
+    /// Show cluster domains, their updates, volumes, nodes, links, events, or what fails applications over
     Get {
         /// What to show.
         #[command(subcommand)]
         what: Get,
     },
-    /// Let a cluster domain serve again
+    /// Let a cluster domain serve again, or start migrated applications
     Activate {
         /// What to activate.
         #[command(subcommand)]
         what: Activate,
     },
-    /// Stop a cluster domain from serving, to fail over to the other site
+    /// Stop a cluster domain from serving, to fail over to the other site; or stop migrated applications
     Deactivate {
         /// What to deactivate.
         #[command(subcommand)]
         what: Deactivate,
     },
-    /// Create a volume or a credential
+    /// Create a volume, a credential, or a pair, policy, migration or schedule in Kubernetes
     Create {
         /// What to create.
         #[command(subcommand)]
@@ -141,7 +173,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Evacuate,
     },
-    /// Delete a volume
+    /// Delete a volume, or a policy, migration or schedule in Kubernetes
     Delete {
         /// What to delete.
         #[command(subcommand)]
@@ -190,6 +222,9 @@ pub enum Command {
         #[command(subcommand)]
         what: Report,
     },
+    /// Those that only Kubernetes has.
+    #[command(flatten)]
+    Applications(applications::Command),
     /// Inspect, back up or recover kvdb, which decides which nodes may serve
     Kvdb {
         /// What to do.
@@ -325,7 +360,7 @@ pub enum Get {
     /// Which domains are active, and whether their replicas are in sync
     #[command(name = "clusterdomainsstatus", visible_aliases = ["cds", "domainsstatus"])]
     #[command(
-        after_help = "Examples:\n  domain-ctl get clusterdomainsstatus\n  domain-ctl get cds -o json"
+        after_help = "Examples:\n  domain-ctl get clusterdomainsstatus\n  domain-ctl get cds -o json\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
     )]
     ClusterDomainsStatus(Wanted),
     /// Activations and deactivations
@@ -335,7 +370,7 @@ pub enum Get {
         aliases = ["clusterdomainupdates", "domainupdate"]
     )]
     #[command(
-        after_help = "Examples:\n  domain-ctl get clusterdomainupdate\n  domain-ctl get cdu site-a-deactivate-17 -o yaml"
+        after_help = "Examples:\n  domain-ctl get clusterdomainupdate\n  domain-ctl get cdu site-a-deactivate-17 -o yaml\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
     )]
     ClusterDomainUpdate(Wanted),
     /// Cluster domains, one per line, including the witness
@@ -392,6 +427,9 @@ pub enum Get {
     /// Tokens and client certificates, with their roles and expiry
     #[command(aliases = ["credential", "tokens"], after_help = "Example:\n  domain-ctl get credentials")]
     Credentials(Selection),
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(applications::Get),
 }
 
 /// How a cluster domain is changed.
@@ -417,7 +455,7 @@ pub enum Activate {
     /// Let a cluster domain serve again
     #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
     #[command(
-        after_help = "Examples:\n  domain-ctl activate clusterdomain site-a --wait\n  domain-ctl activate clusterdomain --all"
+        after_help = "Examples:\n  domain-ctl activate clusterdomain site-a --wait\n  domain-ctl activate clusterdomain --all\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
     )]
     ClusterDomain {
         /// The cluster domain's name
@@ -430,6 +468,12 @@ pub enum Activate {
         #[command(flatten)]
         change: Change,
     },
+    /// Start the applications that were migrated to this Kubernetes cluster, without a fence
+    #[command(
+        visible_alias = "migration",
+        after_help = "Example:\n  domain-ctl activate migrations -n blue\nThis does not stop the source. Deactivate its cluster domain first, or use `perform failover`, which does both."
+    )]
+    Migrations(applications::Migrated),
 }
 
 /// What to deactivate.
@@ -438,7 +482,7 @@ pub enum Deactivate {
     /// Stop a cluster domain from serving
     #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
     #[command(
-        after_help = "Examples:\n  domain-ctl deactivate clusterdomain site-a --dry-run\n  domain-ctl deactivate clusterdomain site-a --wait --reason 'power cut'"
+        after_help = "Examples:\n  domain-ctl deactivate clusterdomain site-a --dry-run\n  domain-ctl deactivate clusterdomain site-a --wait --reason 'power cut'\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
     )]
     ClusterDomain {
         /// The cluster domain's name
@@ -455,6 +499,12 @@ pub enum Deactivate {
         #[command(flatten)]
         change: Change,
     },
+    /// Stop the applications that were migrated to this Kubernetes cluster
+    #[command(
+        visible_alias = "migration",
+        after_help = "Example:\n  domain-ctl deactivate migrations -n blue"
+    )]
+    Migrations(applications::Migrated),
 }
 
 /// What to report.

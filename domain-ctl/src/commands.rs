@@ -1,5 +1,6 @@
 //! The commands, a file for each kind of thing.
 
+mod applications;
 mod client_certificate;
 mod clients;
 mod context;
@@ -42,6 +43,15 @@ const NOTHING_FOUND: &str = "No resources found.\n";
 /// When it can't be done; the text is for the user.
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     output::choose(arguments.output);
+    if arguments.is_for_kubernetes() {
+        return applications::run(&arguments);
+    }
+    // Else the command would go to the default cluster, which need not be the one that was meant.
+    if arguments.kubeconfig.is_some() && !arguments.is_api_given {
+        return Err(Failure::Usage(
+            "this command does not go through Kubernetes: leave out --kubeconfig, or name the storage cluster with --api".to_owned(),
+        ));
+    }
     let client = match arguments.command {
         // These ask no saved cluster, and must work if its context is broken.
         Command::Login(_)
@@ -65,7 +75,21 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::Events { follow } => events::get(&client, follow),
             Get::Certificates(wanted) => rotation::get(&client, &wanted),
             Get::Credentials(wanted) => credentials::get(&client, &wanted),
+            Get::Applications(_) => unreachable!("it went to Kubernetes"),
         },
+        Command::Applications(_)
+        | Command::Activate {
+            what: Activate::Migrations(_),
+        }
+        | Command::Deactivate {
+            what: Deactivate::Migrations(_),
+        }
+        | Command::Create {
+            what: Create::Applications(_),
+        }
+        | Command::Delete {
+            what: Delete::Applications(_),
+        } => unreachable!("it went to Kubernetes"),
         Command::Activate {
             what:
                 Activate::ClusterDomain {

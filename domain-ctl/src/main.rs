@@ -1,6 +1,6 @@
-//! `domain-ctl`: the command line of an Isthmus cluster, over the admin API only.
+//! `domain-ctl`: the command line of an Isthmus cluster, over the admin API; and of application failover, over Kubernetes' API.
 //!
-//! Grammar, columns and texts of the cluster-domain commands are storkctl's; the exit code tells the truth: 0 done, 1 failed
+//! Grammar, columns and texts of the cluster-domain and application commands are storkctl's; the exit code tells the truth: 0 done, 1 failed
 //! (refused, timed out, nobody answers), 2 wrong usage.
 //!
 //! Reading order: [`arguments`], [`contexts`], [`client`], [`commands`], then how things are printed: [`output`], [`table`].

@@ -105,6 +105,8 @@ fn program(api: &str, folder: &Path, line: &str) -> Command {
         .args(&words[1..])
         .env("ISTHMUS_API", api)
         .env("XDG_CONFIG_HOME", folder)
+        .env("KUBECONFIG", "no-kubeconfig")
+        .env_remove("KUBERNETES_SERVICE_HOST")
         .env_remove("COLUMNS")
         .current_dir(folder);
     program

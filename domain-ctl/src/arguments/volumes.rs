@@ -41,6 +41,9 @@ pub enum Create {
     Token(super::CreateToken),
     /// A client certificate, for NBD over TLS or the admin API
     Certificate(super::CreateCertificate),
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(Box<super::applications::Create>),
 }
 
 /// What to describe.
@@ -142,6 +145,9 @@ pub enum Delete {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(super::applications::Delete),
 }
 
 /// What to mend.

@@ -35,7 +35,7 @@ const STATUS: Kind<ClusterDomainsStatus> = Kind {
 };
 
 /// What storkctl says of a missing object; `kinds` is the plural of its resource.
-fn not_found(kinds: &str, name: &str) -> Failure {
+pub fn not_found(kinds: &str, name: &str) -> Failure {
     Failure::Plain(format!(
         "Error from server (NotFound): {kinds}.stork.libopenstorage.org {name:?} not found"
     ))
@@ -235,7 +235,8 @@ pub fn deactivate(
     }
 }
 
-fn exactly_one(command: &str) -> Failure {
+/// What storkctl says if no domain is named.
+pub fn exactly_one(command: &str) -> Failure {
     Failure::Usage(format!(
         "exactly one cluster domain name needs to be provided to the {command} command"
     ))

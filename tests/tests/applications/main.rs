@@ -4,3 +4,5 @@
     clippy::unwrap_used,
     reason = "a test may fail loudly in its helpers, too"
 )]
+
+mod commands;

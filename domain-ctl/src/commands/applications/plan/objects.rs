@@ -1,0 +1,211 @@
+//! What happens to an application's objects: stopped at one side, copied, and started at the other.
+
+use super::sheet::{Part, Side};
+use super::sites::{Site, Sites};
+use isthmus_applications::claims::{self, Claim};
+use isthmus_applications::copy::{self, Direction, Route};
+use isthmus_applications::scale::{self, Scope, Step, Wish};
+use isthmus_applications::{DRIVER, Selection};
+use isthmus_resources::Error;
+
+/// Starts all that is stopped.
+pub const START: Wish = Wish::Start { stopped_by: None };
+/// Stops all that runs.
+pub const STOP: Wish = Wish::Stop { by: None };
+
+/// The objects that move.
+pub struct Application<'a> {
+    sites: &'a Sites,
+    selection: Selection,
+    /// Its claims of Isthmus volumes, in either cluster.
+    pub claims: Vec<Claim>,
+}
+
+impl<'a> Application<'a> {
+    /// What the schedule selects in these namespaces.
+    pub async fn read(sites: &'a Sites, namespaces: &[String]) -> Result<Application<'a>, Error> {
+        let selection = selection(sites, namespaces);
+        let mut claims: Vec<Claim> = Vec::new();
+        for site in sites.source.iter().chain(&sites.destination) {
+            let mut more = claims::list(&site.cluster, &selection).await?;
+            more.retain(|new| claims.iter().all(|known| known.handle != new.handle));
+            claims.extend(more);
+        }
+        Ok(Application {
+            sites,
+            selection,
+            claims,
+        })
+    }
+
+    fn site(&self, side: Side) -> Option<&Site> {
+        match side {
+            Side::Source => self.sites.source.as_ref(),
+            Side::Destination => self.sites.destination.as_ref(),
+            Side::Storage => None,
+        }
+    }
+
+    async fn steps(&self, side: Side, wish: Wish, scope: Scope) -> Result<Vec<Step>, Error> {
+        match self.site(side) {
+            Some(site) => scale::plan(&site.cluster, &self.selection, &wish, scope).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Whether the destination has neither a workload nor a claim.
+    pub async fn has_no_copies(&self) -> Result<bool, Error> {
+        let Some(site) = &self.sites.destination else {
+            return Ok(false);
+        };
+        Ok(self
+            .steps(Side::Destination, START, Scope::All)
+            .await?
+            .is_empty()
+            && claims::list(&site.cluster, &self.selection)
+                .await?
+                .is_empty())
+    }
+
+    /// Lists and returns what is stopped. For a source that can't be looked at, it lists the destination's copies.
+    pub async fn stop(&self, side: Side, mut part: Part<'_>) -> Result<Vec<Step>, Error> {
+        if self.site(side).is_none() {
+            for step in self.steps(Side::Destination, START, Scope::Copies).await? {
+                part.add_object(
+                    "stop",
+                    &step.object,
+                    &format!("{} (as last copied)", reversed(&step)),
+                );
+            }
+        }
+        let steps = self.steps(side, STOP, Scope::All).await?;
+        for step in &steps {
+            part.add_object("stop", &step.object, &step.change);
+        }
+        Ok(steps)
+    }
+
+    /// Lists the pods that have to end.
+    pub async fn wait(&self, side: Side, mut part: Part<'_>) -> Result<(), Error> {
+        if let Some(site) = self.site(side) {
+            for pod in claims::pods(&site.cluster, &self.claims).await? {
+                part.add(
+                    "wait",
+                    &format!("pod {pod}"),
+                    "it uses a volume, and has to end",
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the last migration's changes. Without both clusters, it lists the destination's copies.
+    pub async fn copy(&self, direction: Direction, mut part: Part<'_>) -> Result<(), Error> {
+        let (Some(source), Some(destination)) = (&self.sites.source, &self.sites.destination)
+        else {
+            let detail = "at the destination; copied if it differs";
+            return self.copies("compare", detail, part).await;
+        };
+        let (from, to) = match direction {
+            Direction::Forward => (source, destination),
+            Direction::Back => (destination, source),
+        };
+        let route = Route {
+            from: from.cluster.clone(),
+            to: to.cluster.clone(),
+            to_admin: None,
+            direction,
+        };
+        let changes = match copy::plan(&route, &self.selection).await {
+            Err(Error::Refused(why)) => {
+                part.sheet.refusals.push(why);
+                return Ok(());
+            }
+            changes => changes?,
+        };
+        for change in changes {
+            let mut notes = change.notes;
+            if let Some(error) = change.error {
+                part.sheet
+                    .refusals
+                    .push(format!("{} can't be copied: {error}", change.object));
+                notes.push(error);
+            }
+            part.add_object(&change.verb.to_string(), &change.object, &notes.join("; "));
+        }
+        Ok(())
+    }
+
+    /// Lists what the destination has, when nothing more is copied.
+    pub async fn in_place(&self, part: Part<'_>) -> Result<(), Error> {
+        self.copies("unchanged", "in place, as last copied", part)
+            .await
+    }
+
+    async fn copies(&self, change: &str, detail: &str, mut part: Part<'_>) -> Result<(), Error> {
+        if let Some(site) = &self.sites.destination {
+            // A plan from a cluster to itself names what the schedule selects there. Only the way back allows running copies.
+            let (from, to) = (site.cluster.clone(), site.cluster.clone());
+            let route = Route {
+                from,
+                to,
+                to_admin: None,
+                direction: Direction::Back,
+            };
+            for found in copy::plan(&route, &self.selection).await? {
+                part.add_object(change, &found.object, detail);
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists what is started. What the other side has `stopped` arrives with the last migration, and starts as it ran there.
+    pub async fn start(
+        &self,
+        side: Side,
+        stopped: &[Step],
+        part: &mut Part<'_>,
+    ) -> Result<(), Error> {
+        for step in stopped {
+            part.add_object("start", &step.object, &reversed(step));
+        }
+        for step in self.steps(side, START, Scope::All).await? {
+            if stopped.iter().all(|it| it.object != step.object) {
+                part.add_object("start", &step.object, &step.change);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a wish would change any of the destination's copies in a namespace.
+pub async fn would_change(sites: &Sites, namespace: &str, wish: &Wish) -> Result<bool, Error> {
+    let Some(site) = &sites.destination else {
+        return Ok(false);
+    };
+    let selection = selection(sites, &[namespace.to_owned()]);
+    Ok(!scale::plan(&site.cluster, &selection, wish, Scope::Copies)
+        .await?
+        .is_empty())
+}
+
+fn selection(sites: &Sites, namespaces: &[String]) -> Selection {
+    let mut spec = sites.schedule.spec.template.spec.clone();
+    spec.start_applications = false;
+    Selection {
+        namespaces: namespaces.to_vec(),
+        spec,
+        driver: DRIVER.to_owned(),
+    }
+}
+
+/// The opposite change: `replicas 0 -> 3` for `replicas 3 -> 0`.
+fn reversed(step: &Step) -> String {
+    let one = |change: &str| {
+        let (head, to) = change.rsplit_once(" -> ")?;
+        let (field, from) = head.rsplit_once(' ')?;
+        Some(format!("{field} {to} -> {from}"))
+    };
+    let changes: Vec<String> = step.change.split(", ").filter_map(one).collect();
+    changes.join(", ")
+}
