@@ -470,6 +470,9 @@ spec:
           status:
             description: The runs that are kept.
             properties:
+              action:
+                description: "Isthmus only, on the static copy: the uid of the newest Action. Older ones may change nothing more."
+                type: string
               applicationActivated:
                 default: false
                 description: "On the static copy: the applications run at the destination."
@@ -908,6 +911,12 @@ spec:
                   sourceDomain:
                     description: The source's cluster domain.
                     type: string
+                  sourceIsDown:
+                    default: false
+                    description: >-
+                      The source's storage served nothing when the failover began, so there is no
+                      going back to it.
+                    type: boolean
                   withoutSource:
                     default: false
                     description: The destination has gone on without the source's operator.

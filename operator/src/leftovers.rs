@@ -10,26 +10,74 @@ use isthmus_resources::cluster::{edit, list};
 use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
 
-/// Stops a schedule's leftovers. It does so once per action: whoever starts them again by hand has a reason.
+/// What runs at the destination in place of the source's workloads.
+struct Moved {
+    namespaces: Vec<String>,
+    /// Changes with each action, and with each namespace that is added.
+    name: String,
+}
+
+/// Stops a schedule's leftovers. It does so once per failover: whoever starts them again by hand has a reason.
 pub async fn stop(
     site: &Site,
     schedule: &MigrationSchedule,
     destination: &Cluster,
 ) -> Result<(), Error> {
-    if due(schedule, destination).await?.is_none() {
+    let due = async || {
+        let moved = moved(site, schedule, destination, site.is_inactive()).await?;
+        let done = marks::get(schedule, marks::STOPPED_FOR);
+        Ok::<_, Error>(moved.filter(|moved| Some(moved.name.as_str()) != done))
+    };
+    if due().await?.is_none() {
         return Ok(());
     }
     // A failback must not start them between our look and our change.
     let _handover = site.handover.lock().await;
-    let Some((failover, namespaces)) = due(schedule, destination).await? else {
-        return Ok(());
-    };
-    let selection = site.selection(schedule, &namespaces)?;
-    claims::retain(
-        &site.cluster,
-        &claims::list(&site.cluster, &selection).await?,
-    )
-    .await?;
+    match due().await? {
+        Some(moved) => stop_moved(site, schedule, &moved).await.map(drop),
+        None => Ok(()),
+    }
+}
+
+/// Before this site's domain is activated: stops the leftovers of all schedules, and returns their claims.
+pub async fn stop_all(site: &Site, destination: &Cluster) -> Result<Vec<Claim>, Error> {
+    let _handover = site.handover.lock().await;
+    let mut claims = Vec::new();
+    for schedule in list(&site.cluster.all::<MigrationSchedule>()).await? {
+        if schedule.is_static_copy() {
+            continue;
+        }
+        // Its own pair may be why it missed the failover. Ours works, but may not reach into its namespace.
+        let stopped = async {
+            let moved = match moved(site, &schedule, destination, true).await {
+                Err(error) if error.code() == Some(403) => {
+                    moved(site, &schedule, &site.destination(&schedule).await?, true).await?
+                }
+                moved => moved?,
+            };
+            match moved {
+                Some(moved) => stop_moved(site, &schedule, &moved).await,
+                None => Ok(Vec::new()),
+            }
+        };
+        let about = format!(
+            "can't make sure that MigrationSchedule {}/{} runs at one site only",
+            namespace_of(&schedule),
+            schedule.name_any()
+        );
+        claims.extend(stopped.await.map_err(|error| error.about(about))?);
+    }
+    Ok(claims)
+}
+
+async fn stop_moved(
+    site: &Site,
+    schedule: &MigrationSchedule,
+    moved: &Moved,
+) -> Result<Vec<Claim>, Error> {
+    let selection = site.selection(schedule, &moved.namespaces)?;
+    let claims = claims::list(&site.cluster, &selection).await?;
+    claims::retain(&site.cluster, &claims).await?;
     for step in scale::plan(
         &site.cluster,
         &selection,
@@ -53,66 +101,27 @@ pub async fn stop(
         .cluster
         .within::<MigrationSchedule>(&namespace_of(schedule));
     edit(&api, &schedule.name_any(), |it| {
-        marks::set(it, marks::STOPPED_FOR, &failover)
+        marks::set(it, marks::STOPPED_FOR, &moved.name)
     })
     .await?;
-    Ok(())
+    Ok(claims)
 }
 
-/// Stops the leftovers of all schedules that copy to one cluster, and returns the claims that have failed over.
-pub async fn stop_all(site: &Site, destination: &Cluster) -> Result<Vec<Claim>, Error> {
-    let mut moved = Vec::new();
-    for schedule in list(&site.cluster.all::<MigrationSchedule>()).await? {
-        let found = async {
-            let theirs = site.destination(&schedule).await?;
-            if schedule.is_static_copy() || theirs.server() != destination.server() {
-                return Ok(Vec::new());
-            }
-            stop(site, &schedule, &theirs).await?;
-            let namespaces = failed_over(&schedule, &theirs)
-                .await?
-                .map(|(_, namespaces)| namespaces);
-            match namespaces {
-                Some(namespaces) => {
-                    claims::list(&site.cluster, &site.selection(&schedule, &namespaces)?).await
-                }
-                None => Ok(Vec::new()),
-            }
-        };
-        match found.await {
-            Ok(claims) => moved.extend(claims),
-            Err(error) if error.is_passing() => return Err(error),
-            // Another team's broken pair must not hold up this failback. Its schedule's status says what is wrong.
-            Err(_) => {}
-        }
-    }
-    Ok(moved)
-}
-
-async fn due(
+async fn moved(
+    site: &Site,
     schedule: &MigrationSchedule,
     destination: &Cluster,
-) -> Result<Option<(String, Vec<String>)>, Error> {
-    let done = marks::get(schedule, marks::STOPPED_FOR);
-    Ok(failed_over(schedule, destination)
-        .await?
-        .filter(|(failover, _)| Some(failover.as_str()) != done))
-}
-
-/// The namespaces that run at the destination, and a text that changes with each action that adds to them.
-async fn failed_over(
-    schedule: &MigrationSchedule,
-    destination: &Cluster,
-) -> Result<Option<(String, Vec<String>)>, Error> {
-    let status = static_copy(destination, schedule)
-        .await?
-        .map(|copy| copy.status);
-    let status =
-        status.filter(|status| status.application_activated && !status.failed_over.is_empty());
-    Ok(status.map(|status| {
-        (
-            format!("{}/{}", status.action, status.failed_over.len()),
-            status.failed_over,
-        )
-    }))
+    is_fenced: bool,
+) -> Result<Option<Moved>, Error> {
+    let copy = static_copy(destination, schedule).await?;
+    let Some(copy) = copy.filter(|copy| copy.status.application_activated) else {
+        return Ok(None);
+    };
+    // Copies that somebody started by hand are a failover only if this site is fenced. Otherwise they may be a trial.
+    let namespaces = match is_fenced {
+        true => site.running_at(destination, &copy).await?,
+        false => copy.status.failed_over.clone(),
+    };
+    let name = format!("{}/{}", copy.status.action, namespaces.len());
+    Ok((!namespaces.is_empty()).then_some(Moved { namespaces, name }))
 }

@@ -110,6 +110,7 @@ impl Storage {
             .refusal
         {
             refusal if refusal.is_empty() => Ok(()),
+            _ if self.domain(domain).await?.state != DomainState::Active => Ok(()),
             refusal => Err(Error::Refused(format!(
                 "`domain-ctl deactivate clusterdomain {domain}` would be refused: {refusal}"
             ))),
@@ -154,7 +155,13 @@ impl Storage {
             reason: switch.reason.clone(),
             ..DomainChange::default()
         };
-        switch.update = self.change(domain, *action, &change).await?.update;
+        switch.update = match self.change(domain, *action, &change).await {
+            // Another action has asked for the same a moment earlier.
+            Err(Error::Refused(_)) if self.domain(domain).await?.state != state => {
+                return Ok(Switched::Waiting(String::new()));
+            }
+            changed => changed?.update,
+        };
         Ok(match switch.update.is_none() && state == there {
             true => Switched::Done(last.map(|last| last.detail.clone()).unwrap_or_default()),
             false => Switched::Waiting(String::new()),

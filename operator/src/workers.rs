@@ -1,6 +1,7 @@
 //! One task for each object of a kind, from when it appears until it is deleted.
 
 use futures_util::StreamExt;
+use isthmus_resources::Error;
 use isthmus_resources::cluster::SILENCE_MAX;
 use isthmus_resources::kind::Kind;
 use kube::runtime::watcher::{self, Event};
@@ -98,7 +99,10 @@ where
         let event = match event {
             // A list that fails begins with this event each time.
             Ok(Event::Init) => Some(Event::Init),
-            event => complaint.note(&format!("watching {}", K::plural(&())), event),
+            event => complaint.note(
+                &format!("watching {}", K::plural(&())),
+                event.map_err(cause),
+            ),
         };
         let object = match event {
             Some(Event::Apply(object)) => object,
@@ -130,5 +134,14 @@ where
             let (sender, receiver) = watch::channel(object);
             workers.insert(uid, (sender, Task::spawn(work(Watched(receiver)))));
         }
+    }
+}
+
+fn cause(error: watcher::Error) -> Error {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => error.into(),
+        WatchError(status) => Error::Api(status),
+        other => Error::Refused(other.to_string()),
     }
 }

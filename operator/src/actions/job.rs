@@ -4,6 +4,7 @@ use super::course;
 use super::record::Record;
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{LOOK_EVERY, subject};
+use isthmus_api::DomainState;
 use isthmus_applications::Selection;
 use isthmus_applications::scale::{self, Scope, Wish};
 use isthmus_resources::action::Progress;
@@ -69,6 +70,12 @@ impl<'a> Job<'a> {
     /// The action, for the storage's audit trail.
     pub fn cause(&self) -> String {
         subject(&self.record.action)
+    }
+
+    /// Whether the source's domain is known not to be active.
+    pub async fn is_source_fenced(&self) -> bool {
+        let domain = self.site.storage.domain(&self.progress.source_domain).await;
+        domain.is_ok_and(|domain| domain.state != DomainState::Active)
     }
 
     /// Whether a newer action has the schedule.

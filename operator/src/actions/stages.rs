@@ -42,10 +42,16 @@ pub async fn run(job: &Job<'_>, party: Party) -> Result<(), Error> {
             outcome = insist(job) => Ok(outcome),
         },
     };
+    // Another application's failover may have fenced the source meanwhile. Then there is no going back to it.
+    let is_source_down =
+        party == Party::Source && matches!(ending, Ok(Err(_))) && job.is_source_fenced().await;
     let has_hook = job.schedule.spec.post_failover.is_some();
     let next = |action: &mut Action| match &ending {
         Ok(Ok(())) => course::succeed(action, has_hook),
-        Ok(Err(error)) => course::fail(action, &error.to_string()),
+        Ok(Err(error)) => {
+            course::progress_mut(action).source_is_down |= is_source_down;
+            course::fail(action, &error.to_string());
+        }
         Err(Interruption::Cancelled) => course::fail(action, "the action was deleted"),
         Err(Interruption::Superseded) => course::give_up(
             action,
@@ -103,7 +109,8 @@ async fn insist(job: &Job<'_>) -> Result<(), Error> {
 }
 
 async fn step(job: &Job<'_>) -> Result<(), Error> {
-    // An operator that was away must not take up an old action before it has seen that no newer one has the schedule.
+    // After an outage, the other operator may have taken the turn, or a newer action the schedule.
+    job.record.commit(|_| {}).await?;
     job.check_current().await?;
     let action = &job.record.action;
     match (action.status.stage, course::is_failback(action)) {

@@ -1,10 +1,10 @@
 //! The stages that start workloads.
 
 use super::job::Job;
-use super::{course, switching};
+use super::{course, stopping, switching};
 use crate::schedules;
 use isthmus_api::{DomainState, SyncStatus};
-use isthmus_applications::scale::{Scope, Wish};
+use isthmus_applications::scale::{self, Scope, Wish};
 use isthmus_resources::action::{ActionState, NamespaceSummary};
 use isthmus_resources::{Cluster, Error};
 use kube::ResourceExt;
@@ -21,6 +21,12 @@ pub async fn fail_over(job: &Job<'_>) -> Result<(), Error> {
 
 /// Undoing a failover: starts the workloads that it stopped.
 pub async fn restart_source(job: &Job<'_>) -> Result<(), Error> {
+    if job.is_source_fenced().await {
+        return Err(Error::Refused(format!(
+            "cluster domain {} is not active, so the applications stay stopped; perform the failover again",
+            job.progress.source_domain
+        )));
+    }
     // This action marked no namespace, or has taken its marks back. Others may still be failed over.
     let are_others_there = job.set_failed_over(false).await?;
     let wish = Wish::Start {
@@ -39,6 +45,21 @@ pub async fn fail_back(job: &Job<'_>) -> Result<(), Error> {
             domain.name, domain.reason
         )));
     }
+    // The operator may have been away since the last stage, and somebody may have started the destination again.
+    let running = scale::plan(
+        &job.destination,
+        &job.selection()?,
+        &Wish::Stop { by: None },
+        Scope::All,
+    )
+    .await?;
+    if let Some(step) = running.first() {
+        return Err(Error::Refused(format!(
+            "{} was started again at the destination",
+            step.object
+        )));
+    }
+    stopping::wait_for_destination(job).await?;
     let are_others_there = {
         let _handover = job.site.handover.lock().await;
         job.set_failed_over(false).await?

@@ -2,11 +2,12 @@
 
 use super::job::Job;
 use crate::schedules;
+use crate::site::namespace_of;
 use isthmus_api::DomainState;
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{Scope, Wish};
-use isthmus_resources::cluster::word;
-use isthmus_resources::{Cluster, Error};
+use isthmus_resources::cluster::{edit, list, word};
+use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
 
 /// Failover: stops the source's workloads.
@@ -59,6 +60,19 @@ pub async fn undo_destination(job: &Job<'_>) -> Result<(), Error> {
 
 /// Failback: stops the destination's workloads, also those that were created there.
 pub async fn stop_destination(job: &Job<'_>) -> Result<(), Error> {
+    // A schedule in the other direction would soon copy old objects over the source's.
+    let schedules = job
+        .destination
+        .within::<MigrationSchedule>(&namespace_of(&job.schedule));
+    for other in list(&schedules).await? {
+        let overlaps = other
+            .namespaces()
+            .iter()
+            .any(|name| job.progress.namespaces.contains(name));
+        if overlaps && !other.is_static_copy() {
+            edit(&schedules, &other.name_any(), |it| it.spec.suspend = true).await?;
+        }
+    }
     let selection = job.selection()?;
     claims::retain(
         &job.destination,

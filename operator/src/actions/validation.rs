@@ -81,9 +81,10 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
         ..Progress::default()
     };
     find_domains(site, &copy, &destination, &mut progress).await?;
+    let running = site.running_at(&destination, &copy).await?;
     match course::is_failback(action) {
-        true => check_failback(site, &destination, &copy, &mut progress).await?,
-        false => check_failover(site, action, &copy, &mut progress).await?,
+        true => check_failback(&running, &mut progress)?,
+        false => check_failover(site, action, &copy, &running, &mut progress).await?,
     }
 
     let uid = action.uid().unwrap_or_default();
@@ -91,6 +92,10 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
     let taken = edit_status(&api, &copy.name_any(), |it| {
         if it.status.action == copy.status.action {
             it.status.action.clone_from(&uid);
+            if course::is_failback(action) {
+                // What was started by hand, and stays there, must not be forgotten.
+                it.status.failed_over.clone_from(&running);
+            }
         }
     })
     .await?;
@@ -231,6 +236,7 @@ async fn check_failover(
     site: &Site,
     action: &Action,
     copy: &MigrationSchedule,
+    running: &[String],
     progress: &mut Progress,
 ) -> Result<(), Error> {
     progress.without_source = action
@@ -238,35 +244,7 @@ async fn check_failover(
         .action_parameter
         .failover_parameter
         .skip_source_operations;
-    if copy.status.application_activated {
-        // Where applications have run here, this cluster has the newer objects, and no last mile may replace them.
-        for namespace in std::mem::take(&mut progress.namespaces) {
-            let has_moved = copy.status.failed_over.contains(&namespace);
-            let can_start = has_steps(
-                site,
-                &site.cluster,
-                copy,
-                &namespace,
-                &Wish::Start { stopped_by: None },
-            )
-            .await?;
-            if !has_moved || can_start {
-                let is_running = has_steps(
-                    site,
-                    &site.cluster,
-                    copy,
-                    &namespace,
-                    &Wish::Stop { by: None },
-                )
-                .await?;
-                progress.without_source |= has_moved || is_running;
-                progress.namespaces.push(namespace);
-            }
-        }
-        if progress.namespaces.is_empty() {
-            return refuse("the applications have already failed over to this cluster");
-        }
-    } else if marks::get(copy, marks::COPIED).is_none() {
+    if copy.status.application_activated || marks::get(copy, marks::COPIED).is_none() {
         let selection = site.selection(copy, &progress.namespaces)?;
         let stopped = scale::plan(
             &site.cluster,
@@ -275,7 +253,22 @@ async fn check_failover(
             Scope::All,
         )
         .await?;
-        if stopped.is_empty() && claims::list(&site.cluster, &selection).await?.is_empty() {
+        let has_stopped = |name: &String| stopped.iter().any(|step| step.object.namespace == *name);
+        progress
+            .namespaces
+            .retain(|name| !copy.status.failed_over.contains(name) || has_stopped(name));
+        if progress.namespaces.is_empty() {
+            return refuse("the applications have already failed over to this cluster");
+        }
+        // Where applications have run here, this cluster has the newer objects, and no last mile may replace them.
+        progress.without_source |= progress
+            .namespaces
+            .iter()
+            .any(|name| running.contains(name));
+        if running.is_empty()
+            && stopped.is_empty()
+            && claims::list(&site.cluster, &selection).await?.is_empty()
+        {
             return refuse(
                 "no migration of this schedule has succeeded, so there is nothing to start; see `domain-ctl get migrations` at the source",
             );
@@ -297,50 +290,15 @@ async fn check_failover(
     Ok(())
 }
 
-async fn check_failback(
-    site: &Site,
-    destination: &Cluster,
-    copy: &MigrationSchedule,
-    progress: &mut Progress,
-) -> Result<(), Error> {
-    let status = &copy.status;
-    for namespace in std::mem::take(&mut progress.namespaces) {
-        // `activate migrations` starts workloads without a record of their namespaces.
-        if status.application_activated
-            && (status.failed_over.contains(&namespace)
-                || has_steps(
-                    site,
-                    destination,
-                    copy,
-                    &namespace,
-                    &Wish::Stop { by: None },
-                )
-                .await?)
-        {
-            progress.namespaces.push(namespace);
-        }
-    }
+fn check_failback(running: &[String], progress: &mut Progress) -> Result<(), Error> {
+    progress.namespaces.retain(|name| running.contains(name));
     if progress.namespaces.is_empty() {
         return refuse(&format!(
             "the applications of MigrationSchedule {} have not failed over",
-            copy.name_any()
+            progress.schedule
         ));
     }
     Ok(())
-}
-
-/// Whether a wish would change any copy in a namespace.
-async fn has_steps(
-    site: &Site,
-    cluster: &Cluster,
-    copy: &MigrationSchedule,
-    namespace: &str,
-    wish: &Wish,
-) -> Result<bool, Error> {
-    let selection = site.selection(copy, &[namespace.to_owned()])?;
-    Ok(!scale::plan(cluster, &selection, wish, Scope::Copies)
-        .await?
-        .is_empty())
 }
 
 fn refuse<T>(why: &str) -> Result<T, Error> {
