@@ -27,7 +27,7 @@ rules:
   # It keeps the static copy of each schedule.
   - apiGroups: [stork.libopenstorage.org]
     resources: [migrationschedules]
-    verbs: [get, create, update]
+    verbs: [get, list, create, update]
   # It does the source's steps of the actions that are made here.
   - apiGroups: [stork.libopenstorage.org]
     resources: [actions]

@@ -12,7 +12,10 @@ use kube::ResourceExt;
 
 /// What runs at the destination in place of the source's workloads.
 struct Moved {
-    namespaces: Vec<String>,
+    /// The namespaces that run there.
+    running: Vec<String>,
+    /// Those of them that must not run here.
+    replaced: Vec<String>,
     /// Changes with each action, and with each namespace that is added.
     name: String,
 }
@@ -34,7 +37,9 @@ pub async fn stop(
     // A failback must not start them between our look and our change.
     let _handover = site.handover.lock().await;
     match due().await? {
-        Some(moved) => stop_moved(site, schedule, &moved).await.map(drop),
+        Some(moved) => stop_moved(site, schedule, destination, &moved)
+            .await
+            .map(drop),
         None => Ok(()),
     }
 }
@@ -49,14 +54,12 @@ pub async fn stop_all(site: &Site, destination: &Cluster) -> Result<Vec<Claim>, 
         }
         // Its own pair may be why it missed the failover. Ours works, but may not reach into its namespace.
         let stopped = async {
-            let moved = match moved(site, &schedule, destination, true).await {
-                Err(error) if error.code() == Some(403) => {
-                    moved(site, &schedule, &site.destination(&schedule).await?, true).await?
-                }
-                moved => moved?,
+            let destination = match static_copy(destination, &schedule).await {
+                Err(error) if error.code() == Some(403) => site.destination(&schedule).await?,
+                _ => destination.clone(),
             };
-            match moved {
-                Some(moved) => stop_moved(site, &schedule, &moved).await,
+            match moved(site, &schedule, &destination, true).await? {
+                Some(moved) => stop_moved(site, &schedule, &destination, &moved).await,
                 None => Ok(Vec::new()),
             }
         };
@@ -73,11 +76,14 @@ pub async fn stop_all(site: &Site, destination: &Cluster) -> Result<Vec<Claim>, 
 async fn stop_moved(
     site: &Site,
     schedule: &MigrationSchedule,
+    destination: &Cluster,
     moved: &Moved,
 ) -> Result<Vec<Claim>, Error> {
-    let selection = site.selection(schedule, &moved.namespaces)?;
+    // By the destination's claims: ours may be deleted already, and then their volumes are about to be.
+    let in_use = claims::list(destination, &site.selection(schedule, &moved.running)?).await?;
+    claims::retain(&site.cluster, &in_use).await?;
+    let selection = site.selection(schedule, &moved.replaced)?;
     let claims = claims::list(&site.cluster, &selection).await?;
-    claims::retain(&site.cluster, &claims).await?;
     for step in scale::plan(
         &site.cluster,
         &selection,
@@ -117,11 +123,20 @@ async fn moved(
     let Some(copy) = copy.filter(|copy| copy.status.application_activated) else {
         return Ok(None);
     };
+    let running = site.running_at(destination, &copy).await?;
     // Copies that somebody started by hand are a failover only if this site is fenced. Otherwise they may be a trial.
-    let namespaces = match is_fenced {
-        true => site.running_at(destination, &copy).await?,
-        false => copy.status.failed_over.clone(),
+    let replaced = match is_fenced {
+        true => running.clone(),
+        false => copy.status.failed_over,
     };
-    let name = format!("{}/{}", copy.status.action, namespaces.len());
-    Ok((!namespaces.is_empty()).then_some(Moved { namespaces, name }))
+    Ok((!running.is_empty()).then(|| Moved {
+        name: format!(
+            "{}/{}/{}",
+            copy.status.action,
+            running.len(),
+            replaced.len()
+        ),
+        running,
+        replaced,
+    }))
 }

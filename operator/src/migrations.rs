@@ -96,6 +96,10 @@ async fn migrate(site: &Site, migration: &mut Migration) -> Result<(), Error> {
     migration.status.stage = MigrationStage::Applications;
     save(site, migration).await?;
 
+    if spec.start_applications {
+        // Once the copies run, tidying up here must not delete their volumes.
+        claims::retain(&route.from, &claims::list(&route.from, &selection).await?).await?;
+    }
     let stamp = Stamp {
         migration: migration.name_any(),
         namespace,

@@ -3,9 +3,11 @@
 use isthmus_api::client::{Client, ClientError, Method, Options, Route, is_confirmed, segment};
 use isthmus_api::{
     ClusterDomain, ClusterDomainUpdateList, ClusterDomainsStatus, DomainChange, DomainChanged,
-    DomainState, NbdClientList, NodeList, UpdateAction, UpdateStatus, Volume, VolumeList,
+    DomainState, NbdClientList, NodeList, Published, UnpublishVolume, UpdateAction, UpdateStatus,
+    Volume, VolumeList,
 };
 use isthmus_resources::Error;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -198,6 +200,26 @@ impl Storage {
         Ok(users)
     }
 
+    /// Ends these volumes' publications in an inactive domain. Until then, I/O of its pods hangs instead of failing.
+    pub async fn unpublish(&self, names: &[String], domain: &str) -> Result<(), Error> {
+        let nodes: NodeList = self.confirmed("/v1/nodes").await?;
+        let is_fenced = |name: &str| {
+            let mut nodes = nodes.items.iter();
+            nodes.any(|it| {
+                it.name == name && it.domain == domain && it.domain_state == DomainState::Inactive
+            })
+        };
+        let volumes = self.volumes().await?;
+        for volume in names.iter().filter_map(|name| volumes.get(name)) {
+            for Published { node, .. } in volume.published.iter().filter(|it| is_fenced(&it.node)) {
+                let path = format!("/v1/volumes/{}/unpublish", segment(&volume.name));
+                self.post(path, &UnpublishVolume { node: node.clone() })
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
     /// All volumes, by name.
     pub async fn volumes(&self) -> Result<BTreeMap<String, Volume>, Error> {
         let volumes: VolumeList = self.confirmed("/v1/volumes").await?;
@@ -219,11 +241,13 @@ impl Storage {
             UpdateAction::Deactivate => "deactivate",
         };
         let path = format!("/v1/clusterdomains/{}/{verb}", segment(domain));
-        let body = serde_json::to_string(change).ok();
-        decode(
-            self.call(move |client| client.change(Route::AwakeFirst, Method::POST, &path, body))
-                .await?,
-        )
+        decode(self.post(path, change).await?)
+    }
+
+    async fn post(&self, path: String, body: &(impl Serialize + Sync)) -> Result<Value, Error> {
+        let body = serde_json::to_string(body).ok();
+        self.call(move |client| client.change(Route::AwakeFirst, Method::POST, &path, body))
+            .await
     }
 
     async fn confirmed<T: DeserializeOwned>(&self, path: &'static str) -> Result<T, Error> {
@@ -244,6 +268,14 @@ impl Storage {
         let client = Arc::clone(&self.client);
         match tokio::task::spawn_blocking(move || request(&client)).await {
             Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(ClientError::Refused(refusal)))
+                if matches!(refusal.status.as_u16(), 401 | 403) =>
+            {
+                Err(Error::Refused(format!(
+                    "the storage does not admit the operator ({}: {}); give it the role `operator`, as docs/kubernetes.md shows",
+                    refusal.error.error, refusal.error.reason
+                )))
+            }
             Ok(Err(ClientError::Refused(refusal))) => {
                 Err(Error::Refused(refusal.error.to_string()))
             }

@@ -4,6 +4,7 @@ use super::job::Job;
 use super::{course, stopping, switching};
 use crate::schedules;
 use isthmus_api::{DomainState, SyncStatus};
+use isthmus_applications::claims;
 use isthmus_applications::scale::{self, Scope, Wish};
 use isthmus_resources::action::{ActionState, NamespaceSummary};
 use isthmus_resources::{Cluster, Error};
@@ -16,7 +17,19 @@ pub async fn fail_over(job: &Job<'_>) -> Result<(), Error> {
     job.set_failed_over(true).await?;
     // The operator may have been away since the fence, and somebody may have lifted it.
     switching::fence(job).await?;
-    start(job, &job.destination, &ALL).await
+    start(job, &job.destination, &ALL).await?;
+    // The applications run, so nothing may fail the action now. A failback does this again.
+    let tidied = async {
+        switching::unpublish(
+            job,
+            &claims::list(&job.destination, &job.selection()?).await?,
+        )
+        .await
+    };
+    if let Err(error) = tidied.await {
+        tracing::warn!(subject = job.cause(), %error, "volumes stay published at the source");
+    }
+    Ok(())
 }
 
 /// Undoing a failover: starts the workloads that it stopped.

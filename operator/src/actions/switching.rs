@@ -6,7 +6,7 @@ use super::stopping;
 use crate::leftovers;
 use crate::storage::{Switch, Switched};
 use isthmus_api::{DomainState, SyncStatus, UpdateAction};
-use isthmus_applications::claims;
+use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{Scope, Wish};
 use isthmus_resources::Error;
 use tokio::sync::Mutex;
@@ -53,9 +53,25 @@ pub async fn prepare_source(job: &Job<'_>) -> Result<(), Error> {
     job.scale(source, &selection, &Wish::Stop { by: None }, Scope::All)
         .await?;
     let claims = claims::list(source, &selection).await?;
-    job.wait(job.stop_timeout(), || stopping::pods(source, &claims))
-        .await?;
+    wait_for_leftovers(job, &claims).await?;
     activate(job).await
+}
+
+/// Takes the volumes from the fenced source's nodes, so that its pods can end.
+pub async fn unpublish(job: &Job<'_>, claims: &[Claim]) -> Result<(), Error> {
+    let volumes: Vec<String> = claims.iter().map(|claim| claim.handle.clone()).collect();
+    job.site
+        .storage
+        .unpublish(&volumes, &job.progress.source_domain)
+        .await
+}
+
+async fn wait_for_leftovers(job: &Job<'_>, claims: &[Claim]) -> Result<(), Error> {
+    unpublish(job, claims).await?;
+    job.wait(job.stop_timeout(), || {
+        stopping::pods(&job.site.cluster, claims)
+    })
+    .await
 }
 
 async fn activate(job: &Job<'_>) -> Result<(), Error> {
@@ -63,10 +79,7 @@ async fn activate(job: &Job<'_>) -> Result<(), Error> {
     if storage.domain(name).await?.state != DomainState::Active {
         // The fence also holds back every other application that has failed over.
         let moved = leftovers::stop_all(job.site, &job.destination).await?;
-        job.wait(job.stop_timeout(), || {
-            stopping::pods(&job.site.cluster, &moved)
-        })
-        .await?;
+        wait_for_leftovers(job, &moved).await?;
         switch(job, UpdateAction::Activate).await?;
     }
     job.wait(job.sync_timeout(), || async {
