@@ -8,6 +8,7 @@ use isthmus_csi_interface::v1::{
 };
 use std::fs::{self, File};
 use std::io::Write;
+use std::thread;
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
@@ -106,6 +107,14 @@ fn a_volume_fails_over_and_back_between_two_clusters_that_know_nothing_of_each_o
     wait_until("the source sees the new publication", SOON, || {
         source.delete_in_vain().contains("b1").then_some(())
     });
+    // A failback waits for the old pods before it activates the domain, so their I/O must fail now, and not hang.
+    let late = source.used.target.join("file");
+    let late = thread::spawn(move || File::create(late)?.sync_all());
+    wait_until("the old pod's write ends", SOON, || {
+        late.is_finished().then_some(())
+    });
+    assert!(late.join().unwrap().is_err());
+    source.used.unstage(&source.driver);
     cluster.activate(Node::A1);
     assert!(source.publish_in_vain().contains("b1"));
     source.used.down(&source.driver);
