@@ -119,8 +119,8 @@ pub struct Chosen {
     /// Their names
     #[arg(value_name = "NAME")]
     pub names: Vec<String>,
-    /// Instead of names: all in the namespace that use this ClusterPair
-    #[arg(short = 'c', long = "clusterPair", aliases = ["clusterpair", "cluster-pair"], value_name = "PAIR", conflicts_with = "names")]
+    /// Only those that use this ClusterPair; without names, all of them in the namespace
+    #[arg(short = 'c', long = "clusterPair", aliases = ["clusterpair", "cluster-pair"], value_name = "PAIR")]
     pub pair: Option<String>,
     #[command(flatten)]
     _kubernetes: KubernetesOptions,

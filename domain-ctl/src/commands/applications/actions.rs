@@ -1,7 +1,7 @@
 //! Starting a failover or failback, and following it.
 
 use super::movement::Request;
-use super::place::{refused, tell};
+use super::place::{found, refused, tell};
 use super::{changes, names, tables};
 use crate::failure::Failure;
 use crate::output;
@@ -35,7 +35,7 @@ pub async fn start(request: &Request, wait: Option<Duration>) -> Result<(), Fail
     }
     let (verb, namespace) = (word(request.action), &request.namespace);
     let schedule = request.schedule.name_any();
-    let name = times::name(&format!("{verb}-{schedule}"), &times::stamp(times::now()));
+    let name = free_name(request).await?;
     let (actions, begin) = (request.cluster.within(namespace), Instant::now());
     let created = actions
         .create(&PostParams::default(), &action(&name, request))
@@ -49,6 +49,21 @@ pub async fn start(request: &Request, wait: Option<Duration>) -> Result<(), Fail
     match wait {
         Some(timeout) => follow(request, &created, begin, timeout).await,
         None => output::print(&created, |_| String::new()),
+    }
+}
+
+/// The name says the second. If an action has begun and ended within this one, it waits for the next.
+async fn free_name(request: &Request) -> Result<String, Failure> {
+    let head = format!("{}-{}", word(request.action), request.schedule.name_any());
+    let name = || times::name(&head, &times::stamp(times::now()));
+    let (first, actions) = (name(), request.cluster.within::<Action>(&request.namespace));
+    match found(actions.get(&first).await)? {
+        Some(taken) if taken.status.stage == ActionStage::Final => {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            Ok(name())
+        }
+        // Of two people who start it at once, one is refused.
+        _ => Ok(first),
     }
 }
 

@@ -64,7 +64,10 @@ async fn update(
         refused("could not find any configured cluster domains: check that isthmus-operator runs and reaches the storage")
     })?;
     let mut chosen = status.status.cluster_domain_infos;
-    chosen.retain(|it| domain.map_or(it.state == "Inactive", |name| it.name == name));
+    chosen.retain(|it| {
+        let is_off = matches!(it.state.as_str(), "Inactive" | "Deactivating");
+        domain.map_or(is_off, |name| it.name == name)
+    });
     match (domain, chosen.is_empty()) {
         (Some(name), true) => {
             return Err(refused(format!("provided cluster domain {name} not found")));

@@ -40,6 +40,12 @@ pub async fn create(place: &Place, new: &NewMigration) -> Result<(), Failure> {
     let created = migrations
         .create(&PostParams::default(), &migration)
         .await?;
+    if new.start_applications {
+        output::complain(
+            "warning: the copies start at the destination while the source's applications still run on the same volumes; \
+             --startApplications=false leaves them stopped",
+        );
+    }
     match new.wait {
         true => wait(&cluster, &created, new.timeout).await,
         false => output::print(&created, |_| {
@@ -109,7 +115,7 @@ pub async fn delete(place: &Place, chosen: &Chosen) -> Result<(), Failure> {
     .await
 }
 
-/// The objects that were named, or those of the pair. Says so if there are none.
+/// The objects that were named, as far as they use the pair; without names, all that use it. Says so if there are none.
 pub async fn choose<K: Kind>(
     api: &Api<K>,
     chosen: &Chosen,
@@ -121,7 +127,9 @@ pub async fn choose<K: Kind>(
         objects.push(api.get(name).await?);
     }
     if let Some(pair) = &chosen.pair {
-        objects = cluster::list(api).await?;
+        if chosen.names.is_empty() {
+            objects = cluster::list(api).await?;
+        }
         objects.retain(|it| spec(it).cluster_pair == *pair);
     }
     if objects.is_empty() {

@@ -6,12 +6,16 @@ use crate::failure::Failure;
 use crate::output;
 use isthmus_api::text::visible;
 use isthmus_resources::{Cluster, Error};
+use kube::config::{Kubeconfig, KubeconfigError};
 use std::fmt::Display;
 use std::path::PathBuf;
 
 const NOT_INSTALLED: &str = "this Kubernetes cluster does not have the resources of application failover: \
     install the operator with `kubectl apply -k deploy/kubernetes` (see docs/kubernetes.md), \
     or only the definitions with `isthmus-operator crds | kubectl apply -f -`";
+
+/// In place of the parser's message, which quotes lines that may hold credentials.
+pub const INVALID: &str = "the kubeconfig is not valid: check it with `kubectl config view`";
 
 /// Where a command goes.
 pub struct Place {
@@ -37,8 +41,28 @@ impl Place {
 
     /// Reads the kubeconfig. Nothing is sent yet.
     pub async fn open(&self) -> Result<Cluster, Failure> {
-        Ok(Cluster::open(self.kubeconfig.as_deref(), self.context.as_deref()).await?)
+        let opened = Cluster::open(self.kubeconfig.as_deref(), self.context.as_deref()).await;
+        opened.map_err(|error| match self.read_kubeconfig() {
+            Err(why) if is_invalid(&why) => refused(INVALID),
+            _ => error.into(),
+        })
     }
+
+    /// The whole kubeconfig, with absolute paths.
+    pub fn read_kubeconfig(&self) -> Result<Kubeconfig, KubeconfigError> {
+        match &self.kubeconfig {
+            Some(file) => Kubeconfig::read_from(file),
+            None => Kubeconfig::read(),
+        }
+    }
+}
+
+/// Whether there is a kubeconfig, but one that can't be understood.
+pub fn is_invalid(error: &KubeconfigError) -> bool {
+    !matches!(
+        error,
+        KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath
+    )
 }
 
 impl From<Error> for Failure {

@@ -139,6 +139,12 @@ fn a_schedule_is_created_suspended_resumed_and_deleted() {
         "MigrationSchedule usual resumed successfully",
     );
     assert_eq!(suspended(), [true, false]);
+    site.out("suspend migrationschedules often -c remote -n blue");
+    site.says(
+        "suspend migrationschedules usual -c other -n blue",
+        "No resources found.",
+    );
+    assert_eq!(suspended(), [true, false]);
     site.put_static_copy("green/copy", &["green"]);
     site.refuses(
         "resume migrationschedules copy -n green",

@@ -62,6 +62,15 @@ fn a_generated_pair_holds_one_context_with_its_files_inline() {
         "{ended:?}"
     );
 
+    let broken = folder.path().join("broken");
+    fs::write(&broken, "users: [{name: a, user: {token: hunter2, x: [}").unwrap();
+    for line in ["get cp", "generate cp remote"] {
+        site.refuses(
+            &format!("{line} --kubeconfig {}", broken.display()),
+            "error: the kubeconfig is not valid: check it with `kubectl config view`",
+        );
+    }
+
     let generate = "generate clusterpair remote --service-account blue/pair --server https://b.invalid:6443 -o json";
     assert!(
         site.run(generate)

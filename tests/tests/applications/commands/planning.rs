@@ -2,6 +2,7 @@
 
 use super::Site;
 use serde_json::{Value, json};
+use tests::cluster::{Cluster, Node, Options};
 
 const OBJECTS: &str = "
 {apiVersion: v1, kind: Secret, metadata: {name: key, namespace: blue, MARK}, stringData: {password: hunter2}}
@@ -205,4 +206,48 @@ fn a_failbacks_plan_needs_a_failover_first() {
             "PostFailover source post hook https://dns.invalid for site site-a",
         ],
     );
+}
+
+#[test]
+fn the_storage_adds_its_own_plan_and_its_other_volumes() {
+    let storage = Cluster::start(&Options::with_volume(16 << 20));
+    let domains = || {
+        let said = storage.domain_ctl(&["get", "cds", "-o", "json"]);
+        serde_json::from_str::<Value>(&said.out).unwrap()
+    };
+    let (source, destination) = sites();
+    let flags = format!(
+        "failover --api http://{}",
+        storage.addresses(Node::B1).api()
+    );
+    let foreign = plan([&source, &destination], &flags, 0);
+    assert!(
+        foreign["unseen"][0]
+            .as_str()
+            .unwrap()
+            .contains("not to storage"),
+        "{foreign}"
+    );
+
+    let status = source.get("ClusterDomainsStatus", "storage")["status"].take();
+    source
+        .kubernetes
+        .delete("ClusterDomainsStatus", "", "storage")
+        .unwrap();
+    source.put(
+        "ClusterDomainsStatus",
+        domains()["name"].as_str().unwrap(),
+        json!({"status": status}),
+    );
+    let whole = plan([&source, &destination], &flags, 0);
+    assert_eq!(whole["unseen"], json!([]));
+    assert_steps(
+        &whole,
+        &[
+            "DeactivateSource storage step clusterdomain site-a site-a is marked inactive",
+            "DeactivateSource storage move volume vol1 claim blue/data, which the storage cluster does not have",
+            "DeactivateSource storage affect volume demo",
+        ],
+    );
+    assert_eq!(domains()["domains"][0]["state"], "Active");
 }

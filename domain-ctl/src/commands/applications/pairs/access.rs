@@ -1,13 +1,12 @@
 //! One context of a kubeconfig, made fit to be used from another machine.
 
 use crate::commands::applications::names;
-use crate::commands::applications::place::{Place, found, refused, usage};
+use crate::commands::applications::place::{INVALID, Place, found, is_invalid, refused, usage};
 use crate::failure::Failure;
 use isthmus_resources::pair::PairConfig;
 use isthmus_resources::{cluster, marks};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use kube::config::{Kubeconfig, KubeconfigError};
 use serde_json::{Map, Value, json};
 use std::io::Read;
 use std::net::IpAddr;
@@ -27,17 +26,12 @@ pub struct Access {
 impl Access {
     /// The context that `place` means.
     pub fn read(place: &Place) -> Result<Access, Failure> {
-        let read = match &place.kubeconfig {
-            Some(file) => Kubeconfig::read_from(file),
-            None => Kubeconfig::read(),
-        };
-        let config = read.map_err(|error| match error {
-            KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath => {
-                refused(format!("{error}; use --kubeconfig FILE or set KUBECONFIG"))
-            }
-            // The parser's message could quote a credential.
-            _ => refused("the kubeconfig is not valid: check it with `kubectl config view`"),
-        })?;
+        let config = place
+            .read_kubeconfig()
+            .map_err(|error| match is_invalid(&error) {
+                true => refused(INVALID),
+                false => refused(format!("{error}; use --kubeconfig FILE or set KUBECONFIG")),
+            })?;
         let context_name = place.context.clone().or(config.current_context.clone());
         let context_name = context_name.ok_or_else(|| {
             refused("the kubeconfig has no current context: name one with --context")

@@ -50,7 +50,7 @@ impl Sites {
             (true, Err(error)) => {
                 sheet.unseen.push(format!(
                     "the source: {error}. What this plan says of it is taken from the destination's copies; \
-                     run --dry-run against the source to see both"
+                     if the source is up, --dry-run against it shows both"
                 ));
                 (None, here)
             }
