@@ -25,11 +25,11 @@ const MADE_BY_OWNERS: [&str; 8] = [
     "Service",
 ];
 
-/// The application's objects, without claims and volumes.
+/// The application's objects, without claims, volumes and namespaces.
 pub(crate) fn objects<'a>(inventory: &'a Inventory, selection: &Selection) -> Vec<&'a Object> {
     let mut taken: Vec<&Object> = inventory.all().collect();
     taken.retain(|object| {
-        !matches!(object.id(), CLAIM | VOLUME)
+        !matches!(object.id(), CLAIM | VOLUME | "Namespace")
             && selection.takes_kind(&object.kind)
             && selection.admits(object)
             && !object.is_being_deleted()

@@ -8,7 +8,7 @@ use super::write::{Done, put, try_put};
 use crate::collect::{self, handle, holder};
 use crate::inventory::Inventory;
 use crate::kinds::{CLAIM, VOLUME};
-use crate::object::Object;
+use crate::object::{Object, text};
 use crate::store;
 use isthmus_resources::Error;
 use serde_json::{Value, json};
@@ -179,6 +179,7 @@ async fn copy_claim(
         && set_status(task, &written, GRANTED, size).await?.is_some()
     {
         done.change.verb = done.change.verb.min(Verb::Update);
+        done.change.notes.push(format!("capacity {}", text(size)));
     }
     Ok(done)
 }
@@ -190,7 +191,9 @@ async fn grow(task: Task<'_>, claim: &Object, existing: &Object) -> Result<Done,
         existing.text(&phase) != "Bound" && !existing.text(&["spec", "volumeName"]).is_empty();
     let mut bound = None;
     if is_pending {
-        bound = set_status(task, existing, &phase, &json!("Bound")).await?;
+        let mut sized = existing.clone();
+        sized.set(GRANTED, existing.at(REQUEST).clone());
+        bound = set_status(task, &sized, &phase, &json!("Bound")).await?;
     }
     let existing = bound.as_ref().unwrap_or(existing);
     match try_put(task, claim, Some(existing)).await {

@@ -203,3 +203,15 @@ fn a_rebuilt_source_gets_the_application_and_keeps_its_own_claims() {
     assert!(said(&changes, "persistentvolumeclaim blue/data").contains("bound to volume empty"));
     assert_eq!(provisioned.read("PersistentVolumeClaim", "data"), own);
 }
+
+#[test]
+fn a_volume_comes_back_grown_even_if_its_claim_may_not_grow() {
+    let (source, destination) = failed_over(&[class(false), volume("data"), claim("data")]);
+    grow(&destination, "2Gi");
+    let _admission = source.fail(403, |request| {
+        request.body["spec"]["resources"]["requests"]["storage"] == "2Gi"
+    });
+    let changes = fail_back(&destination, &source, &blue());
+    assert!(said(&changes, "persistentvolumeclaim blue/data").contains("allows no expansion"));
+    assert_eq!(sizes(&source), ["1Gi", "2Gi"]);
+}
