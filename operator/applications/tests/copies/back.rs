@@ -92,6 +92,8 @@ fn what_changed_comes_back_and_the_rest_of_an_original_stays() {
         content(with(service, json!({"spec": {"selector": {"app": "web"}}})))
     );
     assert_eq!(sizes(&source), ["2Gi", "2Gi"]);
+    let granted = source.read("PersistentVolumeClaim", "data")["status"]["capacity"].take();
+    assert_eq!(granted["storage"], "2Gi");
     assert_eq!(
         uid(&source.read("PersistentVolumeClaim", "data")),
         uid(&stored)

@@ -161,6 +161,10 @@ fn objects_arrive_stopped_marked_and_without_what_the_source_assigned() {
 
     let writes = destination.writes();
     let again = migrate(&source, &destination, &blue());
+    assert!(
+        again.iter().all(|change| change.verb == Verb::Unchanged),
+        "{again:?}"
+    );
     assert_eq!(
         named(&again, Verb::Unchanged),
         named(&changes, Verb::Create)

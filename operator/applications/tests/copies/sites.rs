@@ -194,5 +194,6 @@ pub fn content(mut object: Value) -> Value {
     for key in ["resourceVersion", "generation", "managedFields"] {
         object["metadata"][key] = Value::Null;
     }
+    object["metadata"]["annotations"]["deprecated.daemonset.template.generation"] = Value::Null;
     object
 }
