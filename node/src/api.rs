@@ -5,7 +5,7 @@
 //!
 //! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`listeners`] and [`server`] (sockets), [`guard`] (rights), [`intake`] (memory), [`routes`]
 //! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`attachments`], [`members`], [`evacuation`], [`support`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
-//! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`].
+//! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`]; [`kubernetes`] (the domains again, for `kubectl`).
 
 pub mod access;
 mod attachments;
@@ -26,6 +26,7 @@ mod failovers;
 mod guard;
 mod input;
 pub mod intake;
+mod kubernetes;
 mod links;
 pub mod listeners;
 mod login;

@@ -1,13 +1,14 @@
 //! A whole cluster on this machine, to try it: `a1` in `site-a`, `b1` in `site-b`, `w1` in `witness`, each a process of its own.
 //!
-//! The folder keeps everything: certificates, `a1.toml`, `a1.pid`, `a1.log`, `a1/` … A start with the same folder goes on with
+//! The folder keeps everything: certificates, `kubeconfig`, `a1.toml`, `a1.pid`, `a1.log`, `a1/` … A start with the same folder goes on with
 //! the same data. A node that ends is reported, not restarted: its user may be testing. If quickstart itself is killed, its nodes
 //! go on; the next start then finds their ports in use and says so.
 //!
-//! Reading order: [`folder`] (files, made so that a crash at any point can be resumed), [`ports`], [`children`], [`ready`], [`strays`].
+//! Reading order: [`folder`] (files, made so that a crash at any point can be resumed), [`kubeconfig`], [`ports`], [`children`], [`ready`], [`strays`].
 
 mod children;
 mod folder;
+mod kubeconfig;
 mod ports;
 mod ready;
 mod strays;
@@ -190,9 +191,12 @@ fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: D
         format!("--api {} ", addresses.join(","))
     };
     let control = format!("cargo run --release --bin domain-ctl -- {api}");
+    let kubeconfig = options.data_dir.join(kubeconfig::FILE);
     text.push_str(&format!(
         "Try next, in another terminal:\n  {control}status\n  {control}describe volume {first}\n  \
-         {control}deactivate clusterdomain site-a --wait\nCtrl-C stops all nodes.\n"
+         {control}deactivate clusterdomain site-a --wait\n  kubectl --kubeconfig {} get cds\n\
+         Ctrl-C stops all nodes.\n",
+        kubeconfig.display()
     ));
     text
 }

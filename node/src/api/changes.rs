@@ -74,8 +74,17 @@ pub async fn activate<A: ClusterAccess>(
     headers: HeaderMap,
     bytes: Bytes,
 ) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
-    let id = api.request_id(&headers)?;
-    let change: DomainChange = input::body(&headers, &bytes)?;
+    begin_activation(&api, name, &headers, input::body(&headers, &bytes)?).await
+}
+
+/// 202 if an update was recorded, 200 if none was needed.
+pub(super) async fn begin_activation<A: ClusterAccess>(
+    api: &Api<A>,
+    name: String,
+    headers: &HeaderMap,
+    change: DomainChange,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    let id = api.request_id(headers)?;
     for (field, set) in [
         ("accept_data_loss", change.accept_data_loss),
         ("dry_run", change.dry_run),
@@ -84,7 +93,7 @@ pub async fn activate<A: ClusterAccess>(
             return Err(HttpError::field(field, "it applies only to deactivations"));
         }
     }
-    let cause = operator(&headers, input::reason(&change.reason)?);
+    let cause = operator(headers, input::reason(&change.reason)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     let domain = find(&catalog, &name)?;
     let plan = vec![
@@ -101,7 +110,7 @@ pub async fn activate<A: ClusterAccess>(
         domain,
         name: change.name,
     });
-    let answer = propose(&api, id, cause, command).await?;
+    let answer = propose(api, id, cause, command).await?;
     Ok((StatusCode::ACCEPTED, Json(changed(name, answer, plan))))
 }
 
@@ -112,9 +121,18 @@ pub async fn deactivate<A: ClusterAccess>(
     headers: HeaderMap,
     bytes: Bytes,
 ) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
-    let id = api.request_id(&headers)?;
-    let change: DomainChange = input::body(&headers, &bytes)?;
-    let cause = operator(&headers, input::reason(&change.reason)?);
+    begin_deactivation(&api, name, &headers, input::body(&headers, &bytes)?).await
+}
+
+/// 202 if an update was recorded, 200 for a dry run or if none was needed.
+pub(super) async fn begin_deactivation<A: ClusterAccess>(
+    api: &Api<A>,
+    name: String,
+    headers: &HeaderMap,
+    change: DomainChange,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    let id = api.request_id(headers)?;
+    let cause = operator(headers, input::reason(&change.reason)?);
     let mut facts = reads::facts(api.cluster.as_ref()).await;
     if !facts.confirmed {
         api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -178,7 +196,7 @@ pub async fn deactivate<A: ClusterAccess>(
         accepted_loss: change.accept_data_loss.then_some(newest),
         name: change.name,
     });
-    let answer = propose(&api, id, cause, command).await?;
+    let answer = propose(api, id, cause, command).await?;
     Ok((StatusCode::ACCEPTED, Json(changed(name, answer, plan))))
 }
 
@@ -216,7 +234,7 @@ fn changed(name: String, answer: Answer, plan: Vec<String>) -> DomainChanged {
 }
 
 /// The answer where the domain is there already, or on its way: asking twice does no harm.
-fn already(
+pub(super) fn already(
     catalog: &Catalog,
     domain: DomainId,
     name: &str,

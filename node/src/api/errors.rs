@@ -1,9 +1,9 @@
 //! Errors with true HTTP codes.
 
 use crate::api::access::Unavailable;
-use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use isthmus_api::ApiError;
 use isthmus_catalog::Refusal;
 
@@ -38,7 +38,9 @@ impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"isthmus\"")];
         let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
-        (self.status, challenge, Json(self.error)).into_response()
+        // For the layer that words it anew for Kubernetes clients.
+        let words = Extension(self.error.clone());
+        (self.status, challenge, words, Json(self.error)).into_response()
     }
 }
 

@@ -11,9 +11,10 @@ mod roles;
 use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
 use crate::api::input::{self, AUTHENTICATED_HEADER};
+use crate::api::kubernetes;
 use crate::api::server::Connection;
 use crate::visitors::denials::Denials;
-use crate::visitors::judgement::Denied;
+use crate::visitors::judgement::{Denied, Presented};
 use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, Request, State};
@@ -23,6 +24,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use holders::Holders;
 use isthmus_api::{AccessRole, ApiError};
+use isthmus_catalog::Catalog;
 use local_users::LocalUsers;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -58,6 +60,8 @@ pub struct Caller {
     pub role: AccessRole,
     /// Until when, in ms since 1970.
     pub expires_ms: Option<u64>,
+    /// Their token or certificate, if they needed one.
+    presented: Option<Presented>,
 }
 
 /// A request that is turned away.
@@ -126,6 +130,8 @@ pub async fn admit_body<A: ClusterAccess>(
     if let Some(Extension(caller)) = caller
         && let Err(refused) = caller.check(AccessRole::Admin, "accepting data loss")
         && !bytes.is_empty()
+        // Their handlers never accept it, and their patches have other content types.
+        && !kubernetes::owns(head.uri.path())
         && input::body::<Flags>(&head.headers, &bytes)?.accept_data_loss
     {
         return Err(guard.refuse(&head, &connection, refused));
@@ -166,6 +172,7 @@ impl<A: ClusterAccess> Guard<A> {
                 who: None,
                 role: AccessRole::Admin,
                 expires_ms: None,
+                presented: None,
             }),
             Audience::Users(users) => users.identify(head, connection).await,
             Audience::Holders => self.holders.identify(head, connection).await,
@@ -192,6 +199,11 @@ impl<A: ClusterAccess> Guard<A> {
 }
 
 impl Caller {
+    /// Why the credential that was admitted no longer counts; none while it does.
+    pub fn lapse(&self, catalog: &Catalog) -> Option<String> {
+        Some(self.presented?.judge(catalog).err()?.why)
+    }
+
     fn check(&self, needed: AccessRole, what: &str) -> Result<(), Refused> {
         if self.role >= needed {
             return Ok(());

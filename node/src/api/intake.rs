@@ -3,6 +3,7 @@
 use crate::api::errors::HttpError;
 use crate::api::events::stream;
 use crate::api::input::{self, BODY_BYTES_MAX, SNAPSHOT_BYTES_MAX};
+use crate::api::kubernetes::watch::Streamed;
 use crate::api::server::Connection;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::extract::{ConnectInfo, Request, State};
@@ -17,7 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The one path that takes a long body.
 const RECOVER_PATH: &str = "/v1/kvdb/recover";
-/// The one path that may answer with a stream.
+/// The path that may answer with a stream of events.
 const EVENTS_PATH: &str = "/v1/events";
 /// Bytes of all bodies and answers above [`BODY_BYTES_MAX`] together. Shorter ones are bound by the number of connections, and never wait for it.
 const BUDGET_BYTES: usize = 64 << 20;
@@ -94,7 +95,7 @@ pub async fn admit(
         false => None,
     };
     let response = next.run(Request::from_parts(head, body)).await;
-    if !has_long_answer {
+    if !has_long_answer || response.extensions().get::<Streamed>().is_some() {
         return Ok(response);
     }
     let (head, body) = response.into_parts();

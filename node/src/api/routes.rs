@@ -8,7 +8,7 @@ use crate::api::{
     attachments, changes, clients, credentials, differences, evacuation, input, intake, login,
     members, modify, places, reads, recovery, rotation, support, upgrade,
 };
-use crate::api::{console, events};
+use crate::api::{console, events, kubernetes};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -35,7 +35,7 @@ pub struct Api<A> {
     pub cluster: Arc<A>,
     /// The file of its certificate authority.
     pub authority: PathBuf,
-    /// Places for streams of events.
+    /// Places for streams of events and for watches.
     pub streams: Arc<Semaphore>,
     /// Names the requests of clients that give no id.
     client: u64,
@@ -159,6 +159,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .route("/v1/whoami", get(login::whoami::<A>))
         .route("/v1/endpoints", get(login::endpoints::<A>))
         .route("/ca.pem", get(login::authority::<A>))
+        .merge(kubernetes_routes())
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
@@ -172,12 +173,46 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         ))
         .layer(middleware::from_fn_with_state(guard, guard::admit::<A>))
         .layer(middleware::from_fn(bounded))
+        .layer(middleware::from_fn(kubernetes::status::translate))
         .layer(middleware::from_fn_with_state(
             Arc::clone(&siblings),
             siblings::admit::<A>,
         ))
         .with_state(api)
         .merge(console::router(siblings))
+}
+
+/// What `kubectl` asks for.
+fn kubernetes_routes<A: ClusterAccess>() -> Router<Arc<Api<A>>> {
+    use kubernetes::{create, discovery, edits, reads, schema};
+    Router::new()
+        .route("/version", get(discovery::version))
+        .route("/openapi/v2", get(schema::openapi))
+        .route("/api", get(discovery::core))
+        .route("/apis", get(discovery::groups))
+        .route("/apis/stork.libopenstorage.org", get(discovery::group))
+        .route(
+            "/apis/stork.libopenstorage.org/v1alpha1",
+            get(discovery::kinds),
+        )
+        .route(
+            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainsstatuses",
+            get(reads::list_domains::<A>),
+        )
+        .route(
+            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainsstatuses/{name}",
+            get(reads::get_domains::<A>),
+        )
+        .route(
+            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates",
+            get(reads::list_updates::<A>).post(create::create::<A>),
+        )
+        .route(
+            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates/{name}",
+            get(reads::get_update::<A>)
+                .patch(edits::patch::<A>)
+                .delete(edits::delete::<A>),
+        )
 }
 
 async fn openapi() -> impl IntoResponse {

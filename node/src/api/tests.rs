@@ -6,6 +6,7 @@ mod deactivating;
 mod evacuating;
 mod explaining;
 mod judging;
+mod kubernetes;
 mod links;
 mod recovering;
 
@@ -297,8 +298,12 @@ async fn send(memory: &Arc<Memory>, request: Request<Body>) -> (StatusCode, Valu
     let answer = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
     if method != Method::HEAD && path != "/metrics" {
         let description = Description::new(OPENAPI).unwrap();
-        let differences =
-            description.answer_differences(method.as_str(), &path, status.as_u16(), &answer);
+        let differences = match status.is_success() || !crate::api::kubernetes::owns(&path) {
+            true => {
+                description.answer_differences(method.as_str(), &path, status.as_u16(), &answer)
+            }
+            false => description.differences("KubernetesStatus", &answer),
+        };
         assert!(
             differences.is_empty(),
             "{method} {path}: {status}\n{answer:#}\n{differences:#?}"

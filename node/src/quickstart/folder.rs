@@ -1,6 +1,7 @@
 //! The folder of a quickstart cluster. Its file `quickstart` holds the cluster's id and is made first: a folder without it that
 //! is not empty is somebody else's. All that follows is made where it is missing, so a crash at any point is resumed.
 
+use crate::quickstart::kubeconfig;
 use crate::quickstart::ports::{PortOptions, Ports};
 use anyhow::{Context, bail, ensure};
 use isthmus_config::{
@@ -64,7 +65,7 @@ pub fn open(root: &Path) -> anyhow::Result<Folder> {
     // Each node sees to its own data directory.
     modes::tighten(root, |name| {
         let is_a_nodes = |(stem, _)| NODES.iter().any(|(node, ..)| *node == stem);
-        ["lock", "quickstart", "tls"].contains(&name)
+        ["lock", "quickstart", "tls", kubeconfig::FILE].contains(&name)
             || name.split_once('.').is_some_and(is_a_nodes)
     });
     Ok(Folder {
@@ -189,7 +190,7 @@ impl Folder {
         }
     }
 
-    /// Makes certificates and configuration files where they are missing, and changes those whose ports have changed.
+    /// Makes certificates, configuration files and the kubeconfig where they are missing, and changes those whose ports have changed.
     ///
     /// # Errors
     /// One line that names the file.
@@ -226,6 +227,10 @@ impl Folder {
                 );
                 replace(&self.toml(name), &text)?;
             }
+        }
+        let path = self.root.join(kubeconfig::FILE);
+        if !isthmus_config::read_text(&path).is_ok_and(|text| kubeconfig::fits(&text, configs)) {
+            replace(&path, &kubeconfig::text(configs))?;
         }
         Ok(())
     }

@@ -35,6 +35,7 @@ fn a_second_start_finds_what_the_first_has_made_and_moves_only_ports() {
     let moved = second
         .configs(&PortOptions {
             nbd_port_a: Some(20_000),
+            api_port_base: Some(20_005),
             ..PortOptions::default()
         })
         .unwrap();
@@ -47,6 +48,14 @@ fn a_second_start_finds_what_the_first_has_made_and_moves_only_ports() {
     assert_eq!(kept[0].cluster, configs[0].cluster);
     assert_eq!(std::fs::read(root.join("tls/a1.pem")).unwrap(), certificate);
     Config::load(&root.join("w1.toml")).unwrap();
+    let file = root.join(kubeconfig::FILE);
+    let chosen = std::fs::read_to_string(&file)
+        .unwrap()
+        .replace("context: b1", "context: w1");
+    assert!(chosen.contains("127.0.0.1:20006"), "{chosen}");
+    std::fs::write(&file, &chosen).unwrap();
+    third.write(&kept).unwrap();
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), chosen);
 }
 
 #[test]

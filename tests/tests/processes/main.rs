@@ -20,6 +20,7 @@ mod events;
 mod founding;
 mod installing;
 mod intake;
+mod kubectl;
 mod limits;
 mod members;
 mod moves;

@@ -131,5 +131,6 @@ fn judge(presented: Presented, catalog: &Catalog) -> Result<Caller, Refused> {
         who: Some(format!("{holder} from {from} ({kind} {fingerprint})")),
         role: shown_role(role),
         expires_ms: Some(credential.expires_ms),
+        presented: Some(presented),
     })
 }

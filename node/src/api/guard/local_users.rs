@@ -81,6 +81,7 @@ impl LocalUsers {
             name: Some(name),
             role: AccessRole::Admin,
             expires_ms: None,
+            presented: None,
         })
     }
 
