@@ -17,117 +17,110 @@ use tokio::time::Instant;
 
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 
-/// Keeps the `ClusterDomainsStatus` and [`Site::place`] up to date.
-#[derive(Debug)]
-pub struct Report {
-    /// This site's domain. The first node may be dead later, and another site's node would give its own.
-    local: Option<String>,
+/// Finds out where this site is: from the storage or, if that is down, from the last report.
+///
+/// # Errors
+/// If the storage refuses the operator, or says that this site's domain holds no data.
+pub async fn begin(site: &Site) -> Result<(), Error> {
+    site.place
+        .send_replace(place_of(&site.cluster).await.ok().flatten());
+    match report(site).await {
+        Err(error @ Error::Refused(_)) => Err(error),
+        _ => Ok(()),
+    }
 }
 
-impl Report {
-    /// Finds out where this site is: from the storage or, if that is down, from the last report.
-    ///
-    /// # Errors
-    /// If the storage says that this site's domain holds no data.
-    pub async fn begin(site: &Site) -> Result<Report, Error> {
-        site.place
-            .send_replace(place_of(&site.cluster).await.ok().flatten());
-        let mut report = Report {
-            local: site.options.domain.clone(),
-        };
-        match report.renew(site).await {
-            Err(error @ Error::Refused(_)) => Err(error),
-            _ => Ok(report),
-        }
+/// Reports again and again.
+pub async fn keep(site: &Site) {
+    let mut complaint = Complaint::default();
+    loop {
+        tokio::time::sleep(REPORT_EVERY).await;
+        complaint.note("cluster domains", report(site).await);
     }
+}
 
-    /// Never returns.
-    pub async fn keep(&mut self, site: &Site) {
-        let mut complaint = Complaint::default();
-        loop {
-            tokio::time::sleep(REPORT_EVERY).await;
-            complaint.note("cluster domains", self.renew(site).await);
-        }
-    }
-
-    async fn renew(&mut self, site: &Site) -> Result<(), Error> {
-        let api = site.cluster.all::<ClusterDomainsStatus>();
-        let (name, place, domains) = match self.look(site).await {
-            Ok(seen) => seen,
-            Err(error) => {
-                for old in list(&api).await? {
-                    edit_status(&api, &old.name_any(), |old| {
-                        outdate(&mut old.status, &error)
-                    })
-                    .await?;
-                }
-                return Err(error);
-            }
-        };
-        site.place.send_replace(Some(place.clone()));
-        if api.get_opt(&name).await?.is_none() {
-            api.create(&PostParams::default(), &ClusterDomainsStatus::named(&name))
-                .await?;
-        }
-        edit(&api, &name, |object| {
-            marks::set(object, marks::STORAGE, &place.storage)
-        })
-        .await?;
-        edit_status(&api, &name, |object| object.status = domains.clone()).await?;
-        Ok(())
-    }
-
-    async fn look(&mut self, site: &Site) -> Result<(String, Place, Domains), Error> {
-        if self.local.is_none() {
-            self.local = site.storage.first_domain().await.ok();
-        }
-        let status = site.storage.domains().await?;
-        let local = self
-            .local
-            .clone()
-            .or(site.place().map(|place| place.domain));
-        let local = local.ok_or_else(|| {
-            Error::Passing("the first --api node does not answer; give --domain".to_owned())
-        })?;
-        let data = || {
-            status
-                .domains
-                .iter()
-                .filter(|domain| domain.role == DomainRole::Data)
-        };
-        let Some(own) = data().find(|domain| domain.name == local) else {
-            let text =
-                format!("{local} is no data domain of the storage; give this site's with --domain");
-            // A cluster that is being founded has no domains yet.
-            return Err(if data().next().is_some() {
-                Error::Refused(text)
-            } else {
-                Error::Passing(text)
-            });
-        };
-        let place = Place {
-            storage: format!("{}/{}", status.name, status.created_ms),
-            domain: local.clone(),
-            is_active: own.state == DomainState::Active,
-        };
-        let mut domains = Domains {
-            local_domain: local,
-            cluster_domain_infos: data()
-                .map(|domain| DomainInfo {
-                    name: domain.name.clone(),
-                    state: word(domain.state),
-                    sync_status: word(domain.sync_status.unwrap_or(SyncStatus::SyncStatusUnknown)),
+/// Brings the `ClusterDomainsStatus` and [`Site::place`] up to date.
+pub async fn report(site: &Site) -> Result<(), Error> {
+    let mut known = site.local_domain.lock().await;
+    let api = site.cluster.all::<ClusterDomainsStatus>();
+    let (name, place, domains) = match look(site, &mut known).await {
+        Ok(seen) => seen,
+        Err(error) => {
+            for old in list(&api).await? {
+                edit_status(&api, &old.name_any(), |old| {
+                    outdate(&mut old.status, &error)
                 })
-                .collect(),
-            ..Domains::default()
-        };
-        if !status.observed.confirmed {
-            domains.reason =
-                "no majority of kvdb's voters confirmed this; see `domain-ctl status`".to_owned();
+                .await?;
+            }
+            return Err(error);
         }
-        summarize(&mut domains);
-        Ok((object_name(&status.name), place, domains))
+    };
+    site.place.send_replace(Some(place.clone()));
+    if api.get_opt(&name).await?.is_none() {
+        api.create(&PostParams::default(), &ClusterDomainsStatus::named(&name))
+            .await?;
     }
+    edit(&api, &name, |object| {
+        marks::set(object, marks::STORAGE, &place.storage)
+    })
+    .await?;
+    edit_status(&api, &name, |object| object.status = domains.clone()).await?;
+    Ok(())
+}
+
+async fn look(site: &Site, known: &mut Option<String>) -> Result<(String, Place, Domains), Error> {
+    if known.is_none() {
+        // A node that has not joined yet gives none.
+        *known = site
+            .storage
+            .first_domain()
+            .await
+            .ok()
+            .filter(|name| !name.is_empty());
+    }
+    let status = site.storage.domains().await?;
+    let local = known.clone().or(site.place().map(|place| place.domain));
+    let local = local.ok_or_else(|| {
+        Error::Passing("the first --api node does not answer; give --domain".to_owned())
+    })?;
+    let data = || {
+        status
+            .domains
+            .iter()
+            .filter(|domain| domain.role == DomainRole::Data)
+    };
+    let Some(own) = data().find(|domain| domain.name == local) else {
+        let text =
+            format!("{local} is no data domain of the storage; give this site's with --domain");
+        // A cluster that is being founded has no domains yet.
+        return Err(if data().next().is_some() {
+            Error::Refused(text)
+        } else {
+            Error::Passing(text)
+        });
+    };
+    let place = Place {
+        storage: format!("{}/{}", status.name, status.created_ms),
+        domain: local.clone(),
+        is_active: own.state == DomainState::Active,
+    };
+    let mut domains = Domains {
+        local_domain: local,
+        cluster_domain_infos: data()
+            .map(|domain| DomainInfo {
+                name: domain.name.clone(),
+                state: word(domain.state),
+                sync_status: word(domain.sync_status.unwrap_or(SyncStatus::SyncStatusUnknown)),
+            })
+            .collect(),
+        ..Domains::default()
+    };
+    if !status.observed.confirmed {
+        domains.reason =
+            "no majority of kvdb's voters confirmed this; see `domain-ctl status`".to_owned();
+    }
+    summarize(&mut domains);
+    Ok((object_name(&status.name), place, domains))
 }
 
 /// Where a Kubernetes cluster is, as its operator last reported.
@@ -201,7 +194,11 @@ pub async fn update(site: Arc<Site>, mut watched: Watched<ClusterDomainUpdate>) 
     while !has_ended(&update.status) {
         if !has_ended(&status) {
             let (state, reason) = match site.storage.switch(&mut switch).await {
-                Ok(Switched::Done(_)) => (UpdateState::Successful, String::new()),
+                Ok(Switched::Done(_)) => {
+                    // Whoever waits for the update looks at the status next.
+                    drop(report(&site).await);
+                    (UpdateState::Successful, String::new())
+                }
                 Ok(Switched::Waiting(what)) => (UpdateState::Pending, what),
                 Err(error) if error.is_passing() && Instant::now() < deadline => {
                     (UpdateState::Pending, error.to_string())

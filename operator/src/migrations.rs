@@ -247,12 +247,12 @@ fn note_changes(status: &mut MigrationStatus, changes: &[Change]) {
         ),
         (None, Some(first)) => (
             MigrationState::Successful,
-            format!(
-                "left out {} (of {} such objects): {}",
-                first.object,
-                skipped.len(),
-                first.notes.join("; ")
-            ),
+            match (&first.object, first.notes.join("; "), skipped.len() - 1) {
+                (object, why, 0) => format!("left out {object}: {why}"),
+                (object, why, more) => {
+                    format!("left out {object} and {more} more; of the first: {why}")
+                }
+            },
         ),
         (None, None) => (MigrationState::Successful, String::new()),
     };

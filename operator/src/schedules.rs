@@ -9,7 +9,7 @@ mod runs;
 use crate::events::{self, Severity};
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
-use crate::{hook, leftovers};
+use crate::{domains, hook, leftovers};
 use isthmus_resources::cluster::{edit, edit_status};
 use isthmus_resources::policy::Pace;
 use isthmus_resources::{
@@ -153,9 +153,7 @@ pub async fn suspend(
 /// Undoes [`suspend`]. A schedule that a person suspended stays so.
 pub async fn resume(site: &Site, schedule: &MigrationSchedule) -> Result<(), Error> {
     // The schedule would suspend itself again if the last report still showed its domain inactive.
-    let mut place = site.place.subscribe();
-    let is_active = place.wait_for(|place| place.as_ref().is_none_or(|place| place.is_active));
-    drop(tokio::time::timeout(RETRY_AFTER * 10, is_active).await);
+    drop(domains::report(site).await);
     let api = site
         .cluster
         .within::<MigrationSchedule>(&namespace_of(schedule));

@@ -15,6 +15,7 @@ use serde_json::json;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{Mutex, watch};
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(options: Options) -> anyhow::Result<()> {
@@ -37,9 +38,10 @@ async fn serve(options: Options) -> anyhow::Result<()> {
     let site = Arc::new(Site {
         cluster: Cluster::open(options.kubeconfig.as_deref(), options.context.as_deref()).await?,
         storage: Storage::new(&options.api).map_err(anyhow::Error::msg)?,
+        local_domain: Mutex::new(options.domain.clone()),
         options,
-        place: tokio::sync::watch::Sender::new(None),
-        handover: tokio::sync::Mutex::new(()),
+        place: watch::Sender::new(None),
+        handover: Mutex::new(()),
     });
     let _health = match site.options.health_listen {
         Some(address) => {
@@ -71,7 +73,7 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
     {
         tokio::time::sleep(RETRY_AFTER).await;
     }
-    let mut report = domains::Report::begin(&site).await?;
+    domains::begin(&site).await?;
     tracing::info!(
         kubernetes = cluster.server(),
         domain = site.place().map(|place| place.domain),
@@ -80,7 +82,7 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
     );
     let own = || Arc::clone(&site);
     tokio::join!(
-        report.keep(&site),
+        domains::keep(&site),
         keep(cluster.all(), |update| domains::update(own(), update)),
         keep(cluster.all(), |pair| pairs::keep(own(), pair)),
         keep(cluster.all(), |migration| migrations::run(own(), migration)),

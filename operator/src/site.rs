@@ -17,6 +17,8 @@ pub struct Site {
     pub storage: Storage,
     /// How the operator runs.
     pub options: Options,
+    /// Its domain by `--domain` or the first node, which may be dead later. Held during a report.
+    pub local_domain: Mutex<Option<String>>,
     /// Where it is; none until the storage has answered once.
     pub place: watch::Sender<Option<Place>>,
     /// Held while a failover's leftovers are stopped here, and while a failback ends that failover.

@@ -1,14 +1,14 @@
 //! A connection to one Kubernetes cluster. Every request has a deadline.
 
+use crate::error::Error;
 use crate::kind::Kind;
 use crate::pair::ClusterPair;
 use kube::api::{ListParams, PostParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Config, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::error::Error as _;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
@@ -21,65 +21,16 @@ const PAGE_OBJECTS: u32 = 500;
 /// How often a change is tried while others change the same object.
 const CONFLICTS_MAX: usize = 8;
 
-/// Why something could not be done in a Kubernetes cluster.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The API server said no.
-    #[error("{}", .0.message)]
-    Api(Box<kube::core::Status>),
-    /// The API server did not answer. A change may still have taken effect.
-    #[error("the Kubernetes API does not answer: {0}")]
-    Unreachable(String),
-    /// Something else is in the way for now, such as the storage.
-    #[error("{0}")]
-    Passing(String),
-    /// We said no: what, why, and what to do.
-    #[error("{0}")]
-    Refused(String),
-}
+/// In place of the parser's message, which quotes lines that may hold credentials.
+pub const INVALID: &str = "the kubeconfig is not valid: check it with `kubectl config view`";
 
-impl Error {
-    /// The HTTP status of the API server's refusal.
-    #[must_use]
-    pub fn code(&self) -> Option<u16> {
-        match self {
-            Error::Api(status) => Some(status.code),
-            Error::Unreachable(_) | Error::Passing(_) | Error::Refused(_) => None,
-        }
-    }
-
-    /// Whether the same request may work later, without anybody's help.
-    #[must_use]
-    pub fn is_passing(&self) -> bool {
-        matches!(self, Error::Unreachable(_) | Error::Passing(_))
-            || matches!(self.code(), Some(409 | 429 | 500..))
-    }
-
-    /// The same with the object that it is about.
-    #[must_use]
-    pub fn about(self, object: impl fmt::Display) -> Error {
-        match self.is_passing() {
-            true => Error::Passing(format!("{object}: {self}")),
-            false => Error::Refused(format!("{object}: {self}")),
-        }
-    }
-}
-
-impl From<kube::Error> for Error {
-    fn from(error: kube::Error) -> Error {
-        let mut cause = error.source();
-        while let Some(deeper) = cause.and_then(std::error::Error::source) {
-            cause = Some(deeper);
-        }
-        let cause = cause.map_or_else(|| error.to_string(), ToString::to_string);
-        match error {
-            kube::Error::Api(status) => Error::Api(status),
-            kube::Error::HyperError(_) | kube::Error::Service(_) | kube::Error::ReadEvents(_) => {
-                Error::Unreachable(cause)
-            }
-            other => Error::Refused(other.to_string()),
-        }
-    }
+/// Whether there is a kubeconfig, but one that can't be understood.
+#[must_use]
+pub fn is_invalid(error: &KubeconfigError) -> bool {
+    !matches!(
+        error,
+        KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath
+    )
 }
 
 /// One Kubernetes cluster. Clones share connections. It needs a Tokio runtime.
@@ -110,6 +61,7 @@ impl Cluster {
             (Err(_), Ok(config)) if file.is_none() && context.is_none() => {
                 Cluster::of_config(config)
             }
+            (Err(error), _) if is_invalid(&error) => Err(Error::Refused(INVALID.to_owned())),
             (Err(error), _) => Err(Error::Refused(format!(
                 "no Kubernetes cluster is configured: {error}; use --kubeconfig FILE or set KUBECONFIG"
             ))),

@@ -8,6 +8,7 @@
 pub mod action;
 pub mod cluster;
 pub mod domains;
+mod error;
 pub mod kind;
 pub mod marks;
 pub mod migration;
@@ -18,8 +19,9 @@ pub mod schedule;
 pub mod times;
 
 pub use action::Action;
-pub use cluster::{Cluster, Error};
+pub use cluster::Cluster;
 pub use domains::{ClusterDomainUpdate, ClusterDomainsStatus};
+pub use error::Error;
 pub use migration::Migration;
 pub use pair::ClusterPair;
 pub use policy::{NamespacedSchedulePolicy, SchedulePolicy};

@@ -2,7 +2,7 @@
 
 use super::job::Job;
 use super::{course, stopping, switching};
-use crate::schedules;
+use crate::{domains, schedules};
 use isthmus_api::{DomainState, SyncStatus};
 use isthmus_applications::claims;
 use isthmus_applications::scale::{self, Scope, Wish};
@@ -18,7 +18,8 @@ pub async fn fail_over(job: &Job<'_>) -> Result<(), Error> {
     // The operator may have been away since the fence, and somebody may have lifted it.
     switching::fence(job).await?;
     start(job, &job.destination, &ALL).await?;
-    // The applications run, so nothing may fail the action now. A failback does this again.
+    // The applications run, so nothing may fail the action now. Both of these are done again later.
+    drop(domains::report(job.site).await);
     let tidied = async {
         switching::unpublish(
             job,

@@ -25,17 +25,12 @@ pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(),
     copies.retain(|it| {
         it.is_static_copy() && it.namespaces().iter().any(|it| namespaces.contains(it))
     });
-    let wish = match active {
-        true => Wish::Start { stopped_by: None },
-        false => Wish::Stop { by: None },
+    // Starting touches only what we have stopped, which at the source includes the originals.
+    let (wish, scope) = match active {
+        true => (Wish::Start { stopped_by: None }, Scope::All),
+        false => (Wish::Stop { by: None }, Scope::Copies),
     };
-    let steps = scale::plan(
-        &cluster,
-        &Selection::everything(namespaces),
-        &wish,
-        Scope::Copies,
-    )
-    .await?;
+    let steps = scale::plan(&cluster, &Selection::everything(namespaces), &wish, scope).await?;
     if steps.is_empty() {
         let state = if active { "stopped" } else { "running" };
         output::complain(&format!(

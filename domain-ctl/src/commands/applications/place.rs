@@ -14,9 +14,6 @@ const NOT_INSTALLED: &str = "this Kubernetes cluster does not have the resources
     install the operator with `kubectl apply -k deploy/kubernetes` (see docs/kubernetes.md), \
     or only the definitions with `isthmus-operator crds | kubectl apply -f -`";
 
-/// In place of the parser's message, which quotes lines that may hold credentials.
-pub const INVALID: &str = "the kubeconfig is not valid: check it with `kubectl config view`";
-
 /// Where a command goes.
 pub struct Place {
     /// `--kubeconfig`.
@@ -41,11 +38,7 @@ impl Place {
 
     /// Reads the kubeconfig. Nothing is sent yet.
     pub async fn open(&self) -> Result<Cluster, Failure> {
-        let opened = Cluster::open(self.kubeconfig.as_deref(), self.context.as_deref()).await;
-        opened.map_err(|error| match self.read_kubeconfig() {
-            Err(why) if is_invalid(&why) => refused(INVALID),
-            _ => error.into(),
-        })
+        Ok(Cluster::open(self.kubeconfig.as_deref(), self.context.as_deref()).await?)
     }
 
     /// The whole kubeconfig, with absolute paths.
@@ -55,14 +48,6 @@ impl Place {
             None => Kubeconfig::read(),
         }
     }
-}
-
-/// Whether there is a kubeconfig, but one that can't be understood.
-pub fn is_invalid(error: &KubeconfigError) -> bool {
-    !matches!(
-        error,
-        KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath
-    )
 }
 
 impl From<Error> for Failure {

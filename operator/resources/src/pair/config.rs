@@ -2,7 +2,7 @@
 //!
 //! stork writes clusters, users and contexts as maps by name; kubeconfig files have lists. Both are read.
 
-use crate::cluster::Error;
+use crate::error::Error;
 use kube::config::Kubeconfig;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

@@ -1,8 +1,9 @@
 //! One context of a kubeconfig, made fit to be used from another machine.
 
 use crate::commands::applications::names;
-use crate::commands::applications::place::{INVALID, Place, found, is_invalid, refused, usage};
+use crate::commands::applications::place::{Place, found, refused, usage};
 use crate::failure::Failure;
+use isthmus_resources::cluster::{INVALID, is_invalid};
 use isthmus_resources::pair::PairConfig;
 use isthmus_resources::{cluster, marks};
 use k8s_openapi::ByteString;
