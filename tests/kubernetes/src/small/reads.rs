@@ -75,7 +75,6 @@ pub fn watch(
         .parse()
         .ok()
         .filter(|from| *from > 0);
-    let wants_initial = request.parameter("sendInitialEvents") == "true";
     let mut watch = Watch {
         selector: Selector::new(&kind, request)?,
         kind,
@@ -83,13 +82,10 @@ pub fn watch(
         version: store.newest(),
     };
     match from {
-        Some(from) if !wants_initial => watch.version = from,
-        _ => (store.objects.iter())
+        Some(from) => watch.version = from,
+        None => (store.objects.iter())
             .filter(|(key, object)| watch.selector.matches(key, object))
             .for_each(|(_, object)| watch.send("ADDED", object)),
-    }
-    if wants_initial {
-        watch.bookmark(&json!({"k8s.io/initial-events-end": "true"}));
     }
     let seconds = request
         .parameter("timeoutSeconds")
@@ -108,7 +104,7 @@ pub fn watch(
             }
         }
         if wants_bookmarks {
-            watch.bookmark(&json!({}));
+            watch.bookmark();
         }
     });
     let body = Body::from_stream(futures_util::stream::poll_fn(move |context| {
@@ -147,9 +143,8 @@ impl Watch {
         Ok(())
     }
 
-    fn bookmark(&self, annotations: &Value) {
-        let metadata =
-            json!({"resourceVersion": self.version.to_string(), "annotations": annotations});
+    fn bookmark(&self) {
+        let metadata = json!({"resourceVersion": self.version.to_string()});
         self.send("BOOKMARK", &json!({"apiVersion": self.kind.api_version(), "kind": self.kind.name, "metadata": metadata}));
     }
 

@@ -111,7 +111,9 @@ pub fn faults_end_and_objects_survive_a_stop(cluster: &Kubernetes) {
         refused(waiting.join().unwrap(), 504, "Timeout");
     });
     let made = cluster.create(&config_map("late")).unwrap();
-    let mut watch = cluster.watch("/api/v1/nodes?watch=true").unwrap();
+    let mut watch = cluster
+        .watch("/api/v1/nodes?watch=true&resourceVersion=0")
+        .unwrap();
     cluster.stop();
     assert_eq!(watch.next(), None);
     refused(cluster.read("/version"), 0, "");

@@ -215,15 +215,17 @@ pub fn watches_resume_and_end(cluster: &Kubernetes) {
             .collect::<Vec<_>>(),
         ["MODIFIED", "DELETED"]
     );
-    let mark =
-        watch("allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan")
-            .next()
-            .unwrap();
-    assert_eq!(mark["type"], "BOOKMARK");
-    assert_eq!(
-        mark["object"]["metadata"]["annotations"]["k8s.io/initial-events-end"],
-        "true"
+    // A bookmark tells of versions that the watch has no event for.
+    cluster.create(&config_map("unseen")).unwrap();
+    let quiet = format!(
+        "resourceVersion={}&allowWatchBookmarks=true&timeoutSeconds=4",
+        version(&first)
     );
+    // The real server promises no single one of them.
+    eventually(|| {
+        watch(&quiet)
+            .any(|event| event["type"] == "BOOKMARK" && event["object"]["kind"] == "ConfigMap")
+    });
 }
 
 pub fn managers_own_what_they_apply(cluster: &Kubernetes) {
