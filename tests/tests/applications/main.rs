@@ -6,3 +6,8 @@
 )]
 
 mod commands;
+mod failover;
+mod killed;
+mod sites;
+mod undoing;
+mod upkeep;

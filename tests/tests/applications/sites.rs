@@ -1,0 +1,264 @@
+//! Two paired sites on one storage cluster, with the application of `sites/blue.yaml` running at the source.
+//!
+//! Operators and the pair have the rights that `deploy/kubernetes` gives them. While any test runs, the pods check that
+//! * the destination starts nothing before the storage says that the source's domain is inactive;
+//! * both sites use the volumes at once only while that is so, and the source then gets no write through;
+//! * whoever opens a volume finds every write that was acknowledged at either site.
+//!
+//! Reading order: [`storage`], [`line`](mod@line), [`site`], [`kubelet`], [`writer`], [`ledger`].
+
+mod kubelet;
+mod ledger;
+mod line;
+mod site;
+mod storage;
+mod writer;
+
+pub use site::{SHELL, SYSTEM, Site};
+pub use storage::Storage;
+
+use isthmus_api::{DomainState, SyncStatus};
+use ledger::Ledger;
+use line::Line;
+use serde_json::Value;
+use std::time::{Duration, SystemTime};
+use storage::VOLUMES;
+use tests::nbd::endpoint::Endpoint;
+use tests::{Node, patience};
+
+pub const SCHEDULE: &str = "blueschedule";
+pub const PAIR: &str = "remotecluster";
+/// For a destination whose source lives: a slow machine must not pass for a dead one.
+pub const PATIENT: [&str; 2] = ["--source-timeout", "60"];
+const SOON: Duration = Duration::from_secs(90);
+
+pub struct Sites {
+    pub source: Site,
+    pub destination: Site,
+    /// The pair's way to the destination.
+    pub line: Line,
+    pub ledger: Ledger,
+    pub storage: Storage,
+}
+
+impl Sites {
+    /// Returns once the schedule has run, and the source has written to the volumes.
+    pub fn start(storage: Storage) -> Sites {
+        let [source, destination] = Node::DATA.map(|node| Site::new(&storage, node));
+        let address = destination
+            .cluster
+            .url()
+            .trim_start_matches("http://")
+            .parse()
+            .unwrap();
+        let line = Line::to(Endpoint {
+            namespace: None,
+            address,
+        });
+        let mut sites = Sites {
+            source,
+            destination,
+            line,
+            ledger: Ledger::default(),
+            storage,
+        };
+        for site in [&mut sites.source, &mut sites.destination] {
+            site.restart_operator(&PATIENT);
+            site.start_kubelet(sites.storage.access(Node::B1), &sites.ledger);
+        }
+        sites
+            .source
+            .cluster
+            .apply(include_str!("sites/blue.yaml"))
+            .unwrap();
+        sites.pair();
+        sites.source.until(
+            "MigrationSchedule",
+            SCHEDULE,
+            "/status/items/Interval/0/status",
+            "Successful",
+        );
+        sites.until_running_at(Node::A1);
+        sites
+    }
+
+    /// Generates the pair at the destination and applies it at the source.
+    pub fn pair(&self) {
+        until(|| {
+            let secret = self
+                .destination
+                .cluster
+                .get("Secret", SYSTEM, "isthmus-pair-token")
+                .unwrap();
+            secret["data"]
+                .get("token")
+                .map(drop)
+                .ok_or("the pair has no token".to_owned())
+        });
+        let generate = format!(
+            "generate clusterpair {PAIR} --service-account {SYSTEM}/isthmus-pair --server {}",
+            self.line.url()
+        );
+        self.source
+            .cluster
+            .apply(&self.destination.done(&generate))
+            .unwrap();
+        self.source
+            .until("ClusterPair", PAIR, "/status/schedulerStatus", "Ready");
+    }
+
+    /// Starts a `failover` or `failback` at the destination. The action's name.
+    #[track_caller]
+    pub fn begin(&self, verb: &str) -> String {
+        next_second();
+        let said = self
+            .destination
+            .done(&format!("perform {verb} -m {SCHEDULE}"));
+        assert!(
+            said.starts_with(&format!(
+                "Started {verb} for MigrationSchedule blue/{SCHEDULE}\n"
+            )),
+            "{said}"
+        );
+        said.split_whitespace()
+            .find(|word| word.starts_with(&format!("{verb}-")))
+            .unwrap()
+            .to_owned()
+    }
+
+    /// Waits for the end of an action, which must be this one. Its status.
+    #[track_caller]
+    pub fn end(&self, action: &str, outcome: &str) -> Value {
+        let status = self
+            .destination
+            .until("Action", action, "/status/stage", "Final")["status"]
+            .take();
+        assert_eq!(status["status"], outcome, "{status:#}");
+        status
+    }
+
+    #[track_caller]
+    pub fn fail_over(&self) -> Value {
+        let status = self.end(&self.begin("failover"), "Successful");
+        self.until_written_at(Node::B1);
+        assert_eq!(self.source_state(), DomainState::Inactive);
+        status
+    }
+
+    #[track_caller]
+    pub fn fail_back(&self) {
+        self.end(&self.begin("failback"), "Successful");
+        self.until_home();
+    }
+
+    /// Waits until all is as at the start: the application runs at the source, and the schedule copies it.
+    #[track_caller]
+    pub fn until_home(&self) {
+        self.until_running_at(Node::A1);
+        self.until_in_sync();
+        assert_eq!(
+            self.source.get("MigrationSchedule", SCHEDULE)["spec"]["suspend"],
+            false
+        );
+        assert_ne!(
+            self.destination.get("MigrationSchedule", SCHEDULE)["status"]["applicationActivated"],
+            true
+        );
+    }
+
+    /// Waits until one site runs all of the application, and the other one nothing.
+    #[track_caller]
+    pub fn until_running_at(&self, site: Node) {
+        until(|| {
+            let pods = self.ledger.lock().pods.clone();
+            let runs_all = ["db-0", "vm-0", "web-0", "web-1"]
+                .iter()
+                .all(|pod| pods[site.index()].contains_key(*pod));
+            (runs_all && pods[site.other().index()].is_empty())
+                .then_some(())
+                .ok_or(format!("the pods are not all at {site:?}: {pods:?}"))
+        });
+        self.until_written_at(site);
+    }
+
+    /// Waits until a site has checked both volumes and written to them again.
+    #[track_caller]
+    pub fn until_written_at(&self, site: Node) {
+        for volume in VOLUMES {
+            self.until_written(site, volume);
+        }
+    }
+
+    #[track_caller]
+    pub fn until_written(&self, site: Node, volume: &str) {
+        let written = || self.ledger.lock().written_by(site, volume);
+        let before = written();
+        until(|| {
+            (written() > before)
+                .then_some(())
+                .ok_or(format!("{site:?} does not write to {volume}"))
+        });
+        let violations = self.ledger.lock().violations.clone();
+        assert!(violations.is_empty(), "{violations:#?}");
+    }
+
+    #[track_caller]
+    pub fn until_in_sync(&self) {
+        until(|| {
+            let domains = self
+                .destination
+                .access
+                .domains()
+                .ok_or("no majority")?
+                .domains;
+            let in_sync = domains
+                .iter()
+                .filter(|domain| domain.sync_status == Some(SyncStatus::InSync));
+            (in_sync.count() >= 2)
+                .then_some(())
+                .ok_or(format!("not in sync: {domains:#?}"))
+        });
+    }
+
+    #[track_caller]
+    pub fn source_state(&self) -> DomainState {
+        until(|| {
+            self.destination
+                .access
+                .state_of(Node::A1)
+                .ok_or("no majority".to_owned())
+        })
+    }
+
+    /// What must hold at the end of every test.
+    #[track_caller]
+    pub fn finish(self) {
+        self.until_written_at(Node::A1);
+        for log in [self.source.log(), self.destination.log()] {
+            // A missing right; the Secret, plain and in base64; the beginning of a token's claims.
+            for word in ["forbidden", "swordfish", "c3dvcmRmaXNo", ".eyJ", "panicked"] {
+                let line = log.lines().find(|line| line.contains(word));
+                assert_eq!(line, None, "in an operator's log");
+            }
+        }
+    }
+}
+
+/// Waits until `look` is content. Its last complaint is the failure.
+#[track_caller]
+pub fn until<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
+    let mut last = String::new();
+    match patience::within(SOON, || look().map_err(|complaint| last = complaint).ok()) {
+        Some(found) => found,
+        None => panic!("after {SOON:?}: {last}"),
+    }
+}
+
+/// Actions and migrations are named after the second in which they begin.
+pub fn next_second() {
+    let second = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let first = second();
+    patience::wait_until("the clock goes on", SOON, || {
+        (second() != first).then_some(())
+    });
+}

@@ -1,0 +1,171 @@
+//! A stand-in for the controllers and the kubelet of one site: pods come and go with the replicas of their workloads.
+//!
+//! It works through the API only, and notes in the ledger when a pod runs that must not.
+
+use super::ledger::Ledger;
+use super::storage::{Access, VOLUMES};
+use super::writer::Writer;
+use isthmus_api::DomainState;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use test_kubernetes::{Client, Refusal};
+use tests::Node;
+
+const ROUND_EVERY: Duration = Duration::from_millis(150);
+
+/// Dropping it is a crash of the site's machines: their pods stop, and the pods' objects stay.
+pub struct Kubelet {
+    running: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
+}
+
+impl Kubelet {
+    /// `judge` reaches the storage's majority.
+    pub fn start(client: Client, access: Access, judge: Access, ledger: Ledger) -> Kubelet {
+        let (stop, stopped) = mpsc::channel();
+        let thread = thread::spawn(move || {
+            let writers =
+                VOLUMES.map(|volume| (volume, Writer::new(access.clone(), ledger.clone(), volume)));
+            let site = access.node;
+            let rounds = Rounds {
+                client,
+                site,
+                judge,
+                ledger: ledger.clone(),
+                writers: writers.into(),
+            };
+            while stopped.recv_timeout(ROUND_EVERY) == Err(RecvTimeoutError::Timeout) {
+                // While the API does not answer, pods run on.
+                let _ = rounds.one();
+            }
+            drop(rounds);
+            ledger.lock().pods[site.index()].clear();
+        });
+        Kubelet {
+            running: Some((stop, thread)),
+        }
+    }
+}
+
+impl Drop for Kubelet {
+    fn drop(&mut self) {
+        let (stop, thread) = self.running.take().unwrap();
+        drop(stop);
+        let _ = thread.join();
+    }
+}
+
+struct Rounds {
+    client: Client,
+    site: Node,
+    judge: Access,
+    ledger: Ledger,
+    writers: BTreeMap<&'static str, Writer>,
+}
+
+impl Rounds {
+    fn one(&self) -> Result<(), Refusal> {
+        let wanted = self.wanted()?;
+        let running = self.ledger.lock().pods[self.site.index()].clone();
+        for (name, volumes) in wanted
+            .iter()
+            .filter(|(name, _)| !running.contains_key(*name))
+        {
+            self.start(name, volumes)?;
+        }
+        for pod in self.client.list("Pod", "blue")? {
+            let name = pod["metadata"]["name"].as_str().unwrap();
+            if wanted.contains_key(name) || self.ledger.lock().stuck.contains(name) {
+                continue;
+            }
+            if running
+                .get(name)
+                .and_then(Option::as_deref)
+                .is_none_or(|volume| self.writers[volume].stop())
+            {
+                self.ledger.lock().pods[self.site.index()].remove(name);
+                self.client.delete("Pod", "blue", name)?;
+            }
+        }
+        let run_both = || {
+            Node::DATA
+                .iter()
+                .all(|site| self.ledger.lock().uses_volumes(*site))
+        };
+        if run_both() && self.judge.state_of(Node::A1) == Some(DomainState::Active) && run_both() {
+            self.ledger
+                .lock()
+                .violations
+                .push("both sites run, and the source is not fenced".to_owned());
+        }
+        Ok(())
+    }
+
+    /// The pods that the workloads ask for, each with its `volumes`.
+    fn wanted(&self) -> Result<BTreeMap<String, Value>, Refusal> {
+        let mut pods = BTreeMap::new();
+        for kind in ["Deployment", "StatefulSet", "VirtualMachine"] {
+            for workload in self.client.list(kind, "blue")? {
+                let (name, spec) = (
+                    workload["metadata"]["name"].as_str().unwrap(),
+                    &workload["spec"],
+                );
+                for replica in 0..spec["replicas"]
+                    .as_u64()
+                    .unwrap_or((spec["runStrategy"] == "Always").into())
+                {
+                    pods.insert(
+                        format!("{name}-{replica}"),
+                        spec["template"]["spec"]["volumes"].clone(),
+                    );
+                }
+            }
+        }
+        Ok(pods)
+    }
+
+    fn start(&self, name: &str, volumes: &Value) -> Result<(), Refusal> {
+        let volume = volumes[0]["persistentVolumeClaim"]["claimName"]
+            .as_str()
+            .map(|claim| self.volume_of(claim))
+            .transpose()?;
+        if self.site == Node::B1 && !self.ledger.lock().is_undoing_failback {
+            let Some(state) = self.judge.state_of(Node::A1) else {
+                return Ok(());
+            };
+            if state != DomainState::Inactive && self.wanted()?.contains_key(name) {
+                self.ledger.lock().violations.push(format!(
+                    "the destination starts {name} while the source's domain is {state:?}"
+                ));
+            }
+        }
+        self.client.apply_object(&json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": name, "namespace": "blue"},
+            "spec": {"nodeName": self.site.name(), "containers": [{"name": "main", "image": "main:1"}], "volumes": volumes},
+            "status": {"phase": "Running"},
+        }))?;
+        if let Some(volume) = &volume {
+            self.writers[volume.as_str()].start();
+        }
+        self.ledger.lock().pods[self.site.index()].insert(name.to_owned(), volume);
+        Ok(())
+    }
+
+    /// The Isthmus volume behind a claim. Nothing binds claims here, so the claim must name its PersistentVolume.
+    fn volume_of(&self, claim: &str) -> Result<String, Refusal> {
+        let claim = self.client.get("PersistentVolumeClaim", "blue", claim)?;
+        let volume = self.client.get(
+            "PersistentVolume",
+            "",
+            claim["spec"]["volumeName"].as_str().unwrap(),
+        )?;
+        Ok(volume["spec"]["csi"]["volumeHandle"]
+            .as_str()
+            .unwrap()
+            .to_owned())
+    }
+}
