@@ -229,7 +229,8 @@ async fn volumes(
 
 fn note_changes(status: &mut MigrationStatus, changes: &[Change]) {
     let is_skipped = |change: &&Change| matches!(change.verb, Verb::Skip) && change.error.is_none();
-    let (skipped, done): (Vec<&Change>, Vec<&Change>) = changes.iter().partition(is_skipped);
+    let (skipped, mut done): (Vec<&Change>, Vec<&Change>) = changes.iter().partition(is_skipped);
+    done.retain(|change| !change.is_groundwork() || change.error.is_some());
     status.resources = done.iter().map(|change| resource(change)).collect();
     status.resource_migration_finish_timestamp = Some(times::now());
     let failed: Vec<(&Change, &String)> = (done.iter())

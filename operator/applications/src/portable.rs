@@ -20,6 +20,8 @@ pub(crate) const RECLAIM_POLICY: &str = "stork.libopenstorage.org/reclaimPolicy"
 pub(crate) const STORAGE_CLASS: &str = "stork.libopenstorage.org/current-storage-class-name";
 /// On a namespace at the destination: which originals were copied into it.
 pub(crate) const COPIED: &str = "isthmus.dev/copied";
+/// On a namespace at the destination: the uid of the namespace that its copies came from.
+pub(crate) const ORIGIN: &str = "isthmus.dev/origin";
 const SKIP_MODIFY: &str = "stork.libopenstorage.org/skip-modify-resource";
 
 const LABELS: &[&str] = &["metadata", "labels"];
@@ -35,6 +37,7 @@ const MARKS: &[&str] = &[
     RECLAIM_POLICY,
     STORAGE_CLASS,
     COPIED,
+    ORIGIN,
     ACTIVATED,
     STOPPED_BY,
 ];

@@ -69,6 +69,13 @@ async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
     link_owners(task, &from, &to, &objects, &mut changes).await?;
     let (gone, kept) = purge::choose(task, &from, &to);
     changes.extend(kept);
+    if !task.is_back()
+        && !gone.is_empty()
+        && let Some(why) = receipts::doubt(task, &from.objects).await?
+    {
+        changes.extend(gone.iter().map(|object| Change::skip(object, &why)));
+        return Ok(changes);
+    }
     // Volumes last: their claims hold them.
     for volumes in [false, true] {
         let mut jobs = Vec::new();
@@ -142,12 +149,11 @@ async fn copy_object(task: Task<'_>, source: &Object, to: &Side) -> Result<Done,
     }
     if task.is_back() && !source.kind.namespaced {
         let is_as_copied = source.annotation(HASH) == Some(&Arrival::fresh(task, source).hash);
-        let why = if is_as_copied && existing.is_some() {
-            "it has not changed, and a failback does not write cluster-scoped objects"
-        } else {
-            NOT_BACK
-        };
-        return Ok(Done::skip(source, why));
+        let mut done = Done::skip(source, NOT_BACK);
+        if is_as_copied && existing.is_some() {
+            done.change = Change::new(source, Verb::Unchanged, Vec::new());
+        }
+        return Ok(done);
     }
     put(task, source, existing).await
 }

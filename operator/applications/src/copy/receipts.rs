@@ -7,7 +7,8 @@
 use super::survey::Task;
 use crate::inventory::Inventory;
 use crate::object::Object;
-use crate::portable::COPIED;
+use crate::portable::{COPIED, ORIGIN};
+use crate::selection::read_namespaces;
 use crate::store::{self, READERS, together};
 use futures_util::FutureExt;
 use isthmus_resources::Error;
@@ -21,6 +22,24 @@ const RECEIPTS_MAX: usize = 8000;
 pub(super) fn has_arrived(original: &Object, namespace: &Object) -> bool {
     let (list, receipt) = (namespace.annotation(COPIED), receipt(original));
     list.is_some_and(|list| list.split(' ').any(|entry| entry == receipt))
+}
+
+/// Why nothing may be purged, if a namespace of the source was made anew. Then the copies may be all that is left.
+pub(super) async fn doubt(task: Task<'_>, from: &Inventory) -> Result<Option<String>, Error> {
+    let copies = read_namespaces(task.admin(), &task.selection.namespaces).await?;
+    let is_new = |copy: &Object| {
+        let original = from.get("Namespace", "", copy.name());
+        original
+            .zip(copy.annotation(ORIGIN))
+            .is_some_and(|(original, origin)| original.uid() != origin)
+    };
+    Ok(copies.into_iter().flatten().find(is_new).map(|copy| {
+        format!(
+            "it is not purged, as namespace {0} was made anew at the source; to allow that, run \
+             `kubectl annotate namespace {0} {ORIGIN}-` at the destination",
+            copy.name()
+        )
+    }))
 }
 
 /// Lists the originals that have a copy now.
@@ -44,12 +63,13 @@ pub(super) async fn record(task: Task<'_>, from: &Inventory, to: &Inventory) -> 
 }
 
 /// If the cluster refuses, a failback purges less.
-async fn write(task: Task<'_>, namespace: &Object, list: String) -> Result<(), Error> {
+async fn write(task: Task<'_>, original: &Object, list: String) -> Result<(), Error> {
     let change = |namespace: &mut Object| {
         namespace.annotate(COPIED, &list);
+        namespace.annotate(ORIGIN, original.uid());
         Ok(())
     };
-    match store::edit(task.admin(), namespace, &change).await {
+    match store::edit(task.admin(), original, &change).await {
         Ok(_) | Err(Error::Api(_)) => Ok(()),
         Err(error) => Err(error),
     }

@@ -44,10 +44,7 @@ fn originals_are_not_written_if_their_copies_did_not_change() {
         &source,
         &selection(json!({"purgeDeletedResources": true})),
     );
-    assert_eq!(
-        named(&changes, Verb::Skip),
-        ["validatingwebhookconfiguration check"]
-    );
+    assert!(named(&changes, Verb::Skip).is_empty());
     fail_back(&destination, &source, &blue());
     assert_eq!(source.writes(), writes);
 }

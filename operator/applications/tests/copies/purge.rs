@@ -83,3 +83,20 @@ fn what_could_not_be_read_does_not_count_as_gone() {
     assert_eq!(migrate(&Site::empty(), &destination, &purging), []);
     assert_eq!(destination.writes(), writes);
 }
+
+#[test]
+fn a_rebuilt_source_purges_nothing_until_somebody_allows_it() {
+    let destination = Site::empty();
+    migrate(&Site::with(&[settings("old", "")]), &destination, &blue());
+    let rebuilt = Site::with(&[settings("new", "")]);
+    let purging = selection(json!({"purgeDeletedResources": true}));
+    for _ in 0..2 {
+        let changes = migrate(&rebuilt, &destination, &purging);
+        assert_eq!(named(&changes, Verb::Skip), ["configmap blue/old"]);
+        assert!(destination.has("ConfigMap", "old") && destination.has("ConfigMap", "new"));
+    }
+    let allowed = json!({"metadata": {"annotations": {"isthmus.dev/origin": null}}});
+    destination.change("Namespace", "blue", allowed);
+    migrate(&rebuilt, &destination, &purging);
+    assert!(!destination.has("ConfigMap", "old"));
+}
