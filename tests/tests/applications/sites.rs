@@ -191,14 +191,15 @@ impl Sites {
 
     #[track_caller]
     pub fn until_written(&self, site: Node, volume: &str) {
-        let written = || self.ledger.lock().written_by(site, volume);
-        let before = written();
-        until(|| {
-            (written() > before)
-                .then_some(())
+        let before = self.ledger.lock().written_by(site, volume);
+        let violations = until(|| {
+            let ledger = self.ledger.lock();
+            let is_decided =
+                ledger.written_by(site, volume) > before || !ledger.violations.is_empty();
+            is_decided
+                .then(|| ledger.violations.clone())
                 .ok_or(format!("{site:?} does not write to {volume}"))
         });
-        let violations = self.ledger.lock().violations.clone();
         assert!(violations.is_empty(), "{violations:#?}");
     }
 

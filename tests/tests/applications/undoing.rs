@@ -29,6 +29,7 @@ fn a_failover_that_fails_is_undone() {
     assert_eq!(status["progress"]["deactivated"], true);
     sites.until_home();
 
+    deleting_an_action_turns_it_round(&sites);
     a_destination_that_is_behind_refuses_before_anything_changes(&mut sites);
     sites.finish();
 }
@@ -36,7 +37,9 @@ fn a_failover_that_fails_is_undone() {
 #[test]
 fn a_failback_that_fails_is_undone_but_not_for_its_hook() {
     let mut sites = Sites::start(Storage::on_loopback());
-    sites.fail_over();
+    sites.destination.done(&format!(
+        "perform failover -m {SCHEDULE} --skip-source-operations --wait"
+    ));
     sites.until_running_at(Node::B1);
     sites.ledger.lock().is_undoing_failback = true;
     let status = with_a_pod_that_stays(&mut sites, "failback");
@@ -55,13 +58,11 @@ fn a_failback_that_fails_is_undone_but_not_for_its_hook() {
 
     let hook = json!({"spec": {"postFailover": {"command": [SHELL, "-c", "exit 3"]}}});
     sites.source.patch("MigrationSchedule", SCHEDULE, &hook);
-    has_reason(
-        &sites.end(&sites.begin("failback"), "Successful"),
-        "the postFailover hook failed",
-    );
+    // A failback may also be asked for at the source.
     sites
-        .destination
-        .until_event("Warning Successful Action: Completed: the applications have started, but");
+        .source
+        .done(&format!("perform failback -m {SCHEDULE} --wait"));
+    sites.source.until_event("Warning Successful Action: Completed: the applications have started, but the postFailover hook failed");
     sites.until_home();
     sites.finish();
 }
@@ -94,6 +95,24 @@ fn with_a_refused_start(sites: &Sites, verb: &str, site: &Site) -> Value {
         "virtualmachine blue/vm: the test refuses this request",
     );
     status
+}
+
+fn deleting_an_action_turns_it_round(sites: &Sites) {
+    sites.ledger.lock().stuck.insert("db-0".to_owned());
+    let action = sites.begin("failover");
+    sites
+        .destination
+        .until("Action", &action, "/status/stage", "WaitAfterScaleDown");
+    sites
+        .destination
+        .cluster
+        .delete("Action", "blue", &action)
+        .unwrap();
+    sites
+        .destination
+        .until("Action", &action, "/metadata", Value::Null);
+    sites.ledger.lock().stuck.clear();
+    sites.until_home();
 }
 
 fn a_destination_that_is_behind_refuses_before_anything_changes(sites: &mut Sites) {

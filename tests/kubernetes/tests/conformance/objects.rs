@@ -215,16 +215,21 @@ pub fn watches_resume_and_end(cluster: &Kubernetes) {
             .collect::<Vec<_>>(),
         ["MODIFIED", "DELETED"]
     );
-    // A bookmark tells of versions that the watch has no event for.
-    cluster.create(&config_map("unseen")).unwrap();
-    let quiet = format!(
-        "resourceVersion={}&allowWatchBookmarks=true&timeoutSeconds=4",
-        version(&first)
-    );
-    // The real server promises no single one of them.
+    // A bookmark tells of changes that the watch had no event for. The real server promises no single one.
+    let unseen = json!({"metadata": {"generateName": "unseen-"}});
+    let change = || -> u64 {
+        version(&cluster.send("POST", MAPS, JSON, &unseen).unwrap())
+            .parse()
+            .unwrap()
+    };
     eventually(|| {
-        watch(&quiet)
-            .any(|event| event["type"] == "BOOKMARK" && event["object"]["kind"] == "ConfigMap")
+        let from = change();
+        let events = watch(&format!(
+            "allowWatchBookmarks=true&timeoutSeconds=4&resourceVersion={from}"
+        ));
+        change();
+        let mut marks = events.filter(|event| event["type"] == "BOOKMARK");
+        marks.any(|mark| version(&mark["object"]).parse::<u64>().unwrap() > from)
     });
 }
 
