@@ -94,6 +94,16 @@ pub async fn plan(
 }
 
 impl Step {
+    /// A step of the same workload, for another wish.
+    #[must_use]
+    pub fn for_wish(self, wish: &Wish) -> Step {
+        Step {
+            change: String::new(),
+            wish: wish.clone(),
+            ..self
+        }
+    }
+
     /// Grants the wish on the workload as it is now, and says what storkctl would. A repeat changes nothing.
     ///
     /// # Errors

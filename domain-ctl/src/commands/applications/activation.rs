@@ -11,6 +11,9 @@ use isthmus_resources::{Cluster, Error, MigrationSchedule, cluster, marks};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
+const START: Wish = Wish::Start { stopped_by: None };
+const STOP: Wish = Wish::Stop { by: None };
+
 /// Starts or stops what was migrated here. One object that fails does not hold up the others.
 pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(), Failure> {
     let cluster = place.open().await?;
@@ -26,16 +29,33 @@ pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(),
         it.is_static_copy() && it.namespaces().iter().any(|it| namespaces.contains(it))
     });
     // Starting touches only what we have stopped, which at the source includes the originals.
-    let (wish, scope) = match active {
-        true => (Wish::Start { stopped_by: None }, Scope::All),
-        false => (Wish::Stop { by: None }, Scope::Copies),
+    let (wish, scope, opposite) = match active {
+        true => (START, Scope::All, STOP),
+        false => (STOP, Scope::Copies, START),
     };
-    let steps = scale::plan(&cluster, &Selection::everything(namespaces), &wish, scope).await?;
+    let selection = Selection::everything(namespaces);
+    let mut steps = scale::plan(&cluster, &selection, &wish, scope).await?;
+    if active
+        && copies.is_empty()
+        && steps.len()
+            > scale::plan(&cluster, &selection, &wish, Scope::Copies)
+                .await?
+                .len()
+    {
+        output::complain(
+            "warning: a failover stopped these applications; unless they are stopped at the destination, they now run at both sites. \
+             `domain-ctl perform failback` sees to that",
+        );
+    }
+    // storkctl also reports the copies that are as wished already.
+    let others = scale::plan(&cluster, &selection, &opposite, Scope::Copies).await?;
+    steps.extend(others.into_iter().map(|step| step.for_wish(&wish)));
+    steps.sort_by(|one, other| one.object.cmp(&other.object));
+    steps.dedup_by(|one, other| one.object == other.object);
     if steps.is_empty() {
-        let state = if active { "stopped" } else { "running" };
-        output::complain(&format!(
-            "note: no application that was migrated to this cluster is {state}; other applications are left alone"
-        ));
+        output::complain(
+            "note: no application was migrated to this cluster; other applications are left alone",
+        );
     }
     if active {
         for copy in &copies {
@@ -55,6 +75,20 @@ pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(),
     // Unless everything has stopped, the source must go on believing that something runs here.
     for copy in copies.iter().filter(|_| active || failures == 0) {
         let (namespace, name) = (copy.namespace().unwrap_or_default(), copy.name_any());
+        let mut rest = Selection::everything(copy.namespaces());
+        rest.namespaces
+            .retain(|it| !selection.namespaces.contains(it));
+        if !active
+            && let Some(step) = scale::plan(&cluster, &rest, &STOP, Scope::Copies)
+                .await?
+                .first()
+        {
+            output::complain(&format!(
+                "note: MigrationSchedule {namespace}/{name} stays activated, as {} runs",
+                step.object
+            ));
+            continue;
+        }
         let api = cluster.within::<MigrationSchedule>(&namespace);
         cluster::edit_status(&api, &name, |it| it.status.application_activated = active).await?;
         tell(&format!(

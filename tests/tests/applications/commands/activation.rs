@@ -59,6 +59,14 @@ fn only_copies_are_started_and_an_unfenced_source_is_warned_of() {
     site.put_domains("site-b", "Inactive");
     assert_eq!(site.run("activate migrations -a").err, "");
     assert_eq!(replicas(), [3, 2, 1]);
+    assert_eq!(site.out("activate migrations -n blue"), lines(3, true));
+
+    site.put_static_copy("kube-system/both", &["blue", "green"]);
+    site.out("activate migrations -a");
+    let ended = site.run("deactivate migrations -n blue");
+    assert!(ended.err.contains("green/web runs"), "{ended:?}");
+    let both = site.get("MigrationSchedule", "kube-system/both");
+    assert_eq!(both["status"]["applicationActivated"], true);
 }
 
 #[test]
