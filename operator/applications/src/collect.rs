@@ -95,19 +95,7 @@ fn volume_of<'a>(
     inventory: &'a Inventory,
     selection: &Selection,
 ) -> Result<&'a Object, String> {
-    // Without a controller no status says Bound, so the two references count as well.
-    let is_bound = |volume: &&Object| {
-        let uid = volume.text(&["spec", "claimRef", "uid"]);
-        match holder(volume) {
-            (_, "") => claim.text(&["status", "phase"]) == "Bound",
-            holder if holder != (claim.namespace(), claim.name()) => false,
-            _ => {
-                uid.is_empty() || uid == claim.uid() || claim.text(&["status", "phase"]) == "Bound"
-            }
-        }
-    };
-    let named = inventory.get(VOLUME, "", claim.text(&["spec", "volumeName"]));
-    match named.filter(is_bound) {
+    match bound_volume(claim, inventory) {
         _ if claim.is_being_deleted() => Err("it is being deleted".to_owned()),
         None => Err("it is not bound to a volume".to_owned()),
         Some(volume) if handle(volume, &selection.driver).is_none() => Err(format!(
@@ -116,6 +104,30 @@ fn volume_of<'a>(
         )),
         Some(volume) => Ok(volume),
     }
+}
+
+/// Without a controller no status says Bound and nobody completes a binding, so one reference counts if it has no rival.
+fn bound_volume<'a>(claim: &Object, inventory: &'a Inventory) -> Option<&'a Object> {
+    let names_claim = |volume: &Object| holder(volume) == (claim.namespace(), claim.name());
+    let uid_fits =
+        |volume: &Object| ["", claim.uid()].contains(&volume.text(&["spec", "claimRef", "uid"]));
+    let name = claim.text(&["spec", "volumeName"]);
+    if name.is_empty() {
+        let mut reserved = inventory.of(VOLUME);
+        reserved.retain(|volume| names_claim(volume) && uid_fits(volume));
+        return reserved.pop().filter(|_| reserved.is_empty());
+    }
+    let volume = inventory.get(VOLUME, "", name)?;
+    let says_bound = claim.text(&["status", "phase"]) == "Bound";
+    let is_bound = if holder(volume).1.is_empty() {
+        let is_rival = |other: &Object| {
+            other.uid() != claim.uid() && other.text(&["spec", "volumeName"]) == name
+        };
+        says_bound || !inventory.of(CLAIM).into_iter().any(is_rival)
+    } else {
+        names_claim(volume) && (says_bound || uid_fits(volume))
+    };
+    is_bound.then_some(volume)
 }
 
 fn passes_rule_of_kind(object: &Object, inventory: &Inventory, selection: &Selection) -> bool {

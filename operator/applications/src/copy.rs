@@ -1,7 +1,7 @@
 //! Copying an application's objects from one cluster to the other.
 //!
 //! ```text
-//! survey > groundwork > volumes and claims > the rest, rank by rank > owners of claims > purge > receipts
+//! survey > groundwork > volumes and claims > the rest, rank by rank > node ports > owners of claims > purge > receipts
 //! ```
 //!
 //! Invariants:
@@ -11,13 +11,14 @@
 //! - On the way back, only namespaced objects, missing namespaces and volumes of our driver are written.
 //!
 //! Reading order: `change` (the terms), `survey`, `merge` and `arrival` (what an object becomes; no requests), `write`,
-//! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `purge`, `order`.
+//! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `ports`, `purge`, `order`.
 
 mod arrival;
 mod change;
 mod groundwork;
 mod merge;
 mod order;
+mod ports;
 mod purge;
 mod quantity;
 mod receipts;

@@ -141,6 +141,11 @@ impl Arrival {
     }
 }
 
+/// Whether nobody changed a copy since a migration wrote it. Starting and stopping it do not count.
+pub(super) fn is_as_copied(task: Task<'_>, copy: &Object) -> bool {
+    copy.annotation(portable::HASH) == Some(&portable::hash(&wanted(task, copy).0))
+}
+
 /// Whether the API server would refuse the change, or worse, ignore it.
 pub(super) fn needs_replacement(source: &Object, existing: &Object) -> bool {
     let is_headless = |service: &Object| service.text(&["spec", "clusterIP"]) == "None";

@@ -6,6 +6,7 @@ use super::survey::{Side, Task};
 use crate::kinds::Kind;
 use crate::object::Object;
 use crate::portable::portable;
+use crate::selection::is_skipped;
 use crate::store::{self, READERS, together};
 use crate::{collect, inventory};
 use futures_util::FutureExt;
@@ -117,7 +118,7 @@ async fn await_served(task: Task<'_>, kind: &Kind) -> Result<(), Error> {
 async fn namespace(task: Task<'_>, source: &Object) -> Result<Option<Change>, Error> {
     let (verb, outcome) = match store::refresh(task.admin(), source).await {
         Ok(None) => (Verb::Create, create(task, source).await),
-        Ok(Some(_)) if task.is_back() => return Ok(None),
+        Ok(Some(existing)) if task.is_back() || is_skipped(&existing) => return Ok(None),
         Ok(Some(existing)) => (Verb::Update, label(task, source, &existing).await),
         Err(error) => (Verb::Update, Err(error.into())),
     };

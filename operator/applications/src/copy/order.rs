@@ -1,16 +1,15 @@
 //! The order of a copy's steps. A plan takes the same steps, and leaves out their writes.
 
-use super::arrival::Arrival;
+use super::arrival::is_as_copied;
 use super::change::{Change, Failure, Route, Stamp, Verb};
 use super::groundwork::{self, NOT_BACK};
 use super::survey::{Side, Task, survey};
 use super::volumes::{self, Bound};
 use super::write::{Done, put};
-use super::{purge, receipts};
+use super::{ports, purge, receipts};
 use crate::collect;
 use crate::kinds::{CLAIM, VOLUME};
 use crate::object::Object;
-use crate::portable::HASH;
 use crate::selection::Selection;
 use crate::store::together;
 use futures_util::FutureExt;
@@ -66,7 +65,15 @@ async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
         let done = together(WORKERS, jobs).await?;
         note(done, &mut changes, &mut to);
     }
+    ports::retry(task, &from.objects, &mut to.objects, &mut changes).await?;
     link_owners(task, &from, &to, &objects, &mut changes).await?;
+    if task.is_back() {
+        for claim in to.objects.of(CLAIM) {
+            if let Err(error) = volumes::relink_owners(task, claim, &objects, &to.objects).await {
+                changes.push(Change::failed(claim, Verb::Update, Failure::from(error))?);
+            }
+        }
+    }
     let (gone, kept) = purge::choose(task, &from, &to);
     changes.extend(kept);
     if !task.is_back()
@@ -148,9 +155,8 @@ async fn copy_object(task: Task<'_>, source: &Object, to: &Side) -> Result<Done,
         return Ok(Done::skip(source, &why));
     }
     if task.is_back() && !source.kind.namespaced {
-        let is_as_copied = source.annotation(HASH) == Some(&Arrival::fresh(task, source).hash);
         let mut done = Done::skip(source, NOT_BACK);
-        if is_as_copied && existing.is_some() {
+        if is_as_copied(task, source) && existing.is_some() {
             done.change = Change::new(source, Verb::Unchanged, Vec::new());
         }
         return Ok(done);

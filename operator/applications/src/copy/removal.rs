@@ -107,13 +107,14 @@ async fn spare_claims(task: Task<'_>, owner: &Object) -> Result<PropagationPolic
     };
     let mut dependents = PropagationPolicy::Background;
     for claim in &claims {
-        // A machine owns its claims through DataVolumes. An original's volume may be deleted with its claim.
-        let may_own =
-            claim.is_owned_by(owner) || (owner.kind.is_custom() && !claim.owners().is_empty());
-        if task.is_back() && may_own {
-            dependents = PropagationPolicy::Orphan;
-        } else if claim.is_owned_by(owner) {
+        if claim.is_owned_by(owner) {
             store::edit(cluster, claim, &disown).await?;
+        }
+        // A machine owns its claims through DataVolumes, which we can't disown. An original's volume may be deleted
+        // with its claim.
+        let has_other_owner = claim.owners().iter().any(|link| link["uid"] != owner.uid());
+        if task.is_back() && owner.kind.is_custom() && has_other_owner {
+            dependents = PropagationPolicy::Orphan;
         }
     }
     Ok(dependents)

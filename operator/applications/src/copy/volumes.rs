@@ -4,7 +4,7 @@ use super::arrival::{CAPACITY, REQUEST, needs_replacement};
 use super::change::{Failure, Verb};
 use super::quantity::exceeds;
 use super::survey::Task;
-use super::write::{Done, put, try_put};
+use super::write::{Done, protection, put, try_put};
 use crate::collect::{self, handle, holder};
 use crate::inventory::Inventory;
 use crate::kinds::{CLAIM, VOLUME};
@@ -30,8 +30,15 @@ pub(super) async fn copy(
     earlier: &[Bound<'_>],
     to: &Inventory,
 ) -> Result<Vec<Done>, Error> {
-    let Bound { claim, volume } = bound;
+    // The original may be bound from the volume's side only.
+    let (mut claim, volume) = (bound.claim.clone(), bound.volume);
+    claim.set(&["spec", "volumeName"], volume.name());
+    let claim = &claim;
+    let bound = Bound { claim, volume };
     let takes_claim = task.selection.takes_kind(&claim.kind);
+    if let Some(why) = (to.twin(claim)).and_then(|existing| protection(task, existing)) {
+        return Ok(vec![Done::skip(claim, why)]);
+    }
     let mut done = Vec::new();
     let mut written = None;
     if collect::takes_volume(volume, task.selection) {
@@ -76,12 +83,43 @@ pub(super) async fn link_owners(
             links.push(link);
         }
     }
-    let Some(claim) = to.twin(source).filter(|_| !links.is_empty()) else {
+    match to.twin(source) {
+        Some(claim) => add_owners(task, claim, &links).await,
+        None => Ok(false),
+    }
+}
+
+/// Gives an original claim back those of its owners that were deleted and made again. `claim` is as it was before that.
+pub(super) async fn relink_owners(
+    task: Task<'_>,
+    claim: &Object,
+    copied: &[&Object],
+    to: &Inventory,
+) -> Result<bool, Error> {
+    let mut links = Vec::new();
+    for link in claim.owners() {
+        let owner = copied.iter().find(|owner| {
+            (owner.namespace(), owner.name()) == (claim.namespace(), text(&link["name"]))
+                && link["kind"] == owner.kind.name
+                && link["apiVersion"] == owner.kind.api_version()
+        });
+        let twin = owner.and_then(|owner| to.twin(owner));
+        if let Some(twin) = twin.filter(|twin| link["uid"] != twin.uid()) {
+            let mut link = link.clone();
+            link["uid"] = json!(twin.uid());
+            links.push(link);
+        }
+    }
+    add_owners(task, claim, &links).await
+}
+
+async fn add_owners(task: Task<'_>, claim: &Object, links: &[Value]) -> Result<bool, Error> {
+    if links.is_empty() {
         return Ok(false);
-    };
+    }
     let link = |claim: &mut Object| {
         let mut owners = claim.owners().to_vec();
-        for link in &links {
+        for link in links {
             let is_same = |old: &Value| old["kind"] == link["kind"] && old["name"] == link["name"];
             match owners.iter().position(is_same) {
                 Some(place) => owners[place] = link.clone(),
@@ -130,8 +168,9 @@ fn obstacle(
     }
     let (namespace, held_by) = holder(existing);
     let is_abandoned = task.selection.has_namespace(namespace)
-        && (to.get(CLAIM, namespace, held_by))
-            .is_none_or(|other| other.text(&["spec", "volumeName"]) != volume.name());
+        && (to.get(CLAIM, namespace, held_by)).is_none_or(|other| {
+            !["", volume.name()].contains(&other.text(&["spec", "volumeName"]))
+        });
     let is_free = held_by.is_empty() || (namespace, held_by) == (claim.namespace(), claim.name());
     (!is_free && !is_abandoned).then(|| {
         format!(

@@ -1,6 +1,6 @@
 //! Bringing one object up to date in the other cluster.
 
-use super::arrival::{Arrival, needs_replacement};
+use super::arrival::{Arrival, is_as_copied, needs_replacement};
 use super::change::{Change, Failure, Verb};
 use super::removal;
 use super::survey::{Task, started};
@@ -8,6 +8,7 @@ use crate::collect::is_selected_subject;
 use crate::kinds::{CLAIM, VOLUME};
 use crate::object::Object;
 use crate::portable::HASH;
+use crate::selection::is_skipped;
 use crate::store::{self, CONFLICTS_MAX};
 use crate::workload;
 use isthmus_resources::Error;
@@ -78,6 +79,26 @@ pub(super) async fn try_put(
     }
 }
 
+/// Why an object of the cluster that is written must stay as it is.
+pub(super) fn protection(task: Task<'_>, existing: &Object) -> Option<&'static str> {
+    if is_skipped(existing) {
+        Some("in the other cluster it is marked skip-resource, so it is left as it is")
+    } else if task.is_back() && existing.kind.namespaced && !task.selection.admits(existing) {
+        Some("the selectors leave out its original, so that is left as it is")
+    } else {
+        None
+    }
+}
+
+/// Whether a copy has nothing to tell its original, which may well be newer.
+fn brings_nothing(task: Task<'_>, copy: &Object, original: &Object) -> bool {
+    let volume = ["spec", "volumeName"];
+    task.is_back()
+        && !original.is_being_deleted()
+        && (copy.id() != CLAIM || copy.at(&volume) == original.at(&volume))
+        && is_as_copied(task, copy)
+}
+
 async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done, Failure> {
     let mut object = None;
     if let Some(stamp) = task.stamp {
@@ -90,6 +111,9 @@ async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done
 }
 
 async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Done, Failure> {
+    if let Some(why) = protection(task, existing) {
+        return Ok(Done::skip(source, why));
+    }
     if workload::is_activated(existing) {
         return Err(Failure::Run(started(existing)));
     }
@@ -97,6 +121,12 @@ async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Do
     if source.id() == VOLUME && existing.at(&handle) != source.at(&handle) {
         return Err(Failure::refused("another volume took its name meanwhile"));
     }
+    // Written onto itself, an original is only stopped.
+    let source = if brings_nothing(task, source, existing) {
+        existing
+    } else {
+        source
+    };
     if existing.is_being_deleted() || needs_replacement(source, existing) {
         return replace(task, source, existing, None).await;
     }
@@ -113,7 +143,11 @@ async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Do
         let why = "the other cluster has its own, which differs and is left as it is";
         return Ok(Done::skip(source, why));
     }
-    if is_same {
+    // After a failback, a changed copy equals its original again. The next failback must know that from the hash.
+    let needs_hash = !task.is_back()
+        && source.kind.namespaced
+        && existing.annotation(HASH) != Some(arrival.hash.as_str());
+    if is_same && !needs_hash {
         return Ok(done(Verb::Unchanged, Vec::new(), existing));
     }
     if source.id() == "ClusterRoleBinding" && !takes_subjects {

@@ -169,10 +169,95 @@ fn an_owner_of_claims_is_deleted_without_them() {
         &source,
         &selection(json!({"purgeDeletedResources": true})),
     );
+    assert!(!source.has("StatefulSet", "db"));
+    assert!(source.read("PersistentVolumeClaim", "data")["metadata"]["ownerReferences"].is_null());
+}
+
+#[test]
+fn an_owner_of_claims_that_is_made_again_gets_them_back() {
+    let source = Site::with(&[volume("data")]);
+    let old = source.add(&[workload("StatefulSet", "db", 0)]);
+    source.add(&[owned(claim("data"), &old)]);
+    let destination = Site::empty();
+    migrate(&source, &destination, &blue());
+    destination.erase("StatefulSet", "db");
+    let renamed = json!({"spec": {"serviceName": "other"}});
+    destination.add(&[with(workload("StatefulSet", "db", 0), renamed)]);
+    fail_back(&destination, &source, &blue());
+    let new = source.read("StatefulSet", "db");
+    assert_ne!(uid(&new), uid(&old));
     assert_eq!(
-        source.read("StatefulSet", "db")["metadata"]["finalizers"],
-        json!(["orphan"])
+        source.read("PersistentVolumeClaim", "data")["metadata"]["ownerReferences"],
+        owned(claim("data"), &new)["metadata"]["ownerReferences"]
     );
+}
+
+#[test]
+fn an_unchanged_copy_does_not_overwrite_a_newer_original() {
+    let source = Site::with(&[settings("plain", "1"), workload("Deployment", "web", 3)]);
+    let destination = Site::empty();
+    migrate(&source, &destination, &blue());
+    source.add(&[settings("plain", "2"), workload("Deployment", "web", 4)]);
+    destination.scale(&START);
+    destination.scale(&STOP);
+    fail_back(&destination, &source, &blue());
+    let value = || source.read("ConfigMap", "plain")["data"]["key"].take();
+    assert_eq!(value(), "2");
+    assert_eq!(source.read("Deployment", "web")["spec"]["replicas"], 0);
+    assert_eq!(
+        source.scale(&START),
+        ["Updated replicas for deployment blue/web to 4"]
+    );
+
+    // A change comes back, even one to what an earlier migration wrote.
+    for changed in ["3", "1"] {
+        destination.change("ConfigMap", "plain", json!({"data": {"key": changed}}));
+        fail_back(&destination, &source, &blue());
+        assert_eq!(value(), changed);
+        migrate(&source, &destination, &blue());
+    }
+}
+
+#[test]
+fn what_is_marked_or_not_selected_is_not_written() {
+    let (source, destination) = failed_over(&[
+        settings("marked", "1"),
+        settings("excluded", "1"),
+        volume("data"),
+        claim("data"),
+    ]);
+    let skip = annotated(json!({}), "stork.libopenstorage.org/skip-resource", "true");
+    let marked = [("ConfigMap", "marked"), ("PersistentVolumeClaim", "data")];
+    let skipped = ["configmap blue/marked", "persistentvolumeclaim blue/data"];
+    for (from, to, direction) in [
+        (&source, &destination, Direction::Forward),
+        (&destination, &source, Direction::Back),
+    ] {
+        let before = marked.map(|(kind, name)| {
+            let unmark = json!({"stork.libopenstorage.org/skip-resource": null});
+            from.change(kind, name, json!({"metadata": {"annotations": unmark}}));
+            from.change(
+                kind,
+                name,
+                labelled(json!({}), json!({"way": format!("{direction:?}")})),
+            );
+            to.change(kind, name, skip.clone())
+        });
+        let changes = run(&route(from, to, direction), &blue()).unwrap();
+        assert_eq!(named(&changes, Verb::Skip), skipped);
+        assert_eq!(marked.map(|(kind, name)| to.read(kind, name)), before);
+    }
+
+    let local = json!({"site": "local"});
+    let before = source.change("ConfigMap", "excluded", labelled(json!({}), local.clone()));
+    destination.change("ConfigMap", "excluded", json!({"data": {"key": "2"}}));
+    let changes = fail_back(
+        &destination,
+        &source,
+        &selection(json!({"excludeSelectors": local})),
+    );
+    assert!(said(&changes, "configmap blue/excluded").contains("selectors"));
+    assert_eq!(source.read("ConfigMap", "excluded"), before);
 }
 
 #[test]

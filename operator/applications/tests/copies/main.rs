@@ -5,6 +5,7 @@ mod collection;
 mod custom;
 mod forward;
 mod manifests;
+mod ports;
 mod purge;
 mod scale;
 mod sites;

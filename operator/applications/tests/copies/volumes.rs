@@ -276,3 +276,38 @@ fn a_claim_follows_its_original_to_a_new_volume_unless_that_does_harm() {
     assert_bound(&destination, "data", "pv-new");
     assert!(destination.has(VOLUME, "pv-data"));
 }
+
+#[test]
+fn a_binding_from_one_side_counts_if_it_has_no_rival() {
+    let free = |name| with(volume(name), json!({"spec": {"claimRef": null}}));
+    let naming = |name, volume: &str| with(claim(name), json!({"spec": {"volumeName": volume}}));
+    let reserved = |name, claim: Value| with(volume(name), json!({"spec": {"claimRef": claim}}));
+    let source = Site::with(&[
+        free("by-claim"),
+        claim("by-claim"),
+        volume("by-volume"),
+        naming("by-volume", ""),
+        free("wanted"),
+        claim("wanted"),
+        naming("rival", "pv-wanted"),
+        volume("twice"),
+        reserved("again", json!({"name": "twice"})),
+        naming("twice", ""),
+        reserved("released", json!({"uid": "of-an-earlier-claim"})),
+        naming("released", ""),
+    ]);
+    let listed = wait(claims::list(&source.cluster, &blue())).unwrap();
+    let handles: Vec<&str> = listed.iter().map(|claim| claim.handle.as_str()).collect();
+    assert_eq!(handles, ["by-claim", "by-volume"]);
+    let destination = Site::empty();
+    assert_eq!(
+        named(&migrate(&source, &destination, &blue()), Verb::Skip).len(),
+        4
+    );
+    assert_bound(&destination, "by-claim", "pv-by-claim");
+    assert_bound(&destination, "by-volume", "pv-by-volume");
+    let writes = destination.writes();
+    migrate(&source, &destination, &blue());
+    assert_eq!(destination.writes(), writes);
+    fail_back(&destination, &source, &blue());
+}
