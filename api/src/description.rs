@@ -113,6 +113,7 @@ impl Description {
                 ("minItems", Value::Array(items)) => Some(items.len() as u64) >= wanted.as_u64(),
                 ("maxItems", Value::Array(items)) => Some(items.len() as u64) <= wanted.as_u64(),
                 ("minimum" | "maximum" | "minItems" | "maxItems", _) => true,
+                ("additionalProperties", _) => wanted.is_object(),
                 ("properties" | "required" | "allOf" | "items" | "prefixItems", _) => true,
                 (word, _) => PASSED_OVER.contains(&word),
             };
@@ -131,7 +132,11 @@ impl Description {
                 }
                 for (name, value) in fields {
                     let at = format!("{at}/{name}");
-                    match known.get(name.as_str()) {
+                    match known
+                        .get(name.as_str())
+                        .copied()
+                        .or(schema.get("additionalProperties"))
+                    {
                         Some(schema) => self.compare(schema, value, &at, found),
                         None if known.is_empty() => {}
                         None => found.push(format!("{at}: it is not described")),

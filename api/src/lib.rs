@@ -14,6 +14,7 @@ pub mod client;
 pub mod clients;
 pub mod comparison;
 pub mod credentials;
+mod deletions;
 pub mod description;
 pub mod diagnostics;
 pub mod domains;
@@ -46,6 +47,7 @@ pub use credentials::{
     AccessRole, ApiEndpoint, ApiEndpointList, CreateCredential, Credential, CredentialKind,
     CredentialList, CredentialState, Identity, SignCertificate, SignedCertificate,
 };
+pub use deletions::{DeletedVolume, DeletedVolumeList, UndeleteVolume};
 pub use diagnostics::Diagnostics;
 pub use domains::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
@@ -77,7 +79,7 @@ pub use status::{
 pub use upgrade::{FinishUpgrade, Terms, Upgrade, UpgradeNode};
 pub use verdict::{Finding, Verdict, VerdictLevel};
 pub use volumes::{
-    AddReplica, ChangePolicy, CreateVolume, Durability, ExpandVolume, OnPeerLoss, PublishVolume,
-    Published, Relocate, Relocating, Replica, ReplicaState, ServiceState, UnpublishVolume, Volume,
-    VolumeCreated, VolumeDeleted, VolumeList,
+    AddReplica, ChangePolicy, CreateVolume, Durability, ExpandVolume, LabelVolume, OnPeerLoss,
+    PublishVolume, Published, Relocate, Relocating, Replica, ReplicaState, ServiceState,
+    UnpublishVolume, Volume, VolumeCreated, VolumeDeleted, VolumeList,
 };

@@ -5,6 +5,7 @@ use crate::domains::SyncStatus;
 use crate::nodes::DiskState;
 use crate::observed::Observed;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// What a volume does when a replica of its in-sync set is lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +114,9 @@ pub struct Volume {
     pub durability: Durability,
     /// The domain that goes on when only the link between the sites is cut.
     pub preferred_domain: Option<String>,
+    /// Its labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
     /// Its configuration number.
     pub epoch: String,
     /// Whether its clients are answered.
@@ -173,6 +177,17 @@ pub struct Relocating {
 pub struct ExpandVolume {
     /// Its size from now on: a multiple of 4096, not less than now.
     pub bytes: u64,
+    /// Why, for the audit trail; at most 512 bytes.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+}
+
+/// Asks for labels to be set and removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LabelVolume {
+    /// By key: the new value, or null to remove it. Other labels stay.
+    pub labels: BTreeMap<String, Option<String>>,
     /// Why, for the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
@@ -303,4 +318,7 @@ pub struct VolumeCreated {
 pub struct VolumeDeleted {
     /// Its name.
     pub name: String,
+    /// For how long it can be undeleted, if there is room; none if it was erased.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_seconds: Option<u64>,
 }

@@ -9,6 +9,7 @@
 //! nodes or for kvdb delays no other. A turn with [`Detail::Roster`] goes from `begin` straight to `look`.
 
 use crate::controller::{Controller, Detail, Findings, View};
+use crate::deletions::Purger;
 use crate::domains::Domains;
 use crate::level::Rise;
 use crate::members::Members;
@@ -55,11 +56,13 @@ pub enum Topic {
     Time,
     /// [`Rotator`].
     Rotation,
+    /// [`Purger`].
+    Deletions,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 8] = [
+    pub const ALL: [Topic; 9] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -68,6 +71,7 @@ impl Topic {
         Topic::Members,
         Topic::Time,
         Topic::Rotation,
+        Topic::Deletions,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -80,6 +84,7 @@ impl Topic {
             Topic::Members => Box::new(Members::default()),
             Topic::Time => Box::new(Agreement),
             Topic::Rotation => Box::new(Rotator),
+            Topic::Deletions => Box::new(Purger::default()),
         }
     }
 }

@@ -3,12 +3,13 @@
 //!
 //! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
 //! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
-//! [`time`] (by which certificates expire), [`rotation`] (of their authority).
+//! [`time`] (by which certificates expire), [`rotation`] (of their authority), [`deletions`] (of volumes that are kept).
 //! [`bare`] runs [`members`] without a node. [`places`] makes an operator's command from the reports.
 
 pub mod agenda;
 pub mod bare;
 pub mod controller;
+pub mod deletions;
 pub mod domains;
 pub mod level;
 pub mod members;

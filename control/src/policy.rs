@@ -194,8 +194,8 @@ fn can_hold_its_replicas(view: &View<'_>, domain: DomainId) -> bool {
     let is_held = |replicas: &BTreeSet<NodeId>| {
         replicas.is_disjoint(&nodes) || !replicas.is_disjoint(&answering)
     };
-    let mut volumes = view.catalog.volumes.values();
-    !answering.is_empty() && volumes.all(|volume| is_held(&volume.replicas))
+    let mut volumes = view.catalog.volumes.live();
+    !answering.is_empty() && volumes.all(|(_, volume)| is_held(&volume.replicas))
 }
 
 /// Those whose loss is the domain's: a diskless node alone serves nothing. (What it hears of the others counts.)

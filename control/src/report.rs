@@ -19,6 +19,8 @@ pub struct Report {
     pub uptime: Duration,
     /// What its wall clock says, in ms since 1970.
     pub clock_ms: Option<u64>,
+    /// Whether its disk is nearly full, or out of inodes.
+    pub is_short_of_room: bool,
     /// Its part in a rotation of the authority.
     pub rotation: Option<RotationReport>,
     /// What its version can do. The first release does not say.

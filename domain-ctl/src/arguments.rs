@@ -2,6 +2,7 @@
 
 mod access;
 pub mod applications;
+mod labels;
 mod recovery;
 mod rotation;
 mod upgrade;
@@ -12,13 +13,14 @@ mod volumes;
 mod tests;
 
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
+pub use labels::{Label, Requirement};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
 pub use upgrade::Upgrade;
 pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{
-    Add, AddReplica, Create, Delete, Describe, Durability, Expand, Mend, Move, OnPeerLoss, Publish,
-    Remove, RemoveReplica, Set, Unpublish,
+    Add, AddReplica, Create, Delete, DeleteVolume, Describe, Durability, Expand, Mend, Move,
+    OnPeerLoss, Publish, Remove, RemoveReplica, Set, Undelete, Unpublish, Volumes,
 };
 
 use clap::parser::ValueSource;
@@ -178,6 +180,18 @@ pub enum Command {
         /// What to delete.
         #[command(subcommand)]
         what: Delete,
+    },
+    /// Bring a deleted volume back
+    Undelete {
+        /// What to bring back.
+        #[command(subcommand)]
+        what: Undelete,
+    },
+    /// Set or remove a volume's labels
+    Label {
+        /// What to label.
+        #[command(subcommand)]
+        what: Label,
     },
     /// Grow a volume at both sites in one step, even while it is in use
     Expand {
@@ -382,9 +396,9 @@ pub enum Get {
     /// Volumes
     #[command(alias = "volume")]
     #[command(
-        after_help = "Examples:\n  domain-ctl get volumes\n  domain-ctl get volumes vm1 vm2 -o json\n  domain-ctl get volumes --watch"
+        after_help = "Examples:\n  domain-ctl get volumes\n  domain-ctl get volumes vm1 vm2 -o json\n  domain-ctl get volumes --watch\n  domain-ctl get volumes -l app=shop\n  domain-ctl get volumes --deleted"
     )]
-    Volumes(Wanted),
+    Volumes(Volumes),
     /// Nodes
     #[command(alias = "node", after_help = "Example:\n  domain-ctl get nodes")]
     Nodes(Wanted),

@@ -5,11 +5,13 @@ mod client_certificate;
 mod clients;
 mod context;
 mod credentials;
+mod deletions;
 mod domains;
 mod evacuation;
 mod events;
 mod explain;
 mod failovers;
+mod labels;
 mod latencies;
 mod links;
 mod listing;
@@ -67,6 +69,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::ClusterDomainsStatus(wanted) => domains::get_status(&client, &wanted),
             Get::ClusterDomainUpdate(wanted) => domains::get_updates(&client, &wanted),
             Get::ClusterDomains(wanted) => domains::get_domains(&client, &wanted),
+            Get::Volumes(wanted) if wanted.deleted => deletions::get(&client, &wanted),
             Get::Volumes(wanted) => volumes::get(&client, &wanted),
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
@@ -135,8 +138,10 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             what: Describe::Volume { name },
         } => volumes::describe(&client, &name),
         Command::Delete {
-            what: Delete::Volume { name, reason },
-        } => volumes::delete(&client, &name, &reason),
+            what: Delete::Volume(wanted),
+        } => deletions::delete(&client, &wanted),
+        Command::Undelete { what } => deletions::undelete(&client, what),
+        Command::Label { what } => labels::change(&client, what),
         Command::Expand {
             what: Expand::Volume { name, size, reason },
         } => volumes::expand(&client, &name, size, reason),

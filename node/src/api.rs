@@ -14,6 +14,7 @@ mod changes;
 mod clients;
 mod console;
 mod credentials;
+mod deletions;
 mod differences;
 mod domains;
 mod errors;

@@ -40,18 +40,25 @@ pub struct Cluster {
     own: Arc<OwnState>,
     metrics: Arc<Metrics>,
     diagnostics: Arc<Collector>,
+    keep_deleted: Duration,
     /// What each said last, without its replicas.
     last: Mutex<Observations>,
 }
 
 impl Cluster {
     /// The cluster of which this node is a member, or wants to be.
-    pub fn new(own: Arc<OwnState>, metrics: Arc<Metrics>, diagnostics: Arc<Collector>) -> Cluster {
+    pub fn new(
+        own: Arc<OwnState>,
+        metrics: Arc<Metrics>,
+        diagnostics: Arc<Collector>,
+        keep_deleted: Duration,
+    ) -> Cluster {
         diagnostics.include(&metrics);
         Cluster {
             own,
             metrics,
             diagnostics,
+            keep_deleted,
             last: Mutex::new(Observations::new()),
         }
     }
@@ -211,6 +218,10 @@ impl ClusterAccess for Cluster {
 
     async fn about_certificates(&self, node: NodeId, call: Call) -> Reply {
         signing::send(&self.own.keeper, node, call).await
+    }
+
+    fn keep_deleted(&self) -> Duration {
+        self.keep_deleted
     }
 
     fn link_action(&self) -> LinkAction {

@@ -18,6 +18,9 @@ pub fn report(catalog: &Catalog, node: NodeId, said: &NodeRuntime, heard_at_ms: 
         heard_at_ms,
         uptime: Duration::from_secs(said.uptime_seconds),
         clock_ms: Some(said.observed_at_ms),
+        is_short_of_room: said.is_disk_nearly_full()
+            || (said.problems.iter())
+                .any(|it| matches!(it.kind, NodeProblemKind::Space | NodeProblemKind::Inodes)),
         rotation: rotation.map(|it| RotationReport {
             number: it.number,
             trusts: it.trusts,

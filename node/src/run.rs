@@ -222,7 +222,12 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let metrics = start_metrics(config, &own, noted, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
-    let cluster = Arc::new(Cluster::new(Arc::clone(&own), metrics, diagnostics));
+    let cluster = Arc::new(Cluster::new(
+        Arc::clone(&own),
+        metrics,
+        diagnostics,
+        config.deletion.keep(),
+    ));
     let api = api.serve(config.clone(), Arc::clone(&cluster), visitors.clone());
     parts.run("the API", api);
     let mut joining = tokio::spawn(membership::join(

@@ -120,7 +120,7 @@ impl Fence {
     ) -> Result<String, String> {
         let catalog = view.catalog;
         check_known(catalog, silent)?;
-        for (id, volume) in &catalog.volumes {
+        for (id, volume) in catalog.volumes.live() {
             if self.ending.contains(id) {
                 continue;
             }
@@ -189,7 +189,8 @@ impl Fence {
             // What such a node says of itself does not count: what it sent before may be on its way.
             nodes.any(|(id, node)| node.domain == domain && catalog.forwards(volume, *id))
         };
-        let forwarded: Vec<&VolumeRecord> = (catalog.volumes.values())
+        let forwarded: Vec<&VolumeRecord> = (catalog.volumes.live())
+            .map(|(_, volume)| volume)
             .filter(|volume| is_forwarded(volume))
             .collect();
         if forwarded.is_empty() {

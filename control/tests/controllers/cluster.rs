@@ -27,6 +27,7 @@ pub fn report(node: u32) -> Report {
         heard_at_ms: 1,
         uptime: Duration::from_secs(1),
         clock_ms: None,
+        is_short_of_room: false,
         rotation: None,
         terms: None,
         sessions: Some(BTreeSet::new()),

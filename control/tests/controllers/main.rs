@@ -4,6 +4,7 @@
 
 mod agenda;
 mod cluster;
+mod deletions;
 mod domains;
 mod failover;
 mod level;

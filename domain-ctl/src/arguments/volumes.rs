@@ -1,7 +1,9 @@
 //! What may be done with volumes, their replicas, and the nodes that hold them.
 
-use super::duration;
-use clap::{Subcommand, ValueEnum};
+use super::access::lifetime_seconds;
+use super::labels::{Requirement, requirement};
+use super::{Wanted, duration};
+use clap::{Args, Subcommand, ValueEnum};
 use isthmus_api::size;
 use std::time::Duration;
 
@@ -136,18 +138,69 @@ pub enum RemoveReplica {
 /// What to delete.
 #[derive(Debug, Subcommand)]
 pub enum Delete {
-    /// A volume that no client uses, with all its data
-    #[command(after_help = "Example:\n  domain-ctl delete volume vm1")]
+    /// A volume that no client uses; it can be undeleted for a day, unless its space is needed
+    #[command(
+        after_help = "Examples:\n  domain-ctl delete volume vm1\n  domain-ctl delete volume vm1 --keep 7d\n  domain-ctl delete volume vm1 --now"
+    )]
+    Volume(DeleteVolume),
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(super::applications::Delete),
+}
+
+/// How a volume is deleted.
+#[derive(Debug, Args)]
+pub struct DeleteVolume {
+    /// The volume's name
+    pub name: String,
+    /// Erase its data now; if only a deleted volume has this name, erase that one
+    #[arg(long)]
+    pub now: bool,
+    /// How long it can be undeleted, e.g. 12h or 7d [default: the node's deletion.keep_hours]
+    #[arg(long, value_name = "TIME", value_parser = lifetime_seconds, conflicts_with = "now")]
+    pub keep: Option<u64>,
+    /// Erase the deleted volume with this id, from `get volumes --deleted`
+    #[arg(long, requires = "now")]
+    pub id: Option<u64>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// What to bring back.
+#[derive(Debug, Subcommand)]
+pub enum Undelete {
+    /// A deleted volume that is still kept
+    #[command(
+        after_help = "Examples:\n  domain-ctl undelete volume vm1\n  domain-ctl undelete volume vm1 --id 7 --as vm1-old"
+    )]
     Volume {
-        /// The volume's name
+        /// The name that it had
         name: String,
+        /// Its name from now on
+        #[arg(long, value_name = "NEW")]
+        r#as: Option<String>,
+        /// Which one, if several had that name; from `get volumes --deleted`
+        #[arg(long)]
+        id: Option<u64>,
         /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
-    /// What Kubernetes holds.
+}
+
+/// Which volumes to show.
+#[derive(Debug, Args)]
+pub struct Volumes {
+    /// By name.
     #[command(flatten)]
-    Applications(super::applications::Delete),
+    pub wanted: Wanted,
+    /// Show only those with these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY
+    #[arg(short = 'l', long, value_delimiter = ',', value_parser = requirement)]
+    pub selector: Vec<Requirement>,
+    /// Show the deleted volumes that can still be undeleted
+    #[arg(long, conflicts_with = "watch")]
+    pub deleted: bool,
 }
 
 /// What to mend.

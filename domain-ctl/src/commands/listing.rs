@@ -60,7 +60,7 @@ impl<T: Serialize> Kind<T> {
         client: &Client,
         path: &str,
         names: &[String],
-        parts: fn(L) -> (Vec<T>, u64),
+        parts: impl Fn(L) -> (Vec<T>, u64),
     ) -> Result<(), Failure> {
         let (mut things, mut now_ms) = parts(client.get(path)?);
         self.select(&mut things, names)?;

@@ -1,7 +1,8 @@
-//! Volumes: listing, making, changing, describing, deleting.
+//! Volumes: listing, making, changing, describing.
 
-use crate::arguments::{Durability, OnPeerLoss, Wanted};
-use crate::client::{Client, segment, with_reason};
+use crate::arguments::{Durability, OnPeerLoss, Volumes};
+use crate::client::{Client, segment};
+use crate::commands::labels;
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
@@ -10,7 +11,7 @@ use isthmus_api::client::Method;
 use isthmus_api::size;
 use isthmus_api::{
     ApiError, ChangePolicy, CreateVolume, ExpandVolume, MendVolume, Replica, ReplicaState, Volume,
-    VolumeCreated, VolumeDeleted, VolumeList,
+    VolumeCreated, VolumeList,
 };
 
 const VOLUMES: Kind<Volume> = Kind {
@@ -33,14 +34,24 @@ const VOLUMES: Kind<Volume> = Kind {
 };
 
 /// `get volumes [NAME] [--watch]`.
-pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
+pub fn get(
+    client: &Client,
+    Volumes {
+        wanted, selector, ..
+    }: &Volumes,
+) -> Result<(), Failure> {
+    let is_selected = |volume: &Volume| labels::selects(selector, &volume.labels);
     let (path, names) = ("/v1/volumes", &wanted.selection.names);
     if wanted.watch {
-        let parts = |list: VolumeList| (list.items, list.observed.at_ms);
+        let parts = |mut list: VolumeList| {
+            list.items.retain(is_selected);
+            (list.items, list.observed.at_ms)
+        };
         return VOLUMES.follow(client, path, names, parts);
     }
     let mut list: VolumeList = client.get(path)?;
     VOLUMES.select(&mut list.items, names)?;
+    list.items.retain(is_selected);
     output::print(&list, |list| {
         VOLUMES.table(&list.items, list.observed.at_ms)
     })
@@ -121,15 +132,6 @@ pub fn set(
     })
 }
 
-/// `delete volume NAME`.
-pub fn delete(client: &Client, name: &str, reason: &str) -> Result<(), Failure> {
-    let path = with_reason(format!("/v1/volumes/{}", segment(name)), reason);
-    let gone: VolumeDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
-    output::print(&gone, |gone| {
-        format!("Volume {} deleted successfully\n", gone.name)
-    })
-}
-
 /// `describe volume NAME`.
 pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
     let volume: Described = client.get(&format!("/v1/volumes/{}", segment(name)))?;
@@ -203,6 +205,9 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             },
         ),
     ];
+    if !volume.labels.is_empty() {
+        lines.push(("Labels", labels::text(&volume.labels)));
+    }
     if !volume.nbds.is_empty() {
         lines.push(("NBD over TLS", volume.nbds.join(", ")));
     }

@@ -15,6 +15,11 @@ impl Catalog {
         }
         let bounds = [
             ("volumes", self.volumes.len(), Catalog::VOLUMES_MAX),
+            (
+                "deleted volumes",
+                self.volumes.deleted().len(),
+                Catalog::DELETED_MAX,
+            ),
             ("domain updates", self.updates.len(), Catalog::UPDATES_MAX),
             ("audit records", self.audit.len(), Catalog::AUDIT_MAX),
             ("answers", self.answers.len(), Catalog::ANSWERS_MAX),
@@ -97,6 +102,13 @@ impl Catalog {
         rule(
             !volume.replicas.iter().any(|node| self.is_diskless(*node)),
             "a diskless node holds no replica",
+        );
+        rule(
+            volume.deletion.is_none()
+                || (volume.published.is_none()
+                    && volume.attachments.is_empty()
+                    && volume.relocation.is_none()),
+            "nobody uses a deleted volume",
         );
         let holds = |node| volume.replicas.contains(node);
         rule(

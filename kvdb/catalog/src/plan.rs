@@ -18,6 +18,8 @@ pub struct DeactivationPlan {
     /// Of these, the nodes whose replicas could make up the set from then on, where there are several: they may have left the old one at
     /// different times.
     pub left: BTreeMap<VolumeId, BTreeSet<NodeId>>,
+    /// Deleted volumes that would be lost. They hold nothing up, and are erased.
+    pub erased: Vec<VolumeId>,
     /// Who votes in kvdb afterwards, as far as the nodes that answer now still do.
     pub voters: BTreeSet<NodeId>,
     /// Set where no majority of these answers: then it is refused, whatever is accepted.
@@ -94,13 +96,18 @@ impl Catalog {
                     .get(&replica.node)
                     .is_some_and(|node| node.domain == domain)
             };
-            if volume.primary.as_ref().is_some_and(is_inside) {
-                plan.moved.push(*id);
-            }
             // Where no set counts, none can be lost: an operator names a replica.
             let counts = !self.is_set_void(*id);
             let mut kept = self.kept_replicas(*id, volume, domain, answering);
-            if counts && !kept.any(|node| can_serve(node, *id)) {
+            let is_lost = counts && !kept.any(|node| can_serve(node, *id));
+            if volume.deletion.is_some() {
+                plan.erased.extend(is_lost.then_some(*id));
+                continue;
+            }
+            if volume.primary.as_ref().is_some_and(is_inside) {
+                plan.moved.push(*id);
+            }
+            if is_lost {
                 plan.lost.push(*id);
                 let left = self.survivors(volume, answering, domain);
                 if left.len() > 1 {

@@ -26,6 +26,6 @@ pub use domain::{
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
 pub use replica::{Committed, Holding, Holdings, Mark};
 pub use volume::{
-    Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,
+    Deletion, Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,
 };
 pub use volumes::Volumes;

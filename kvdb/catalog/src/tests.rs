@@ -4,6 +4,7 @@ mod access;
 mod attachments;
 mod codec;
 mod configuration;
+mod deletions;
 mod diskless;
 mod domains;
 mod evidence;

@@ -220,6 +220,12 @@ impl Config {
             ),
             ("scrub.every_hours", scrub.every_hours.into(), 1, 8_760),
             (
+                "deletion.keep_hours",
+                self.deletion.keep_hours.into(),
+                0,
+                8_760,
+            ),
+            (
                 "failover.after_ms",
                 self.failover.after_ms,
                 3_000,

@@ -2,8 +2,8 @@
 
 use crate::reference::{Section, sections};
 use crate::{
-    Api, Cluster, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Scrub, Timing,
-    Tls, one_line, read_text,
+    Api, Cluster, Config, Deletion, Domain, Failover, Journal, Link, Listen, Member, Metrics,
+    Scrub, Timing, Tls, one_line, read_text,
 };
 use serde::de::DeserializeOwned;
 use std::path::Path;
@@ -176,6 +176,7 @@ fn wrong_value(section: &str, name: &str, value: &Value) -> Option<String> {
         "failover" => refused::<Failover>(alone),
         "journal" => refused::<Journal>(alone),
         "scrub" => refused::<Scrub>(alone),
+        "deletion" => refused::<Deletion>(alone),
         "metrics" => refused::<Metrics>(alone),
         "domain" => refused::<Domain>(alone),
         "member" => refused::<Member>(alone),

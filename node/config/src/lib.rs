@@ -59,6 +59,9 @@ pub struct Config {
     /// How the volumes' blocks are read to find bad ones.
     #[serde(default)]
     pub scrub: Scrub,
+    /// What becomes of deleted volumes.
+    #[serde(default, skip_serializing_if = "Deletion::is_usual")]
+    pub deletion: Deletion,
     /// What is told to Prometheus.
     #[serde(default)]
     pub metrics: Metrics,
@@ -317,6 +320,33 @@ impl Default for Scrub {
             mib_per_second: 4,
             every_hours: 168,
         }
+    }
+}
+
+/// A deleted volume can be undeleted for a while. The node that takes the request decides, so set this on all of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Deletion {
+    /// Hours for which its data is kept, unless the space is needed: 0 (erase it at once) to 8,760.
+    pub keep_hours: u32,
+}
+
+impl Default for Deletion {
+    fn default() -> Deletion {
+        Deletion { keep_hours: 24 }
+    }
+}
+
+impl Deletion {
+    /// For how long a deleted volume is kept.
+    #[must_use]
+    pub fn keep(&self) -> std::time::Duration {
+        std::time::Duration::from_secs(u64::from(self.keep_hours) * 3600)
+    }
+
+    /// Then it is left out of new files, which version 0.1 can therefore read.
+    fn is_usual(&self) -> bool {
+        *self == Deletion::default()
     }
 }
 

@@ -1,7 +1,7 @@
 //! All keys of a configuration file, with type, default and meaning, as the code says them: the text of the types in `lib.rs` is read, so
 //! that there is no second list that could differ from it.
 
-use crate::{Failover, Journal, Link, Metrics, Scrub, Timing};
+use crate::{Deletion, Failover, Journal, Link, Metrics, Scrub, Timing};
 use serde::Serialize;
 use std::fmt::Write as _;
 
@@ -143,6 +143,7 @@ fn defaults(section: &str) -> Option<toml::Table> {
         "failover" => table(Failover::default()),
         "journal" => table(Journal::default()),
         "scrub" => table(Scrub::default()),
+        "deletion" => table(Deletion::default()),
         "metrics" => table(Metrics::default()),
         _ => None,
     }

@@ -100,9 +100,9 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
 
 /// The volumes as they are listed.
 pub fn entries(catalog: &Catalog) -> Vec<ExportEntry> {
-    let volumes = catalog.volumes.values();
+    let volumes = catalog.volumes.live();
     volumes
-        .map(|record| ExportEntry {
+        .map(|(_, record)| ExportEntry {
             name: record.name.clone(),
             description: info(record).description,
         })

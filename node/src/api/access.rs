@@ -150,6 +150,9 @@ pub trait ClusterAccess: Send + Sync + 'static {
     /// What this node does about links that are too slow.
     fn link_action(&self) -> LinkAction;
 
+    /// For how long this node has deleted volumes kept.
+    fn keep_deleted(&self) -> Duration;
+
     /// Which node this is.
     fn this_node(&self) -> NodeId;
 

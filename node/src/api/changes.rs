@@ -3,19 +3,16 @@
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::input::Why;
 use crate::api::reads;
 use crate::api::room;
 use crate::api::routes::Api;
 use crate::api::{input, links, survivors};
 use axum::Json;
 use axum::body::Bytes;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use isthmus_api::{
-    CreateVolume, DomainChange, DomainChanged, LinkAction, UpdateAction, VolumeCreated,
-    VolumeDeleted, VolumeRole,
+    CreateVolume, DomainChange, DomainChanged, LinkAction, UpdateAction, VolumeCreated, VolumeRole,
 };
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState,
@@ -466,38 +463,4 @@ fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
         ));
     }
     Ok(())
-}
-
-/// The epoch of a primary that serves, and says that it has no client: it is one only for the sake of another replica.
-fn idle_epoch(facts: &Facts, volume: VolumeId) -> Option<Epoch> {
-    let record = facts.catalog.volumes.get(&volume)?;
-    let runtime = facts.runtime(record.primary?.node, volume)?;
-    let (generation, number) = runtime.epoch;
-    let epoch = Epoch { generation, number };
-    let is_idle = runtime.role == VolumeRole::Primary && runtime.may_serve && runtime.clients == 0;
-    (is_idle && epoch == record.epoch).then_some(epoch)
-}
-
-/// DELETE /v1/volumes/{name}
-pub async fn delete_volume<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    why: Result<Query<Why>, QueryRejection>,
-    headers: HeaderMap,
-) -> Result<Json<VolumeDeleted>, HttpError> {
-    let id = api.request_id(&headers)?;
-    let cause = operator(&headers, input::reason_asked(why)?);
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let Some((volume, _)) = catalog.volumes.named(&name) else {
-        // An earlier try of this very request may have deleted it, and its answer was lost on the way.
-        return match earlier(&catalog, id) {
-            Some(Answer::Done) => Ok(Json(VolumeDeleted { name })),
-            _ => Err(HttpError::not_found(format!("volume {name} not found"))),
-        };
-    };
-    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
-    let idle = idle_epoch(&facts, volume);
-    let command = Command::Volume(VolumeCommand::Delete { volume, idle });
-    propose(&api, id, cause, command).await?;
-    Ok(Json(VolumeDeleted { name }))
 }

@@ -133,7 +133,7 @@ pub async fn fence_node<A: ClusterAccess>(
     }
     propose(&api, id, cause, Command::Node(NodeCommand::Fence { node })).await?;
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let unproven = catalog.volumes.iter().filter_map(|(id, volume)| {
+    let unproven = catalog.volumes.live().filter_map(|(id, volume)| {
         let was_in_sync = volume.in_sync.iter().any(|replica| replica.node == node);
         (was_in_sync && catalog.is_unproven(*id)).then(|| volume.name.clone())
     });

@@ -1,4 +1,4 @@
-//! Handlers that change what a volume is: its size, its policy.
+//! Handlers that change what a volume is: its size, its policy, its labels.
 
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::api::changes::{find, operator, propose};
@@ -11,7 +11,7 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use isthmus_api::{ChangePolicy, ExpandVolume};
+use isthmus_api::{ChangePolicy, ExpandVolume, LabelVolume};
 use isthmus_catalog::{Catalog, Command, Durability, OnPeerLoss, RequestId, VolumeCommand};
 use isthmus_engine::VolumeId;
 use serde::de::DeserializeOwned;
@@ -66,6 +66,23 @@ pub async fn policy<A: ClusterAccess>(
     });
     let cause = operator(&headers, input::reason(&wanted.reason)?);
     propose(&api, id, cause, command).await?;
+    shown(&api, &name).await
+}
+
+/// POST /v1/volumes/{name}/labels
+pub async fn labels<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<Json<ObservedVolume>, HttpError> {
+    let asked: Asked<LabelVolume> = asked(&api, &name, &headers, &bytes).await?;
+    let cause = operator(&headers, input::reason(&asked.wanted.reason)?);
+    let command = Command::Volume(VolumeCommand::Label {
+        volume: asked.volume,
+        changes: asked.wanted.labels,
+    });
+    propose(&api, asked.id, cause, command).await?;
     shown(&api, &name).await
 }
 

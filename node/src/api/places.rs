@@ -284,7 +284,7 @@ fn primaries_in(
     catalog: &Catalog,
     domain: DomainId,
 ) -> impl Iterator<Item = (VolumeId, &VolumeRecord)> {
-    let volumes = catalog.volumes.iter();
+    let volumes = catalog.volumes.live();
     volumes
         .filter(move |(_, record)| {
             record

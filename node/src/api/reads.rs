@@ -50,6 +50,12 @@ async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
         Ok(catalog) => (catalog, true),
         Err(_) => (cluster.local(), false),
     };
+    // Deleted volumes are in no list, and warn nobody.
+    let has_deleted = catalog.volumes.deleted().len() > 0;
+    let catalog = match has_deleted {
+        false => catalog,
+        true => Arc::new(catalog.without_deleted()),
+    };
     Facts {
         catalog,
         confirmed,

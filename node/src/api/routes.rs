@@ -5,8 +5,8 @@ use crate::api::console::siblings::{self, Siblings};
 use crate::api::errors::HttpError;
 use crate::api::guard::{self, Audience, Entrance, Guard};
 use crate::api::{
-    attachments, changes, clients, credentials, differences, evacuation, input, intake, login,
-    members, modify, places, reads, recovery, rotation, support, upgrade,
+    attachments, changes, clients, credentials, deletions, differences, evacuation, input, intake,
+    login, members, modify, places, reads, recovery, rotation, support, upgrade,
 };
 use crate::api::{console, events, kubernetes};
 use axum::Router;
@@ -89,7 +89,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         )
         .route(
             "/v1/volumes/{name}",
-            delete(changes::delete_volume::<A>).get(reads::volume::<A>),
+            delete(deletions::delete::<A>).get(reads::volume::<A>),
         )
         .route(
             "/v1/volumes/{name}/explain",
@@ -100,6 +100,13 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
             get(reads::explain_domain::<A>),
         )
         .route("/v1/volumes/{name}/expand", post(modify::expand::<A>))
+        .route("/v1/volumes/{name}/labels", post(modify::labels::<A>))
+        .route("/v1/deletedvolumes", get(deletions::list::<A>))
+        .route("/v1/deletedvolumes/{id}", delete(deletions::erase::<A>))
+        .route(
+            "/v1/deletedvolumes/{id}/undelete",
+            post(deletions::undelete::<A>),
+        )
         .route("/v1/volumes/{name}/mend", post(differences::mend::<A>))
         .route("/v1/volumes/{name}/policy", post(modify::policy::<A>))
         .route("/v1/volumes/{name}/publish", post(places::publish::<A>))

@@ -250,6 +250,10 @@ impl ClusterAccess for Memory {
         Ok(String::new())
     }
 
+    fn keep_deleted(&self) -> Duration {
+        Duration::from_secs(86_400)
+    }
+
     fn link_action(&self) -> LinkAction {
         *self.link_action.lock()
     }

@@ -59,6 +59,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             .policy
             .preferred_domain
             .map(|domain| facts.domain_name(domain)),
+        labels: record.labels.clone(),
         epoch: record.epoch.to_string(),
         service,
         sync_status,

@@ -189,6 +189,10 @@ impl Sample {
         volumes_max: usize,
         now_ms: u64,
     ) {
+        // Its name may be another's by now, and it must raise no alert.
+        if catalog.is_deleted(figures.status.volume) {
+            return;
+        }
         *self
             .roles
             .entry(role(&figures.status.standing))

@@ -5,8 +5,8 @@ use crate::quickstart::kubeconfig;
 use crate::quickstart::ports::{PortOptions, Ports};
 use anyhow::{Context, bail, ensure};
 use isthmus_config::{
-    Cluster, ClusterId, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics, Role,
-    Scrub, Timing, Tls,
+    Cluster, ClusterId, Config, Deletion, Domain, Failover, Journal, Link, Listen, Member, Metrics,
+    Role, Scrub, Timing, Tls,
 };
 use isthmus_disk::{DirectoryLock, modes};
 use isthmus_engine::NodeId;
@@ -176,6 +176,7 @@ impl Folder {
             failover: Failover::default(),
             journal: Journal::default(),
             scrub: Scrub::default(),
+            deletion: Deletion::default(),
             metrics: Metrics::default(),
             api: isthmus_config::Api::default(),
             domains: (1..)

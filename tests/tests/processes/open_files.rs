@@ -73,7 +73,7 @@ fn more_volumes_than_may_be_open_are_served_started_and_deleted() {
     }
     until_closed(&cluster);
     for (_, name) in &volumes {
-        cluster.until_done(&["delete", "volume", name], SOON);
+        cluster.until_done(&["delete", "volume", name, "--now"], SOON);
     }
     let folder = cluster.folder().join("b1/volumes");
     wait_until("only demo is left", SOON, || {
@@ -113,7 +113,7 @@ fn a_volume_is_served_while_the_making_of_another_one_waits_for_the_disk() {
     session.write(0, &[7; 4096]).unwrap();
     assert_holds(&mut session, 7);
     for name in ["held", "queued"] {
-        cluster.done(&["delete", "volume", name]);
+        cluster.done(&["delete", "volume", name, "--now"]);
     }
     assert!(!has("volumes/2/superblock"));
     std::thread::scope(|scope| {

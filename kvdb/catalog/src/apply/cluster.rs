@@ -128,10 +128,10 @@ impl Catalog {
         for volume in self.volumes.values() {
             self.check_unattached(volume, |holder, _| holder == id)?;
         }
-        let needs_it = self.volumes.values().find(|volume| {
+        let needs_it = self.volumes.live().find(|(_, volume)| {
             volume.replicas.contains(&id) || volume.published.is_some_and(|it| it.node == id)
         });
-        if let Some(volume) = needs_it {
+        if let Some((_, volume)) = needs_it {
             return Err(Refusal::Invalid(format!(
                 "node {0} is still needed by volume {1}: domain-ctl remove replica volume {1} --node {0}, or unpublish it there",
                 record.name, volume.name
@@ -146,7 +146,13 @@ impl Catalog {
                 record.name
             )));
         }
-        let what = format!("node {} is no member any more", record.name);
+        let mut what = format!("node {} is no member any more", record.name);
+        let held = self
+            .volumes
+            .iter()
+            .filter(|(_, it)| it.replicas.contains(&id));
+        let held: Vec<_> = held.map(|(volume, _)| *volume).collect();
+        self.purge_for(&mut what, held);
         self.nodes.remove(&id);
         if self.level > Level::FIRST {
             self.access.removed.insert(id);

@@ -112,6 +112,18 @@ impl Catalog {
         command: &VolumeCommand,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
+        // The volume may have been deleted since the command was made.
+        if let VolumeCommand::Expand { volume, .. }
+        | VolumeCommand::ChangePolicy { volume, .. }
+        | VolumeCommand::Publish { volume, .. }
+        | VolumeCommand::Attach { volume, .. }
+        | VolumeCommand::Relocate { volume, .. }
+        | VolumeCommand::Discard { volume, .. }
+        | VolumeCommand::Label { volume, .. } = command
+            && self.is_deleted(*volume)
+        {
+            return Err(Refusal::UnknownVolume(*volume));
+        }
         match command {
             VolumeCommand::Create {
                 name,
@@ -161,6 +173,14 @@ impl Catalog {
             VolumeCommand::EndRelocation { volume, to } => self.end_relocation(*volume, *to),
             VolumeCommand::Mend { volume, from } => self.mend_volume(*volume, *from),
             VolumeCommand::Delete { volume, idle } => self.delete_volume(*volume, *idle),
+            VolumeCommand::Discard {
+                volume,
+                idle,
+                keep_ms,
+            } => self.discard_volume(*volume, *idle, *keep_ms, at_ms),
+            VolumeCommand::Undelete { volume, name } => self.undelete_volume(*volume, name),
+            VolumeCommand::Purge { volumes } => Ok(self.purge_volumes(volumes)),
+            VolumeCommand::Label { volume, changes } => self.label_volume(*volume, changes),
         }
     }
 

@@ -86,7 +86,7 @@ impl Catalog {
         }
         let is_data = domain.role == DomainRole::Data;
         let before: BTreeMap<VolumeId, Before> = match is_data {
-            true => (self.volumes.iter())
+            true => (self.volumes.live())
                 .map(|(id, volume)| (*id, Before::of(volume)))
                 .collect(),
             false => BTreeMap::new(),
@@ -102,6 +102,7 @@ impl Catalog {
             for (volume_id, volume) in &self.volumes {
                 epochs.insert(*volume_id, self.epoch_after(volume.epoch)?);
             }
+            self.purge_for(&mut what, plan.erased.iter().copied());
             for (volume_id, epoch) in epochs {
                 self.deactivate_in_volume(
                     volume_id,

@@ -111,7 +111,11 @@ impl Catalog {
         if self.level == Level::FIRST {
             return;
         }
-        let stranded = self.volumes.values().filter(|it| it.stranded.is_some());
+        let stranded = self
+            .volumes
+            .live()
+            .map(|(_, it)| it)
+            .filter(|it| it.stranded.is_some());
         let mut disks: BTreeSet<NodeId> = stranded.flat_map(|it| nodes(&it.opened_set)).collect();
         let unconfirmed = (self.nodes.iter()).filter(|(_, it)| !it.went_on_without.is_empty());
         disks.extend(unconfirmed.map(|(id, _)| *id));

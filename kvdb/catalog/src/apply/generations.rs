@@ -42,6 +42,7 @@ impl Catalog {
             }
             self.volumes.set_relocation(id, None);
         }
+        self.undelete_all();
         self.lineage = self.lineage.forced(id);
         self.unheard.push((unheard, next_volume));
         self.next_volume = next_volume;

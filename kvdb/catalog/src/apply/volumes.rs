@@ -63,13 +63,14 @@ impl Catalog {
             replicas,
             ..VolumeRecord::default()
         };
+        let mut what = format!("created volume {name} ({id}) of {bytes} bytes");
+        if self.volumes.len() >= Catalog::VOLUMES_MAX {
+            self.purge_oldest(&mut what);
+        }
         self.volumes.insert(id, volume);
         self.note_protection(id, at_ms);
         self.next_volume = next_volume;
-        Ok(Outcome::Audited(
-            Answer::Volume(id),
-            format!("created volume {name} ({id}) of {bytes} bytes"),
-        ))
+        Ok(Outcome::Audited(Answer::Volume(id), what))
     }
 
     fn check_volume(
@@ -87,7 +88,7 @@ impl Catalog {
         if let Some(preferred) = policy.preferred_domain {
             self.check_preferred(preferred)?;
         }
-        if self.volumes.len() >= Catalog::VOLUMES_MAX {
+        if self.volumes.len() - self.volumes.deleted().len() >= Catalog::VOLUMES_MAX {
             return Err(Refusal::Invalid(format!(
                 "a cluster has at most {} volumes",
                 Catalog::VOLUMES_MAX
@@ -251,12 +252,25 @@ impl Catalog {
         ranked.into_iter().map(|(.., id)| id).collect()
     }
 
-    /// `idle`: the epoch whose primary says that it has no client.
     pub(super) fn delete_volume(
         &mut self,
         id: VolumeId,
         idle: Option<Epoch>,
     ) -> Result<Outcome, Refusal> {
+        let what = format!(
+            "deleted volume {} ({id})",
+            self.check_unused(id, idle)?.name
+        );
+        self.volumes.remove(&id);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    /// `idle`: the epoch whose primary says that it has no client.
+    pub(super) fn check_unused(
+        &self,
+        id: VolumeId,
+        idle: Option<Epoch>,
+    ) -> Result<&VolumeRecord, Refusal> {
         let volume = self.volume(id)?;
         self.check_unattached(volume, |_, _| true)?;
         let is_idle = volume.opened && idle == Some(volume.epoch);
@@ -269,9 +283,7 @@ impl Catalog {
                 node: self.node_name(published.node),
             });
         }
-        let what = format!("deleted volume {} ({id})", volume.name);
-        self.volumes.remove(&id);
-        Ok(Outcome::Audited(Answer::Done, what))
+        Ok(volume)
     }
 }
 

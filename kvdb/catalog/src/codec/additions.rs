@@ -2,7 +2,7 @@
 
 use super::released::column;
 use crate::level::Level;
-use crate::record::{Access, Attachment, Catalog, Holdings, LockId, Mark, Rollback};
+use crate::record::{Access, Attachment, Catalog, Deletion, Holdings, LockId, Mark, Rollback};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,9 @@ pub(super) struct Additions {
     attachments: BTreeMap<VolumeId, BTreeMap<NodeId, Attachment>>,
     successors: BTreeMap<VolumeId, BTreeMap<NodeId, NodeId>>,
     evacuated: BTreeMap<NodeId, ()>,
+    // Schema 10.
+    labels: BTreeMap<VolumeId, BTreeMap<String, String>>,
+    deletions: BTreeMap<VolumeId, Deletion>,
 }
 
 impl Additions {
@@ -55,6 +58,10 @@ impl Additions {
                 (!it.successors.is_empty()).then(|| it.successors.clone())
             }),
             evacuated: column(nodes, |it| it.is_evacuated.then_some(())),
+            labels: column(volumes, |it| {
+                (!it.labels.is_empty()).then(|| it.labels.clone())
+            }),
+            deletions: column(volumes, |it| it.deletion),
         }
     }
 
@@ -76,8 +83,16 @@ impl Additions {
                 volume.ruling = self.rulings.remove(&id);
                 volume.attachments = self.attachments.remove(&id).unwrap_or_default();
                 volume.successors = self.successors.remove(&id).unwrap_or_default();
+                volume.labels = self.labels.remove(&id).unwrap_or_default();
             }
         }
+        // Anew, because a deleted volume may have another's name.
+        let volumes = catalog.volumes.iter().map(|(id, volume)| {
+            let mut volume = volume.clone();
+            volume.deletion = self.deletions.remove(id);
+            (*id, volume)
+        });
+        catalog.volumes = volumes.collect();
         for report in catalog.failovers.iter_mut() {
             report.doubted = self.doubted_failovers.get(&report.name).cloned();
         }

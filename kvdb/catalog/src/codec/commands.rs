@@ -207,6 +207,14 @@ forms! {
             = [Volume(V::Detach { volume, attachment })];
         ReplaceReplica(volume: VolumeId, old: NodeId, new: NodeId)
             = [Replica(R::Replace { volume, old, new })];
+        DiscardVolume(volume: VolumeId, idle: Option<Epoch>, keep_ms: u64)
+            = [Volume(V::Discard { volume, idle, keep_ms })];
+        UndeleteVolume(volume: VolumeId, name: String)
+            = [Volume(V::Undelete { volume, name })];
+        PurgeVolumes(volumes: BTreeSet<VolumeId>)
+            = [Volume(V::Purge { volumes })];
+        LabelVolume(volume: VolumeId, changes: BTreeMap<String, Option<String>>)
+            = [Volume(V::Label { volume, changes })];
     }
 }
 

@@ -1,18 +1,18 @@
 //! Catalogs of earlier schemas: how they are read, and how one is written as long as nodes may be there that read no newer one.
 //!
-//! Since schema 2, the oldest that is read, each one added maps, lists and numbers at the end: two in 3, four in 4, four in 5, one in 6, two in 7, eight in 8, eight in 9. So an
+//! Since schema 2, the oldest that is read, each one added maps, lists and numbers at the end: two in 3, four in 4, four in 5, one in 6, two in 7, eight in 8, eight in 9, two in 10. So an
 //! older catalog with the end of [`ADDED`] behind it is one of today's.
 
 use crate::level::Level;
 use crate::record::Catalog;
 
 /// The schema of catalogs.
-pub(super) const NEWEST: u16 = 9;
+pub(super) const NEWEST: u16 = 10;
 /// That of the first release, which all nodes read at the first level.
 const FIRST_LEVEL: u16 = 6;
-/// What was added since the oldest schema, where there is nothing in it: empty maps and lists, and behind them the first level, no leases, no evidence, rulings, credentials, attachments or evacuations.
-const ADDED: [u8; 29] = [
-    0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+/// What was added since the oldest schema, where there is nothing in it: empty maps and lists, and behind them the first level, no leases, no evidence, rulings, credentials, attachments, evacuations, labels or deletions.
+const ADDED: [u8; 31] = [
+    0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 ];
 
 /// What a catalog of this schema lacks at its end; none where the schema is unknown.
@@ -25,6 +25,7 @@ pub(super) fn missing(schema: u16) -> Option<&'static [u8]> {
         FIRST_LEVEL => 11,
         7 => 13,
         8 => 21,
+        9 => 29,
         NEWEST => ADDED.len(),
         _ => return None,
     };

@@ -2,7 +2,7 @@
 
 use crate::record::{AttachmentId, Durability, OnPeerLoss, VolumePolicy};
 use isthmus_engine::{DomainId, Epoch, NodeId, VolumeId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What may be done with a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,5 +111,33 @@ pub enum VolumeCommand {
         volume: VolumeId,
         /// The epoch of a primary that says that it has no client: it only brings another replica back.
         idle: Option<Epoch>,
+    },
+    /// Deletes it in the same way, but keeps its data for a while. Needs level 2, as do the following.
+    Discard {
+        /// Which.
+        volume: VolumeId,
+        /// As for `Delete`.
+        idle: Option<Epoch>,
+        /// For how long.
+        keep_ms: u64,
+    },
+    /// Brings a discarded volume back.
+    Undelete {
+        /// Which.
+        volume: VolumeId,
+        /// Its name from now on, which must be free.
+        name: String,
+    },
+    /// Erases discarded volumes. Others are left alone.
+    Purge {
+        /// Which.
+        volumes: BTreeSet<VolumeId>,
+    },
+    /// Sets and removes labels.
+    Label {
+        /// Of which volume.
+        volume: VolumeId,
+        /// By key: the new value, or none to remove it.
+        changes: BTreeMap<String, Option<String>>,
     },
 }

@@ -32,7 +32,7 @@ pub struct Catalog {
     pub failovers: Vector<FailoverReport>,
     /// Nodes by id.
     pub nodes: BTreeMap<NodeId, NodeRecord>,
-    /// Volumes by id. Deleted ones are gone; their ids are never used again.
+    /// Volumes by id. Deleted ones stay until they are purged; ids are never used again.
     pub volumes: Volumes,
     /// The id that the next volume gets.
     pub next_volume: u64,
@@ -72,6 +72,10 @@ impl Catalog {
     pub const TEXT_BYTES_MAX: usize = 512;
     /// Volumes a cluster may have.
     pub const VOLUMES_MAX: usize = 10_000;
+    /// Of these, deleted ones that are kept. Beyond either limit, the oldest of them goes.
+    pub const DELETED_MAX: usize = 1000;
+    /// Labels of one volume at most.
+    pub const LABELS_MAX: usize = 16;
     /// Ids of volumes that are passed over when a generation is forced: more than volumes can have been made that it has not heard of.
     pub const IDS_PASSED_OVER: u64 = 1 << 20;
     /// Bytes of a volume at most (256 TiB).

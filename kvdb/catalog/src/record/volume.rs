@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A volume and its replicated configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeRecord {
-    /// For people, flags and NBD export names, unique.
+    /// For people, flags and NBD export names; unique among those that are not deleted.
     pub name: String,
     /// Its size in bytes: a multiple of 4096.
     pub bytes: u64,
@@ -68,6 +68,19 @@ pub struct VolumeRecord {
     pub attachments: BTreeMap<NodeId, Attachment>,
     /// The nodes whose replicas are being replaced, each with the node that takes over. Both hold a replica; one pair in a domain at most.
     pub successors: BTreeMap<NodeId, NodeId>,
+    /// What people choose it by; at most [`crate::Catalog::LABELS_MAX`].
+    pub labels: BTreeMap<String, String>,
+    /// Set while it is deleted and can be brought back. Then nobody uses it, and its name is free.
+    pub deletion: Option<Deletion>,
+}
+
+/// When a volume was deleted, and until when it is kept, in ms of wall-clock time since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Deletion {
+    /// When.
+    pub at_ms: u64,
+    /// Until when, if there is room.
+    pub until_ms: u64,
 }
 
 /// What an operator chose for a volume.

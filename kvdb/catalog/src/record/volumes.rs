@@ -1,6 +1,6 @@
 //! The volumes' records, found by id or by name, and counted by node.
 
-use super::volume::{Relocation, VolumeRecord};
+use super::volume::{Deletion, Relocation, VolumeRecord};
 use imbl::{OrdMap, OrdSet};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeMap;
@@ -12,7 +12,9 @@ type Records = OrdMap<VolumeId, VolumeRecord>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Volumes {
     records: Records,
+    /// Of those that are not deleted.
     ids: OrdMap<String, VolumeId>,
+    deleted: OrdSet<(Deletion, VolumeId)>,
     /// Never zero.
     replicas: BTreeMap<NodeId, usize>,
     /// Those with a relocation: each commit looks at them.
@@ -25,6 +27,16 @@ impl Volumes {
     pub fn named(&self, name: &str) -> Option<(VolumeId, &VolumeRecord)> {
         let id = self.ids.get(name)?;
         Some((*id, self.records.get(id)?))
+    }
+
+    /// The volumes that are not deleted.
+    pub fn live(&self) -> impl Iterator<Item = (&VolumeId, &VolumeRecord)> {
+        self.records.iter().filter(|(_, it)| it.deletion.is_none())
+    }
+
+    /// The deleted ones, in the order of their deletion.
+    pub fn deleted(&self) -> impl ExactSizeIterator<Item = (VolumeId, Deletion)> {
+        self.deleted.iter().map(|(deletion, id)| (*id, *deletion))
     }
 
     /// How many volumes have a replica on the node.
@@ -41,7 +53,10 @@ impl Volumes {
     /// Adds a volume, or replaces its record.
     pub fn insert(&mut self, id: VolumeId, record: VolumeRecord) {
         self.remove(&id);
-        self.ids.insert(record.name.clone(), id);
+        match record.deletion {
+            None => drop(self.ids.insert(record.name.clone(), id)),
+            Some(deletion) => drop(self.deleted.insert((deletion, id))),
+        }
         for node in &record.replicas {
             *self.replicas.entry(*node).or_default() += 1;
         }
@@ -51,7 +66,10 @@ impl Volumes {
 
     pub(crate) fn remove(&mut self, id: &VolumeId) -> Option<VolumeRecord> {
         let record = self.records.remove(id)?;
-        self.ids.remove(&record.name);
+        match record.deletion {
+            None => drop(self.ids.remove(&record.name)),
+            Some(deletion) => drop(self.deleted.remove(&(deletion, *id))),
+        }
         self.moving.remove(id);
         self.replicas.retain(|node, count| {
             *count -= usize::from(record.replicas.contains(node));
@@ -60,20 +78,27 @@ impl Volumes {
         Some(record)
     }
 
-    /// To change anything but a volume's name, its relocation and the nodes of its replicas.
+    /// To change anything but a volume's name, deletion and relocation, and the nodes of its replicas.
     pub(crate) fn get_mut(&mut self, id: &VolumeId) -> Option<&mut VolumeRecord> {
         self.records.get_mut(id)
     }
 
+    /// To change anything.
+    pub(crate) fn edit(&mut self, id: VolumeId, change: impl FnOnce(&mut VolumeRecord)) {
+        if let Some(mut record) = self.remove(&id) {
+            change(&mut record);
+            self.insert(id, record);
+        }
+    }
+
     /// Sets whether the node holds a replica of the volume.
     pub(crate) fn set_replica(&mut self, id: VolumeId, node: NodeId, holds: bool) {
-        if let Some(mut record) = self.remove(&id) {
+        self.edit(id, |record| {
             match holds {
                 true => record.replicas.insert(node),
                 false => record.replicas.remove(&node),
             };
-            self.insert(id, record);
-        }
+        });
     }
 
     /// Begins or ends a move. Returns the one before.
@@ -102,8 +127,14 @@ impl Volumes {
             .filter(|(_, it)| it.relocation.is_some());
         replicas == self.replicas
             && moving.map(|(id, _)| id).eq(&self.moving)
-            && self.ids.len() == self.records.len()
-            && (self.records.iter()).all(|(id, record)| self.ids.get(&record.name) == Some(id))
+            && self.ids.len() + self.deleted.len() == self.records.len()
+            && self
+                .records
+                .iter()
+                .all(|(id, record)| match record.deletion {
+                    None => self.ids.get(&record.name) == Some(id),
+                    Some(deletion) => self.deleted.contains(&(deletion, *id)),
+                })
     }
 }
 

@@ -21,7 +21,7 @@ struct Step {
 fn step() -> impl Strategy<Value = Step> {
     let off = prop_oneof![9 => Just(0_u32), 1 => 1_u32..3];
     (
-        0_u8..26,
+        0_u8..29,
         1_u64..4,
         1_u32..6,
         1_u32..6,
@@ -69,6 +69,22 @@ fn command(catalog: &Catalog, step: &Step) -> Command {
     let domain = DomainId(step.domain);
     match step.what {
         0 => create(&format!("volume-{}", step.volume)),
+        26 => Command::Volume(VolumeCommand::Discard {
+            volume,
+            idle: step.accept.then_some(epoch),
+            keep_ms: 1,
+        }),
+        27 => Command::Volume(VolumeCommand::Undelete {
+            volume,
+            name: format!("volume-{}", step.other),
+        }),
+        28 if step.accept => Command::Volume(VolumeCommand::Purge {
+            volumes: [volume].into(),
+        }),
+        28 => Command::Volume(VolumeCommand::Label {
+            volume,
+            changes: [("a".to_owned(), (step.off == 0).then(String::new))].into(),
+        }),
         1 if step.accept && step.off > 0 => Command::Volume(VolumeCommand::Delete {
             volume,
             idle: Some(epoch),
@@ -255,8 +271,13 @@ fn check_change(before: &Catalog, command: &Command, after: &Catalog) {
                 Command::Volume(VolumeCommand::Delete { idle: Some(_), .. })
             );
             assert!(
-                old.primary.is_none() || is_idle,
+                old.primary.is_none() || is_idle || old.deletion.is_some(),
                 "only a volume without a primary, or an idle one, is deleted"
+            );
+            assert!(
+                old.deletion.is_some()
+                    || matches!(command, Command::Volume(VolumeCommand::Delete { .. })),
+                "{command:?} erased a volume that was not deleted"
             );
             continue;
         };
@@ -301,12 +322,15 @@ fn check_change(before: &Catalog, command: &Command, after: &Catalog) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 1024, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_rules_hold_after_any_sequence_of_commands(steps in proptest::collection::vec(step(), 1..120)) {
+    fn the_rules_hold_after_any_sequence_of_commands(steps in proptest::collection::vec(step(), 1..120), is_upgraded in any::<bool>()) {
         let mut cluster = Cluster::with_volume();
         cluster.done(started(4, 4, 1));
+        if is_upgraded {
+            cluster.catalog.level = crate::Level::NEWEST;
+        }
         cluster.catalog.volumes.get_mut(&super::DEMO).unwrap().policy.durability = Durability::Flush;
         let mut copy = cluster.catalog.clone();
         for (number, step) in steps.iter().enumerate() {

@@ -2,6 +2,7 @@
 
 use super::freezes::Freezes;
 use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, Ticket};
+use super::outputs::DELETED;
 use super::proposals::Proposals;
 use super::report;
 use crate::alarm::{Alarm, Alarms};
@@ -321,7 +322,8 @@ impl HostLoop {
             manner,
         };
         // Before it can make this replica primary.
-        if let Some(reason) = self.why_not_attached(volume, &client) {
+        let deleted = self.catalog.is_deleted(volume).then(|| DELETED.to_owned());
+        if let Some(reason) = deleted.or_else(|| self.why_not_attached(volume, &client)) {
             // Whoever asked may have gone.
             let _ = answer.send(Err(AttachError::Client(ClientError::NotServed(reason))));
             return;

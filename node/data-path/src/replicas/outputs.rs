@@ -13,6 +13,9 @@ use isthmus_nbd::{Connection, succeed};
 /// With so many bytes of resyncs on their way to a peer, no more is read for it. What is read already fits into the transport's queue as well.
 const CROWDED_BYTES: usize = 16 << 20;
 
+/// What a client is told that came just as its volume was deleted.
+pub(super) const DELETED: &str = "the volume was deleted";
+
 impl HostLoop {
     /// Does what the host wants done. Frames go first: the peers' journals are the longer way. Returns whether somebody outside was given
     /// something.
@@ -103,7 +106,9 @@ impl HostLoop {
         };
         for volume in &volumes {
             for client in self.clients_of(*volume) {
-                if !self.is_welcome(*volume, client.came_to) {
+                if self.catalog.is_deleted(*volume) {
+                    client.connection.close(DELETED);
+                } else if !self.is_welcome(*volume, client.came_to) {
                     client.connection.close(self.unwelcome(client.came_to));
                 } else if let Some(reason) = self.why_attachment_is_void(*volume, client) {
                     client.connection.close(reason);

@@ -12,10 +12,6 @@ use isthmus_api::{
 use isthmus_catalog::{DomainRole, DomainState};
 use isthmus_engine::NodeId;
 
-/// A disk is nearly full with less than this share of it free, as for the alert.
-const FREE_PERCENT_MIN: u64 = 10;
-/// Unless so much is free all the same.
-const FREE_BYTES_AMPLE: u64 = 10 << 30;
 /// A node that has run for less may not have answered a probe yet.
 const FRESH_SECONDS: u64 = 5;
 
@@ -303,11 +299,10 @@ fn unsafe_sites(status: &Status) -> impl Iterator<Item = Finding> {
 fn full_disks(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding> {
     let answering = facts.observations.values().filter_map(|seen| seen.said());
     answering.filter_map(|said| {
-        let (total, free) = (said.store_bytes_total?, said.store_bytes_free?);
+        let free = said.store_bytes_free?;
         let name = &said.name;
         let is_said = |it: &NodeProblem| it.node == *name && it.kind == NodeProblemKind::Space;
-        let is_low = free < (total / 100 * FREE_PERCENT_MIN).min(FREE_BYTES_AMPLE);
-        (is_low && !status.node_problems.iter().any(is_said)).then(|| {
+        (said.is_disk_nearly_full() && !status.node_problems.iter().any(is_said)).then(|| {
             let text = format!(
                 "the disk of {name} is nearly full ({} free)",
                 size::format(free)

@@ -75,6 +75,7 @@ impl Simulation {
                     // No run lasts the day after which it matters.
                     uptime: Duration::ZERO,
                     clock_ms: None,
+                    is_short_of_room: false,
                     rotation: None,
                     terms: Some(self.kvdb.version(member).terms()),
                     sessions: Some(self.peers_of(member)),

@@ -1,8 +1,8 @@
 //! The configuration file of `isthmusd`.
 
 use isthmus_config::{
-    Bulk, Cluster, ClusterId, Config, Domain, Failover, Journal, Link, Listen, Member, Metrics,
-    Role, Scrub, Timing, Tls,
+    Bulk, Cluster, ClusterId, Config, Deletion, Domain, Failover, Journal, Link, Listen, Member,
+    Metrics, Role, Scrub, Timing, Tls,
 };
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -105,6 +105,7 @@ impl Target for Configs {
             failover: Failover::default(),
             journal: Journal::default(),
             scrub: Scrub::default(),
+            deletion: Deletion::default(),
             metrics: Metrics::default(),
             api: isthmus_config::Api::default(),
             domains,

@@ -1,0 +1,158 @@
+//! Deleting volumes, and bringing them back or erasing them while they are kept.
+
+use crate::arguments::{DeleteVolume, Undelete, Volumes};
+use crate::client::{Client, segment, with_reason};
+use crate::commands::labels;
+use crate::commands::listing::Kind;
+use crate::failure::Failure;
+use crate::{output, timestamp};
+use isthmus_api::client::Method;
+use isthmus_api::{
+    ApiError, DeletedVolume, DeletedVolumeList, NodeRuntime, UndeleteVolume, VolumeCreated,
+    VolumeDeleted, VolumeList, size,
+};
+
+const PATH: &str = "/v1/deletedvolumes";
+
+const DELETED: Kind<DeletedVolume> = Kind {
+    headers: &["NAME", "ID", "SIZE", "DELETED", "KEPT-UNTIL"],
+    name: |volume| &volume.name,
+    row: |volume, _| {
+        vec![
+            volume.name.clone(),
+            volume.id.to_string(),
+            size::format(volume.bytes),
+            timestamp::rfc822(volume.deleted_ms),
+            timestamp::rfc822(volume.kept_until_ms),
+        ]
+    },
+    missing: |name| {
+        let error = ApiError::new(format!("no deleted volume {name} is kept"));
+        Failure::Refused(error.next("`domain-ctl get volumes --deleted` lists those that are, and `domain-ctl get events` says what was erased"))
+    },
+};
+
+/// `get volumes --deleted [NAME]`.
+pub fn get(client: &Client, wanted: &Volumes) -> Result<(), Failure> {
+    let names = &wanted.wanted.selection.names;
+    let mut list: DeletedVolumeList = client.get(PATH)?;
+    if let Some(name) = names
+        .iter()
+        .find(|name| list.items.iter().all(|it| it.name != **name))
+    {
+        return Err((DELETED.missing)(name));
+    }
+    list.items.retain(|it| {
+        (names.is_empty() || names.contains(&it.name))
+            && labels::selects(&wanted.selector, &it.labels)
+    });
+    output::print(&list, |list| {
+        DELETED.table(&list.items, list.observed.at_ms)
+    })
+}
+
+/// `delete volume NAME [--now | --keep TIME]`.
+pub fn delete(client: &Client, wanted: &DeleteVolume) -> Result<(), Failure> {
+    let DeleteVolume {
+        name,
+        now,
+        keep,
+        id,
+        reason,
+    } = wanted;
+    // Version 0.1 always erases at once, and knows neither deleted volumes nor the parameter.
+    let now = *now && !is_released_version(client);
+    let path = match to_erase(client, name, now, *id)? {
+        Some(id) => with_reason(format!("{PATH}/{id}"), reason),
+        None => {
+            let path = with_reason(format!("/v1/volumes/{}", segment(name)), reason);
+            let joint = if reason.is_empty() { '?' } else { '&' };
+            match keep.or(now.then_some(0)) {
+                Some(seconds) => format!("{path}{joint}keep_seconds={seconds}"),
+                None => path,
+            }
+        }
+    };
+    let gone: VolumeDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
+    output::print(&gone, |gone| {
+        format!("Volume {} deleted successfully\n", gone.name)
+    })?;
+    if let Some(seconds) = gone.kept_seconds {
+        output::complain(&format!(
+            "note: its data is kept for {}, unless the space is needed; `domain-ctl undelete volume {name}` brings it back",
+            timestamp::age(seconds.saturating_mul(1000), 0)
+        ));
+    }
+    Ok(())
+}
+
+/// `undelete volume NAME [--as NEW]`.
+pub fn undelete(
+    client: &Client,
+    Undelete::Volume {
+        name,
+        r#as,
+        id,
+        reason,
+    }: Undelete,
+) -> Result<(), Failure> {
+    let id = find(client, &name, id)?.ok_or_else(|| (DELETED.missing)(&name))?;
+    let wanted = UndeleteVolume { name: r#as, reason };
+    let back: VolumeCreated = client.change(
+        Method::POST,
+        &format!("{PATH}/{id}/undelete"),
+        Some(&wanted),
+    )?;
+    output::print(&back, |back| {
+        format!("Volume {} undeleted successfully\n", back.name)
+    })
+}
+
+fn is_released_version(client: &Client) -> bool {
+    client
+        .get::<NodeRuntime>("/v1/node")
+        .is_ok_and(|node| node.terms.is_none())
+}
+
+/// The deleted volume that `--now` means: the one with that id, or with that name if no other volume has it.
+fn to_erase(
+    client: &Client,
+    name: &str,
+    now: bool,
+    id: Option<u64>,
+) -> Result<Option<u64>, Failure> {
+    if !now {
+        return Ok(None);
+    }
+    match (find(client, name, id), id) {
+        (Ok(None), Some(id)) => Err((DELETED.missing)(&format!("{name} with the id {id}"))),
+        (found, Some(_)) => found,
+        (Ok(None), None) => Ok(None),
+        (found, None) => {
+            let live: VolumeList = client.get("/v1/volumes")?;
+            // An old list may lack the volume that has the name now.
+            if !live.observed.confirmed || live.items.iter().any(|it| it.name == name) {
+                Ok(None)
+            } else {
+                found
+            }
+        }
+    }
+}
+
+/// The id of the one deleted volume that is meant.
+fn find(client: &Client, name: &str, id: Option<u64>) -> Result<Option<u64>, Failure> {
+    let mut list: DeletedVolumeList = client.get(PATH)?;
+    list.items
+        .retain(|it| it.name == name && id.is_none_or(|id| it.id == id));
+    if list.items.len() > 1 {
+        let error = ApiError::new(format!(
+            "{} deleted volumes are called {name}",
+            list.items.len()
+        ));
+        return Err(Failure::Refused(error.next(format!(
+            "choose one with --id, from `domain-ctl get volumes --deleted {name}`"
+        ))));
+    }
+    Ok(list.items.first().map(|it| it.id))
+}
