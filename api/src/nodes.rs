@@ -201,6 +201,9 @@ pub struct NodeRuntime {
     /// Of these, how many it may still fill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_bytes_free: Option<u64>,
+    /// Bytes in use there. With the free ones, they are less than the total where some are reserved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_bytes_used: Option<u64>,
 }
 
 /// What a node's replica does now.
@@ -400,6 +403,13 @@ impl NodeRuntime {
     const FREE_PERCENT_MIN: u64 = 10;
     /// Unless so much is free all the same.
     const FREE_BYTES_AMPLE: u64 = 10 << 30;
+
+    /// How full its disk is in percent, as `df` counts it, but rounded down.
+    #[must_use]
+    pub fn disk_percent(&self) -> Option<u128> {
+        let used = u128::from(self.store_bytes_used?);
+        (used * 100).checked_div(used + u128::from(self.store_bytes_free?))
+    }
 
     /// Whether its disk is nearly full.
     #[must_use]

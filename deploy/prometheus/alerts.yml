@@ -117,6 +117,14 @@ groups:
           summary: "{{ or $labels.peer $labels.instance }} is not responding"
           description: "No other node can reach it, or it can't be scraped."
           runbook: docs/runbook.md#isthmusnodedown
+      - alert: IsthmusStoreFillingUp
+        expr: isthmus_store_free_bytes / isthmus_store_size_bytes < 0.2
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.node }} is over 80 % full"
+          description: "{{ $value | humanizePercentage }} is free. Plan to grow it."
+          runbook: docs/runbook.md#isthmusstorefillingup
       - alert: IsthmusStoreNearlyFull
         expr: isthmus_store_free_bytes / isthmus_store_size_bytes < 0.1
         for: 5m

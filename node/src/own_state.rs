@@ -103,6 +103,7 @@ impl OwnState {
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),
             store_bytes_free: space.map(|space| space.free_bytes),
+            store_bytes_used: space.map(|space| space.used_bytes),
             links: self.links.runtime(&self.outlet),
             certificates: Some(Box::new(report::runtime(&self.keeper))),
             problems: self.problems(),

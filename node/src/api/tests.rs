@@ -81,6 +81,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
         freezes: Vec::new(),
         problems: Vec::new(),
         store_bytes_total: Some(1000),
+        store_bytes_used: Some(400),
         store_bytes_free: Some(600 + u64::from(node)),
     }
 }

@@ -50,6 +50,7 @@ fn sample() -> Sample {
             free_inodes: None,
             total_bytes: 1000,
             free_bytes: 600,
+            used_bytes: 400,
         }),
         roles: [("primary", 1)].into(),
         rows: vec![row("demo")],

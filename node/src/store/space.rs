@@ -21,6 +21,8 @@ pub struct Space {
     pub total_bytes: u64,
     /// Those that this process may still fill.
     pub free_bytes: u64,
+    /// Those that are in use.
+    pub used_bytes: u64,
     /// Files that may still be made; none where the file system has no fixed number.
     pub free_inodes: Option<u64>,
 }
@@ -68,6 +70,7 @@ pub fn ask(path: &Path) -> std::io::Result<Space> {
     Ok(Space {
         total_bytes: said.f_blocks.saturating_mul(said.f_frsize),
         free_bytes: said.f_bavail.saturating_mul(said.f_frsize),
+        used_bytes: (said.f_blocks.saturating_sub(said.f_bfree)).saturating_mul(said.f_frsize),
         free_inodes: (said.f_files > 0).then_some(said.f_favail),
     })
 }
@@ -90,6 +93,7 @@ mod tests {
         let figure = Space {
             total_bytes: 2,
             free_bytes: 1,
+            used_bytes: 0,
             free_inodes: None,
         };
         *space.0.lock() = Some((figure, Instant::now()));

@@ -141,7 +141,7 @@ async fn without_a_majority_only_volumes_that_are_served_keep_it_from_being_down
 #[tokio::test]
 async fn each_lesser_trouble_is_a_warning() {
     type Trouble = fn(&Memory);
-    let troubles: [(Trouble, &str, &str); 7] = [
+    let troubles: [(Trouble, &str, &str); 9] = [
         (
             |memory| kill(memory, 3),
             "the witness w1 does not answer",
@@ -156,6 +156,16 @@ async fn each_lesser_trouble_is_a_warning() {
             |memory| set_link(memory, 1, 2, LinkState::LatencyExceeded),
             "the link between a1 and b1 is too slow",
             "get links",
+        ),
+        (
+            |memory| says(memory, 2, |said| said.store_bytes_used = Some(602 * 4)),
+            "the disk of b1 is 80 % full",
+            "make room",
+        ),
+        (
+            |memory| says(memory, 2, |said| said.store_bytes_used = Some(602 * 9)),
+            "the disk of b1 is nearly full",
+            "make room",
         ),
         (
             |memory| says(memory, 2, |said| said.store_bytes_free = Some(99)),

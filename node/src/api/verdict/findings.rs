@@ -12,6 +12,9 @@ use isthmus_api::{
 use isthmus_catalog::{DomainRole, DomainState};
 use isthmus_engine::NodeId;
 
+/// A disk gets a first warning when it is this full, and a second one at the next.
+const FILLING_PERCENT: u128 = 80;
+const NEARLY_FULL_PERCENT: u128 = 90;
 /// A node that has run for less may not have answered a probe yet.
 const FRESH_SECONDS: u64 = 5;
 
@@ -302,11 +305,14 @@ fn full_disks(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding> {
         let free = said.store_bytes_free?;
         let name = &said.name;
         let is_said = |it: &NodeProblem| it.node == *name && it.kind == NodeProblemKind::Space;
-        (said.is_disk_nearly_full() && !status.node_problems.iter().any(is_said)).then(|| {
-            let text = format!(
-                "the disk of {name} is nearly full ({} free)",
-                size::format(free)
-            );
+        let how = match said.disk_percent() {
+            _ if said.is_disk_nearly_full() => "nearly full".to_owned(),
+            Some(NEARLY_FULL_PERCENT..) => "nearly full".to_owned(),
+            Some(percent @ FILLING_PERCENT..) => format!("{percent} % full"),
+            _ => return None,
+        };
+        (!status.node_problems.iter().any(is_said)).then(|| {
+            let text = format!("the disk of {name} is {how} ({} free)", size::format(free));
             let next = format!("make room on the disk of {name}, or grow it");
             about(facts, name, Finding::new(Warning, text, next))
         })
