@@ -7,6 +7,10 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct VolumeId(pub u64);
 
+/// A snapshot, numbered by kvdb; never used again. It also names the snapshot's image in each of its volumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SnapshotId(pub u64);
+
 /// A node of the cluster, numbered in the cluster's member list (1 and up). Its name is only for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
@@ -98,6 +102,7 @@ macro_rules! display {
 
 display! {
     VolumeId => |this, out| write!(out, "v{}", this.0);
+        SnapshotId => |this, out| write!(out, "s{}", this.0);
     NodeId => |this, out| write!(out, "n{}", this.0);
     DomainId => |this, out| write!(out, "d{}", this.0);
     Incarnation => |this, out| write!(out, "{:016x}", this.0);

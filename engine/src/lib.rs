@@ -23,7 +23,9 @@ pub use damage::Damage;
 pub use durable::Durable;
 pub use effect::{Change, ClientOp, Effect, Effects, NotServed, Proposal, ProposalKind};
 pub use history::History;
-pub use ids::{DomainId, Epoch, Incarnation, NodeId, Position, ReplicaId, Seq, VolumeId};
+pub use ids::{
+    DomainId, Epoch, Incarnation, NodeId, Position, ReplicaId, Seq, SnapshotId, VolumeId,
+};
 pub use log::{Entry, RecordKind, Token};
 pub use message::Message;
 pub use replica::{Grant, Replica, SlowReplica, Standing, Wait};
