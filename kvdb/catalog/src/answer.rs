@@ -195,6 +195,29 @@ pub enum Refusal {
         /// The names of their nodes.
         nodes: Vec<String>,
     },
+    /// No such snapshot.
+    #[error("snapshot {0} does not exist: see domain-ctl get snapshots")]
+    UnknownSnapshot(String),
+    /// A snapshot's name is taken.
+    #[error("snapshot {0} already exists: choose another name, or delete it first")]
+    SnapshotExists(String),
+    /// The volume is being put back to a snapshot.
+    #[error(
+        "volume {volume} is being restored to snapshot {snapshot}: wait until that has ended, see \
+         domain-ctl describe volume {volume}"
+    )]
+    Restoring {
+        /// Its name.
+        volume: String,
+        /// The snapshot's name.
+        snapshot: String,
+    },
+    /// No such schedule.
+    #[error("schedule {0} does not exist: see domain-ctl get schedules")]
+    UnknownSchedule(String),
+    /// A schedule's name is taken.
+    #[error("schedule {0} already exists: choose another name, or change it with --replace")]
+    ScheduleExists(String),
 }
 
 impl Refusal {

@@ -5,11 +5,12 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, `access` (credentials, the authority), and `audit`.
+//! volume's sets, `snapshots`, `clones`, `restores`, `schedules`, `access` (credentials, the authority), and `audit`.
 
 mod access;
 mod attachments;
 mod audit;
+mod clones;
 mod cluster;
 mod configuration;
 mod deletions;
@@ -25,7 +26,10 @@ mod marks;
 mod nodes;
 mod places;
 mod replicas;
+mod restores;
+mod schedules;
 mod sets;
+mod snapshots;
 mod volumes;
 
 use crate::answer::{Answer, Refusal};
@@ -109,6 +113,8 @@ impl Catalog {
             Command::Node(command) => self.on_node(command, at_ms),
             Command::Volume(command) => self.on_volume(command, at_ms),
             Command::Replica(command) => self.on_replica(command, at_ms),
+            Command::Snapshot(command) => self.on_snapshot(command, at_ms),
+            Command::Schedule(command) => self.on_schedule(command, at_ms),
             Command::Access(command) => self.on_access(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
@@ -118,6 +124,11 @@ impl Catalog {
         self.volumes
             .get(&volume)
             .ok_or(Refusal::UnknownVolume(volume))
+    }
+
+    fn live_volume(&self, volume: VolumeId) -> Result<&VolumeRecord, Refusal> {
+        let record = self.volumes.get(&volume).filter(|it| it.deletion.is_none());
+        record.ok_or(Refusal::UnknownVolume(volume))
     }
 
     fn volume_mut(&mut self, volume: VolumeId) -> Result<&mut VolumeRecord, Refusal> {

@@ -1,5 +1,7 @@
 //! What holds of every catalog that came about by [`Catalog::apply`]: for tests and for the simulator's checkers.
 
+mod snapshots;
+
 use crate::record::{Catalog, Durability, VolumeRecord};
 use isthmus_engine::VolumeId;
 
@@ -9,6 +11,13 @@ impl Catalog {
         let mut broken = Vec::new();
         for (id, volume) in &self.volumes {
             self.check_volume_rules(*id, volume, &mut broken);
+            self.check_image_rules(*id, volume, &mut broken);
+        }
+        for (id, snapshot) in &self.snapshots {
+            self.check_snapshot_rules(*id, snapshot, &mut broken);
+        }
+        if !self.snapshots.is_indexed() {
+            broken.push("the snapshots' indexes differ from their records".to_owned());
         }
         if !self.volumes.is_indexed() {
             broken.push("the volumes' indexes differ from their records".to_owned());
@@ -17,9 +26,17 @@ impl Catalog {
             ("volumes", self.volumes.len(), Catalog::VOLUMES_MAX),
             (
                 "deleted volumes",
-                self.volumes.deleted().len(),
+                self.volumes.erasable().count(),
                 Catalog::DELETED_MAX,
             ),
+            ("snapshots", self.snapshots.len(), Catalog::SNAPSHOTS_MAX),
+            ("images", self.snapshots.member_count(), Catalog::IMAGES_MAX),
+            (
+                "failed snapshots",
+                self.snapshots.failed().len(),
+                Catalog::FAILED_SNAPSHOTS_MAX,
+            ),
+            ("schedules", self.schedules.len(), Catalog::SCHEDULES_MAX),
             ("domain updates", self.updates.len(), Catalog::UPDATES_MAX),
             ("audit records", self.audit.len(), Catalog::AUDIT_MAX),
             ("answers", self.answers.len(), Catalog::ANSWERS_MAX),

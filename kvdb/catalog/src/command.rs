@@ -5,6 +5,8 @@ mod cluster;
 mod domain;
 mod node;
 mod replica;
+mod schedule;
+mod snapshot;
 mod volume;
 
 pub use access::AccessCommand;
@@ -12,6 +14,8 @@ pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
 pub use node::{NodeCommand, Start};
 pub use replica::{ReplicaCommand, Sighting};
+pub use schedule::{DueRun, ScheduleCommand};
+pub use snapshot::SnapshotCommand;
 pub use volume::VolumeCommand;
 
 use crate::answer::RequestId;
@@ -53,6 +57,10 @@ pub enum Command {
     Volume(VolumeCommand),
     /// About a volume's replicas.
     Replica(ReplicaCommand),
+    /// About a snapshot, a clone or a restore.
+    Snapshot(SnapshotCommand),
+    /// About a schedule.
+    Schedule(ScheduleCommand),
     /// About who may reach the cluster.
     Access(AccessCommand),
     /// Changes nothing; proves that the asker reaches the leader.

@@ -2,7 +2,7 @@
 
 use crate::record::Catalog;
 use imbl::{OrdMap, ordmap};
-use isthmus_engine::VolumeId;
+use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::BTreeSet;
 
 /// Whom the difference between two catalogs concerns.
@@ -28,6 +28,9 @@ impl Catalog {
             unheard,
             level,
             volumes,
+            snapshots,
+            next_snapshot: _,
+            schedules: _,
             cluster_name: _,
             revision: _,
             next_volume: _,
@@ -44,10 +47,40 @@ impl Catalog {
             && *lineage == other.lineage
             && *unheard == other.unheard
             && *level == other.level;
-        if !is_same_cluster {
+        if !is_same_cluster
+            || self.has_passed_images_since(other)
+            || other.has_passed_images_since(self)
+        {
             return Concerned::All;
         }
-        Concerned::Volumes(differing(volumes, &other.volumes).collect())
+        let mut concerned: BTreeSet<VolumeId> = differing(volumes, &other.volumes).collect();
+        for item in snapshots.diff(&other.snapshots) {
+            let records = match item {
+                ordmap::DiffItem::Add(_, it) | ordmap::DiffItem::Remove(_, it) => [it, it],
+                ordmap::DiffItem::Update { old, new } => [old.1, new.1],
+            };
+            concerned.extend(records.iter().flat_map(|it| it.members.keys()));
+        }
+        // Whether a group may be cut depends on all its members.
+        let groups: BTreeSet<SnapshotId> = [snapshots, &other.snapshots]
+            .into_iter()
+            .flat_map(|it| it.cutting_members())
+            .filter_map(|(volume, id)| concerned.contains(&volume).then_some(id))
+            .collect();
+        for record in groups.iter().filter_map(|id| snapshots.get(id)) {
+            concerned.extend(record.members.keys());
+        }
+        Concerned::Volumes(concerned)
+    }
+
+    /// Whether an image came and went between the two. A replica may hold it, and neither says whose it was.
+    fn has_passed_images_since(&self, earlier: &Catalog) -> bool {
+        let mut ids = earlier.snapshot_id_min()..self.next_snapshot;
+        ids.any(|id| {
+            self.snapshots
+                .get(&SnapshotId(id))
+                .is_none_or(|it| it.is_deleted)
+        })
     }
 }
 

@@ -18,7 +18,8 @@ pub struct DeactivationPlan {
     /// Of these, the nodes whose replicas could make up the set from then on, where there are several: they may have left the old one at
     /// different times.
     pub left: BTreeMap<VolumeId, BTreeSet<NodeId>>,
-    /// Deleted volumes that would be lost. They hold nothing up, and are erased.
+    /// Deleted volumes that would be lost, with their deleted clones. They hold nothing up, and are erased. One that a live clone needs
+    /// counts as live.
     pub erased: Vec<VolumeId>,
     /// Who votes in kvdb afterwards, as far as the nodes that answer now still do.
     pub voters: BTreeSet<NodeId>,
@@ -100,8 +101,10 @@ impl Catalog {
             let counts = !self.is_set_void(*id);
             let mut kept = self.kept_replicas(*id, volume, domain, answering);
             let is_lost = counts && !kept.any(|node| can_serve(node, *id));
-            if volume.deletion.is_some() {
-                plan.erased.extend(is_lost.then_some(*id));
+            if self.is_dispensable(*id) {
+                let loses_origin =
+                    (volume.origin).is_some_and(|it| plan.erased.binary_search(&it.volume).is_ok());
+                plan.erased.extend((is_lost || loses_origin).then_some(*id));
                 continue;
             }
             if volume.primary.as_ref().is_some_and(is_inside) {

@@ -1,5 +1,6 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `access` (who may reach the cluster), and the `audit` trail.
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `schedule`,
+//! `access` (who may reach the cluster), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
 
@@ -10,6 +11,9 @@ mod cluster;
 mod domain;
 mod node;
 mod replica;
+mod schedule;
+mod snapshot;
+mod snapshots;
 mod volume;
 mod volumes;
 
@@ -25,6 +29,11 @@ pub use domain::{
 };
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
 pub use replica::{Committed, Holding, Holdings, Mark};
+pub use schedule::{
+    Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
+};
+pub use snapshot::{Cut, Origin, Restore, SnapshotMember, SnapshotRecord, SnapshotState};
+pub use snapshots::Snapshots;
 pub use volume::{
     Deletion, Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,
 };

@@ -128,13 +128,16 @@ impl Catalog {
         for volume in self.volumes.values() {
             self.check_unattached(volume, |holder, _| holder == id)?;
         }
-        let needs_it = self.volumes.live().find(|(_, volume)| {
-            volume.replicas.contains(&id) || volume.published.is_some_and(|it| it.node == id)
+        let needs_it = self.volumes.iter().find(|(other, volume)| {
+            (volume.replicas.contains(&id) || volume.published.is_some_and(|it| it.node == id))
+                && !self.is_dispensable(**other)
         });
         if let Some((_, volume)) = needs_it {
             return Err(Refusal::Invalid(format!(
-                "node {0} is still needed by volume {1}: domain-ctl remove replica volume {1} --node {0}, or unpublish it there",
-                record.name, volume.name
+                "node {0} is still needed by volume {1}: domain-ctl remove replica volume {1} --node {0}, or unpublish it there{2}",
+                record.name,
+                volume.name,
+                volume.undeletion_hint()
             )));
         }
         let domain = record.domain;
@@ -151,7 +154,9 @@ impl Catalog {
             .volumes
             .iter()
             .filter(|(_, it)| it.replicas.contains(&id));
-        let held: Vec<_> = held.map(|(volume, _)| *volume).collect();
+        let held: Vec<_> = held
+            .flat_map(|(volume, _)| self.with_clones(*volume))
+            .collect();
         self.purge_for(&mut what, held);
         self.nodes.remove(&id);
         if self.level > Level::FIRST {

@@ -7,10 +7,11 @@
 //!     └───── Undelete ──────┘
 //! ```
 //! A deleted volume keeps its record, so its replicas stay in sync as any others do. It has no name to be opened by.
+//! One that clones need is never erased: it becomes *overdue*, and goes with the last of them.
 
 use super::{Outcome, check_name};
 use crate::answer::{Answer, Refusal};
-use crate::record::{Catalog, Deletion};
+use crate::record::{Catalog, Deletion, Origin};
 use isthmus_engine::{Epoch, VolumeId};
 use std::collections::BTreeSet;
 
@@ -30,9 +31,14 @@ impl Catalog {
             self.check_unused(id, idle)?.name,
             keep_ms / 1000
         );
-        if self.volumes.deleted().len() >= Catalog::DELETED_MAX {
-            self.purge_oldest(&mut what);
-        }
+        self.purge_excess(&mut what, Catalog::DELETED_MAX - 1);
+        self.mark_deleted(id, at_ms, keep_ms);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn mark_deleted(&mut self, id: VolumeId, at_ms: u64, keep_ms: u64) {
+        let why = format!("volume {} was deleted", self.volume_names(&[id]).concat());
+        self.fail_snapshots_of(id, &why);
         // A clock that is behind must not make it expire early.
         let at_ms = match self.access.agreed_ms {
             agreed_ms if at_ms < agreed_ms => agreed_ms.saturating_add(AGREED_AGE_MS_MAX),
@@ -45,7 +51,6 @@ impl Catalog {
                 until_ms: at_ms.saturating_add(keep_ms),
             });
         });
-        Ok(Outcome::Audited(Answer::Done, what))
     }
 
     pub(super) fn undelete_volume(&mut self, id: VolumeId, name: &str) -> Result<Outcome, Refusal> {
@@ -66,9 +71,27 @@ impl Catalog {
     }
 
     pub(super) fn purge_volumes(&mut self, ids: &BTreeSet<VolumeId>) -> Outcome {
-        match self.purge(ids.iter().copied()) {
-            names if names.is_empty() => Outcome::Unchanged(Answer::Done),
-            names => Outcome::Audited(Answer::Done, format!("erased the deleted volumes {names}")),
+        let is_overdue = |catalog: &Catalog, id: &VolumeId| {
+            let deletion = catalog.volumes.get(id).and_then(|it| it.deletion);
+            deletion.is_some_and(|it| it.is_overdue())
+        };
+        let mut kept: Vec<VolumeId> = ids.iter().copied().collect();
+        kept.retain(|id| !is_overdue(self, id));
+        let erased = self.purge(ids.iter().copied());
+        kept.retain(|id| is_overdue(self, id));
+        let mut what = Vec::new();
+        if !erased.is_empty() {
+            what.push(format!("erased the deleted volumes {erased}"));
+        }
+        if !kept.is_empty() {
+            let names = self.volume_names(&kept).join(", ");
+            what.push(format!(
+                "the deleted volumes {names} stay only as long as clones need them"
+            ));
+        }
+        match what.is_empty() {
+            true => Outcome::Unchanged(Answer::Done),
+            false => Outcome::Audited(Answer::Done, what.join("; ")),
         }
     }
 
@@ -80,22 +103,67 @@ impl Catalog {
         }
     }
 
-    /// Erases those that are deleted, and returns their names.
+    /// Erases those that are deleted, as far as clones allow, and returns the names of those that went.
     fn purge(&mut self, ids: impl IntoIterator<Item = VolumeId>) -> String {
-        let mut names = Vec::new();
-        for id in ids {
-            if self.is_deleted(id)
-                && let Some(volume) = self.volumes.remove(&id)
-            {
-                names.push(format!("{} ({id})", volume.name));
-            }
-        }
+        let names: Vec<String> = ids.into_iter().flat_map(|id| self.erase(id)).collect();
         names.join(", ")
     }
 
-    pub(super) fn purge_oldest(&mut self, what: &mut String) {
-        let oldest = self.volumes.deleted().next().map(|(id, _)| id);
-        self.purge_for(what, oldest);
+    /// Erases a deleted volume, then each overdue origin whose last clone has gone by that, and names them. One that clones need becomes
+    /// overdue instead, and leaves the snapshots that nothing needs.
+    pub(super) fn erase(&mut self, id: VolumeId) -> Vec<String> {
+        let mut names = Vec::new();
+        let mut next = Some(id).filter(|id| self.is_deleted(*id));
+        while let Some(id) = next.take() {
+            if self.clones_of(id).next().is_some() {
+                self.volumes.edit(id, |volume| {
+                    (volume.deletion.iter_mut()).for_each(|it| it.until_ms = it.at_ms);
+                });
+            } else if let Some(volume) = self.volumes.remove(&id) {
+                names.push(format!("{} ({id})", volume.name));
+                next = volume.origin.and_then(|origin| self.release_origin(origin));
+            }
+            self.leave_snapshots(id);
+        }
+        names
+    }
+
+    /// A clone of this image has gone. Returns its volume, if that is overdue.
+    fn release_origin(&mut self, origin: Origin) -> Option<VolumeId> {
+        if (self.snapshots.get(&origin.snapshot)).is_some_and(|it| it.is_deleted) {
+            self.drop_snapshot(origin.snapshot);
+        }
+        let deletion = self.volumes.get(&origin.volume)?.deletion?;
+        deletion.is_overdue().then_some(origin.volume)
+    }
+
+    fn leave_snapshots(&mut self, id: VolumeId) {
+        let restore = self.volumes.get(&id).and_then(|it| it.restore);
+        let unneeded = self
+            .snapshots
+            .of(id)
+            .map(|(snapshot, _)| snapshot)
+            .filter(|snapshot| {
+                !self.volumes.is_cloned(id, *snapshot)
+                    && !restore.is_some_and(|it| it.uses(*snapshot))
+            });
+        for snapshot in Vec::from_iter(unneeded) {
+            self.snapshots
+                .edit(snapshot, |it| it.members.retain(|member, _| *member != id));
+        }
+    }
+
+    /// Erases the oldest that no clone needs, until at most so many of them are left, and the cluster has not too many volumes.
+    pub(super) fn purge_excess(&mut self, what: &mut String, kept_max: usize) {
+        while self.volumes.len() > Catalog::VOLUMES_MAX
+            || (self.volumes.deleted().len() > kept_max
+                && self.volumes.erasable().count() > kept_max)
+        {
+            let Some((oldest, _)) = self.volumes.erasable().next() else {
+                return;
+            };
+            self.purge_for(what, [oldest]);
+        }
     }
 
     /// A forced or restored catalog may have missed that a volume was undeleted, or hold a deletion that was never agreed on.

@@ -3,9 +3,12 @@
 use super::Outcome;
 use super::domains::Manner;
 use crate::answer::Refusal;
-use crate::command::{ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, VolumeCommand};
+use crate::command::{
+    ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, ScheduleCommand, SnapshotCommand,
+    VolumeCommand,
+};
 use crate::level::Level;
-use crate::record::{Attachment, AttachmentId, Catalog};
+use crate::record::{Attachment, AttachmentId, Catalog, Origin};
 
 impl Catalog {
     pub(super) fn on_cluster(
@@ -124,6 +127,12 @@ impl Catalog {
         {
             return Err(Refusal::UnknownVolume(*volume));
         }
+        if let VolumeCommand::Expand { volume, .. }
+        | VolumeCommand::Publish { volume, .. }
+        | VolumeCommand::Attach { volume, .. } = command
+        {
+            self.check_not_restoring(self.volume(*volume)?)?;
+        }
         match command {
             VolumeCommand::Create {
                 name,
@@ -172,7 +181,7 @@ impl Catalog {
             VolumeCommand::Relocate { volume, to } => self.relocate(*volume, *to, at_ms),
             VolumeCommand::EndRelocation { volume, to } => self.end_relocation(*volume, *to),
             VolumeCommand::Mend { volume, from } => self.mend_volume(*volume, *from),
-            VolumeCommand::Delete { volume, idle } => self.delete_volume(*volume, *idle),
+            VolumeCommand::Delete { volume, idle } => self.delete_volume(*volume, *idle, at_ms),
             VolumeCommand::Discard {
                 volume,
                 idle,
@@ -181,6 +190,113 @@ impl Catalog {
             VolumeCommand::Undelete { volume, name } => self.undelete_volume(*volume, name),
             VolumeCommand::Purge { volumes } => Ok(self.purge_volumes(volumes)),
             VolumeCommand::Label { volume, changes } => self.label_volume(*volume, changes),
+        }
+    }
+
+    pub(super) fn on_snapshot(
+        &mut self,
+        command: &SnapshotCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        if let SnapshotCommand::NoteCut {
+            volume,
+            primary,
+            epoch,
+            ..
+        }
+        | SnapshotCommand::NoteHeld {
+            volume,
+            primary,
+            epoch,
+            ..
+        }
+        | SnapshotCommand::Void {
+            volume,
+            primary,
+            epoch,
+            ..
+        }
+        | SnapshotCommand::EndRestore {
+            volume,
+            primary,
+            epoch,
+            ..
+        } = command
+        {
+            self.led_by(*volume, *epoch, *primary)?;
+        }
+        match command {
+            SnapshotCommand::Take { name, volumes } => self.take_snapshot(name, volumes, at_ms),
+            SnapshotCommand::Delete { name } => self.delete_snapshot(name),
+            SnapshotCommand::Clone {
+                name,
+                snapshot,
+                volume,
+                bytes,
+                policy,
+            } => {
+                let origin = Origin {
+                    volume: *volume,
+                    snapshot: *snapshot,
+                };
+                self.clone_volume(name, origin, *bytes, policy.as_ref(), at_ms)
+            }
+            SnapshotCommand::Restore {
+                volume,
+                snapshot,
+                before,
+                force,
+            } => self.restore_volume(*volume, *snapshot, before, *force, at_ms),
+            SnapshotCommand::NoteCut {
+                snapshot,
+                volume,
+                cut,
+                ..
+            } => self.note_cut(*snapshot, *volume, *cut),
+            SnapshotCommand::NoteHeld {
+                snapshot, volume, ..
+            } => self.note_held(*snapshot, *volume),
+            SnapshotCommand::Void {
+                snapshot, volume, ..
+            } => self.void_snapshot(*snapshot, *volume),
+            SnapshotCommand::EndRestore {
+                volume,
+                to,
+                since_ms,
+                failure,
+                ..
+            } => self.end_restore(*volume, *to, *since_ms, failure.as_deref()),
+            SnapshotCommand::Fail { snapshot, why } => Ok(self.fail_snapshot(*snapshot, why)),
+        }
+    }
+
+    pub(super) fn on_schedule(
+        &mut self,
+        command: &ScheduleCommand,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        match command {
+            ScheduleCommand::Create {
+                name,
+                plan,
+                replaces,
+            } => self.create_schedule(name, plan, *replaces, at_ms),
+            ScheduleCommand::Delete { name } => self.delete_schedule(name),
+            ScheduleCommand::Suspend { name, is_suspended } => {
+                self.suspend_schedule(name, *is_suspended)
+            }
+            ScheduleCommand::Settle {
+                name,
+                from_ms,
+                to_ms,
+                missed,
+                run,
+            } => Ok(self.settle_schedule(name, (*from_ms, *to_ms), *missed, run.as_deref())),
+            ScheduleCommand::Prune {
+                name,
+                plan,
+                snapshots,
+            } => Ok(self.prune_schedule(name, plan, snapshots)),
         }
     }
 

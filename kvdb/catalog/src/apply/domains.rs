@@ -86,7 +86,8 @@ impl Catalog {
         }
         let is_data = domain.role == DomainRole::Data;
         let before: BTreeMap<VolumeId, Before> = match is_data {
-            true => (self.volumes.live())
+            true => (self.volumes.iter())
+                .filter(|(id, _)| !self.is_dispensable(**id))
                 .map(|(id, volume)| (*id, Before::of(volume)))
                 .collect(),
             false => BTreeMap::new(),
@@ -240,7 +241,7 @@ impl Catalog {
         })
     }
 
-    fn volume_names(&self, volumes: &[VolumeId]) -> Vec<String> {
+    pub(super) fn volume_names(&self, volumes: &[VolumeId]) -> Vec<String> {
         volumes
             .iter()
             .filter_map(|id| Some(self.volumes.get(id)?.name.clone()))

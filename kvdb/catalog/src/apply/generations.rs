@@ -2,6 +2,7 @@
 
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Catalog, Handover, Lineage};
 use isthmus_engine::{Epoch, ReplicaId, VolumeId};
 use std::collections::BTreeMap;
@@ -19,6 +20,9 @@ impl Catalog {
         let next_volume = unheard
             .checked_add(Catalog::IDS_PASSED_OVER)
             .ok_or_else(|| Refusal::Invalid("all volume ids are used up".to_owned()))?;
+        let next_snapshot = self
+            .snapshot_id_min()
+            .saturating_add(Catalog::IDS_PASSED_OVER);
         self.generation = self.lineage.number() + 1;
         let epochs: Result<BTreeMap<VolumeId, Epoch>, Refusal> = self
             .volumes
@@ -46,14 +50,18 @@ impl Catalog {
         self.lineage = self.lineage.forced(id);
         self.unheard.push((unheard, next_volume));
         self.next_volume = next_volume;
+        if self.level > Level::FIRST {
+            self.next_snapshot = next_snapshot;
+        }
         for node in self.nodes.values_mut() {
             node.went_on_without.clear();
         }
-        let what = format!(
+        let mut what = format!(
             "forced generation {}: the in-sync sets of {} volumes count no more until a replica is named for each",
             self.lineage,
             self.volumes.len()
         );
+        self.give_up_restores_and_cuts(&mut what);
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -118,6 +126,9 @@ impl Catalog {
         if held.next_volume > self.next_volume {
             self.unheard.push((self.next_volume, held.next_volume));
             self.next_volume = held.next_volume;
+        }
+        if self.level > Level::FIRST {
+            self.next_snapshot = self.next_snapshot.max(held.next_snapshot);
         }
         self.generation = lineage.number();
         self.lineage = lineage.clone();

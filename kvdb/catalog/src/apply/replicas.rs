@@ -64,6 +64,7 @@ impl Catalog {
                 record.name
             )));
         }
+        self.check_origin_is_on(volume, node)?;
         // What proves that the node uses the volume no more is another thing for one that forwards its clients.
         if self.published(id).is_some_and(|now| now.node == node) {
             return Err(Refusal::Invalid(format!(
@@ -141,6 +142,7 @@ impl Catalog {
         if self.is_set_void(id) {
             return Err(Refusal::Unproven(volume.name.clone()));
         }
+        self.check_no_clone_is_on(id, node)?;
         let name = self.node_name(node);
         if volume.primary.is_some_and(|primary| primary.node == node) {
             return Err(Refusal::Invalid(format!(

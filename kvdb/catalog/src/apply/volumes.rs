@@ -22,12 +22,7 @@ impl Catalog {
         if self.volumes.named(name).is_some() {
             return Err(Refusal::VolumeExists(name.to_owned()));
         }
-        self.check_volume(bytes, block_bytes, policy)?;
-        let id = VolumeId(self.next_volume);
-        let next_volume = self
-            .next_volume
-            .checked_add(1)
-            .ok_or_else(|| Refusal::Invalid("all volume ids are used up".to_owned()))?;
+        self.check_volume(bytes, block_bytes, policy, None)?;
         let replicas = self.place(replicas_per_domain)?;
         let in_sync: BTreeSet<ReplicaId> = replicas
             .iter()
@@ -46,38 +41,50 @@ impl Catalog {
             name: name.to_owned(),
             bytes,
             block_bytes,
-            created_ms: at_ms,
             policy: policy.clone(),
+            in_sync,
+            replicas,
+            ..VolumeRecord::default()
+        };
+        let id = self.add_volume(volume, at_ms)?;
+        let mut what = format!("created volume {name} ({id}) of {bytes} bytes");
+        self.purge_excess(&mut what, Catalog::DELETED_MAX);
+        Ok(Outcome::Audited(Answer::Volume(id), what))
+    }
+
+    /// Gives a volume that was never written its id and its first epoch. All in its set hold the same.
+    pub(super) fn add_volume(
+        &mut self,
+        volume: VolumeRecord,
+        at_ms: u64,
+    ) -> Result<VolumeId, Refusal> {
+        let id = VolumeId(self.next_volume);
+        self.next_volume = (id.0.checked_add(1))
+            .ok_or_else(|| Refusal::Invalid("all volume ids are used up".to_owned()))?;
+        let volume = VolumeRecord {
+            created_ms: at_ms,
             epoch: Epoch {
                 generation: self.generation,
                 number: 1,
             },
-            primary: None,
             opened: true,
-            opened_set: in_sync.clone(),
-            complete: in_sync.clone(),
-            in_sync,
-            granted_set: BTreeSet::new(),
+            opened_set: volume.in_sync.clone(),
+            complete: volume.in_sync.clone(),
             handover: Handover::Released,
-            served: false,
-            replicas,
-            ..VolumeRecord::default()
+            ..volume
         };
-        let mut what = format!("created volume {name} ({id}) of {bytes} bytes");
-        if self.volumes.len() >= Catalog::VOLUMES_MAX {
-            self.purge_oldest(&mut what);
-        }
         self.volumes.insert(id, volume);
         self.note_protection(id, at_ms);
-        self.next_volume = next_volume;
-        Ok(Outcome::Audited(Answer::Volume(id), what))
+        Ok(id)
     }
 
-    fn check_volume(
+    /// `origin` can't be erased to make room for the new volume.
+    pub(super) fn check_volume(
         &self,
         bytes: u64,
         block_bytes: u32,
         policy: &VolumePolicy,
+        origin: Option<VolumeId>,
     ) -> Result<(), Refusal> {
         check_bytes(bytes)?;
         if block_bytes != 512 && block_bytes != 4096 {
@@ -88,7 +95,9 @@ impl Catalog {
         if let Some(preferred) = policy.preferred_domain {
             self.check_preferred(preferred)?;
         }
-        if self.volumes.len() - self.volumes.deleted().len() >= Catalog::VOLUMES_MAX {
+        if self.volumes.len() >= Catalog::VOLUMES_MAX
+            && self.volumes.erasable().all(|(id, _)| Some(id) == origin)
+        {
             return Err(Refusal::Invalid(format!(
                 "a cluster has at most {} volumes",
                 Catalog::VOLUMES_MAX
@@ -256,12 +265,25 @@ impl Catalog {
         &mut self,
         id: VolumeId,
         idle: Option<Epoch>,
+        at_ms: u64,
     ) -> Result<Outcome, Refusal> {
-        let what = format!(
+        let mut what = format!(
             "deleted volume {} ({id})",
             self.check_unused(id, idle)?.name
         );
-        self.volumes.remove(&id);
+        if !self.is_deleted(id) {
+            self.mark_deleted(id, at_ms, 0);
+        }
+        let erased = self.erase(id);
+        match erased.split_first() {
+            None => what.push_str("; its data stays as long as clones need it"),
+            Some((_, [])) => {}
+            Some((_, origins)) => what.push_str(&format!(
+                "; erased the deleted volumes {}",
+                origins.join(", ")
+            )),
+        }
+        self.purge_excess(&mut what, Catalog::DELETED_MAX);
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -273,21 +295,27 @@ impl Catalog {
     ) -> Result<&VolumeRecord, Refusal> {
         let volume = self.volume(id)?;
         self.check_unattached(volume, |_, _| true)?;
-        let is_idle = volume.opened && idle == Some(volume.epoch);
+        // A restore admits no clients, and may never end.
+        let is_idle = (volume.opened && idle == Some(volume.epoch)) || volume.restore.is_some();
         if volume.primary.is_some() && !is_idle {
             return Err(Refusal::InUse(volume.name.clone()));
         }
-        if let Some(published) = self.published(id) {
-            return Err(Refusal::Published {
+        self.check_unpublished(volume)?;
+        Ok(volume)
+    }
+
+    pub(super) fn check_unpublished(&self, volume: &VolumeRecord) -> Result<(), Refusal> {
+        match volume.published {
+            None => Ok(()),
+            Some(published) => Err(Refusal::Published {
                 volume: volume.name.clone(),
                 node: self.node_name(published.node),
-            });
+            }),
         }
-        Ok(volume)
     }
 }
 
-fn check_bytes(bytes: u64) -> Result<(), Refusal> {
+pub(super) fn check_bytes(bytes: u64) -> Result<(), Refusal> {
     if bytes == 0 || !bytes.is_multiple_of(BLOCK_BYTES) || bytes > Catalog::VOLUME_BYTES_MAX {
         return Err(Refusal::Invalid(format!(
             "a volume's size is a multiple of {BLOCK_BYTES} bytes, more than 0 and at most {}; {bytes} is not",

@@ -2,8 +2,11 @@
 
 use super::released::column;
 use crate::level::Level;
-use crate::record::{Access, Attachment, Catalog, Deletion, Holdings, LockId, Mark, Rollback};
-use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
+use crate::record::{
+    Access, Attachment, Catalog, Deletion, Holdings, LockId, Mark, Origin, Restore, Rollback,
+    ScheduleRecord, SnapshotRecord,
+};
+use isthmus_engine::{Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +33,12 @@ pub(super) struct Additions {
     // Schema 10.
     labels: BTreeMap<VolumeId, BTreeMap<String, String>>,
     deletions: BTreeMap<VolumeId, Deletion>,
+    // Schema 11.
+    snapshots: BTreeMap<SnapshotId, SnapshotRecord>,
+    next_snapshot: u64,
+    origins: BTreeMap<VolumeId, Origin>,
+    restores: BTreeMap<VolumeId, Restore>,
+    schedules: BTreeMap<String, ScheduleRecord>,
 }
 
 impl Additions {
@@ -62,12 +71,20 @@ impl Additions {
                 (!it.labels.is_empty()).then(|| it.labels.clone())
             }),
             deletions: column(volumes, |it| it.deletion),
+            snapshots: column(&catalog.snapshots, |it| Some(it.clone())),
+            next_snapshot: catalog.next_snapshot,
+            origins: column(volumes, |it| it.origin),
+            restores: column(volumes, |it| it.restore),
+            schedules: catalog.schedules.clone().into_iter().collect(),
         }
     }
 
     pub(super) fn add_to(mut self, catalog: &mut Catalog) {
         catalog.level = self.level;
         catalog.access = self.access;
+        catalog.snapshots = self.snapshots.into_iter().collect();
+        catalog.next_snapshot = self.next_snapshot;
+        catalog.schedules = self.schedules.into_iter().collect();
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);
             node.lock = self.locks.remove(id);
@@ -90,6 +107,8 @@ impl Additions {
         let volumes = catalog.volumes.iter().map(|(id, volume)| {
             let mut volume = volume.clone();
             volume.deletion = self.deletions.remove(id);
+            volume.origin = self.origins.remove(id);
+            volume.restore = self.restores.remove(id);
             (*id, volume)
         });
         catalog.volumes = volumes.collect();

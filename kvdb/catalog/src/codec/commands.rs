@@ -3,17 +3,20 @@
 //! A form's number is its place in the table, so new ones go last and none changes. A command is written in the first form that holds
 //! it. So whatever the released version knows is written as it reads it, and the form tells the level that a command needs.
 
-use crate::command::Command::{self, Access, Cluster, Domain, Node, Replica, Volume};
+use crate::command::Command::{
+    self, Access, Cluster, Domain, Node, Replica, Schedule, Snapshot, Volume,
+};
 use crate::command::{
-    AccessCommand as A, ClusterCommand as C, DomainCommand as D, Newest, NodeCommand as N,
-    ReplicaCommand as R, Sighting, Start, UpdateEnd, VolumeCommand as V,
+    AccessCommand as A, ClusterCommand as C, DomainCommand as D, DueRun, Newest, NodeCommand as N,
+    ReplicaCommand as R, ScheduleCommand as Sc, Sighting, SnapshotCommand as S, Start, UpdateEnd,
+    VolumeCommand as V,
 };
 use crate::level::{Level, NodeReport, NodeTerms};
 use crate::record::{
-    AttachmentId, BootId, Committed, Credential, DomainRecord, Durability, Fingerprint, NodeEntry,
-    OnPeerLoss, RotationStep, VolumePolicy,
+    AttachmentId, BootId, Committed, Credential, Cut, DomainRecord, Durability, Fingerprint,
+    NodeEntry, OnPeerLoss, RotationStep, SchedulePlan, VolumePolicy,
 };
-use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, VolumeId};
+use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -215,6 +218,34 @@ forms! {
             = [Volume(V::Purge { volumes })];
         LabelVolume(volume: VolumeId, changes: BTreeMap<String, Option<String>>)
             = [Volume(V::Label { volume, changes })];
+        TakeSnapshot(name: String, volumes: BTreeSet<VolumeId>)
+            = [Snapshot(S::Take { name, volumes })];
+        DeleteSnapshot(name: String)
+            = [Snapshot(S::Delete { name })];
+        CloneVolume(name: String, snapshot: SnapshotId, volume: VolumeId, bytes: Option<u64>, policy: Option<VolumePolicy>)
+            = [Snapshot(S::Clone { name, snapshot, volume, bytes, policy })];
+        RestoreVolume(volume: VolumeId, snapshot: SnapshotId, before: String, force: bool)
+            = [Snapshot(S::Restore { volume, snapshot, before, force })];
+        NoteCut(snapshot: SnapshotId, volume: VolumeId, primary: ReplicaId, epoch: Epoch, cut: Cut)
+            = [Snapshot(S::NoteCut { snapshot, volume, primary, epoch, cut })];
+        NoteHeld(snapshot: SnapshotId, volume: VolumeId, primary: ReplicaId, epoch: Epoch)
+            = [Snapshot(S::NoteHeld { snapshot, volume, primary, epoch })];
+        VoidSnapshot(snapshot: SnapshotId, volume: VolumeId, primary: ReplicaId, epoch: Epoch)
+            = [Snapshot(S::Void { snapshot, volume, primary, epoch })];
+        EndRestore(volume: VolumeId, primary: ReplicaId, epoch: Epoch, to: SnapshotId, since_ms: u64, failure: Option<String>)
+            = [Snapshot(S::EndRestore { volume, primary, epoch, to, since_ms, failure })];
+        FailSnapshot(snapshot: SnapshotId, why: String)
+            = [Snapshot(S::Fail { snapshot, why })];
+        CreateSchedule(name: String, plan: Box<SchedulePlan>, replaces: bool)
+            = [Schedule(Sc::Create { name, plan, replaces })];
+        DeleteSchedule(name: String)
+            = [Schedule(Sc::Delete { name })];
+        SuspendSchedule(name: String, is_suspended: bool)
+            = [Schedule(Sc::Suspend { name, is_suspended })];
+        SettleSchedule(name: String, from_ms: Option<u64>, to_ms: u64, missed: Option<(u64, u64)>, run: Option<Box<DueRun>>)
+            = [Schedule(Sc::Settle { name, from_ms, to_ms, missed, run })];
+        PruneSchedule(name: String, plan: Box<SchedulePlan>, snapshots: BTreeSet<SnapshotId>)
+            = [Schedule(Sc::Prune { name, plan, snapshots })];
     }
 }
 

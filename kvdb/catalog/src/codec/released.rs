@@ -6,7 +6,7 @@ use crate::answer::{Answer, RequestId};
 use crate::level::Level;
 use crate::record::{
     Access, AuditDigest, AuditRecord, BootId, Catalog, DomainRecord, DomainUpdate, FailoverReport,
-    FailoverVolume, Handover, Lineage, NodeEntry, NodeRecord, Publication, Relocation,
+    FailoverVolume, Handover, Lineage, NodeEntry, NodeRecord, Publication, Relocation, Snapshots,
     VolumePolicy, VolumeRecord,
 };
 use imbl::Vector;
@@ -97,6 +97,9 @@ impl Released {
             cluster_id: self.cluster_id,
             level: Level::FIRST,
             access: Access::default(),
+            snapshots: Snapshots::default(),
+            next_snapshot: 0,
+            schedules: imbl::OrdMap::new(),
             generation: self.generation,
             lineage: self.lineage,
             revision: self.revision,

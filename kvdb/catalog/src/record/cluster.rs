@@ -1,9 +1,12 @@
 //! The cluster as a whole, and its bounds.
 
-use super::{Access, AuditRecord, DomainRecord, DomainUpdate, FailoverReport, NodeRecord, Volumes};
+use super::{
+    Access, AuditRecord, DomainRecord, DomainUpdate, FailoverReport, NodeRecord, ScheduleRecord,
+    Snapshots, Volumes,
+};
 use crate::answer::{Answer, RequestId};
 use crate::level::Level;
-use imbl::Vector;
+use imbl::{OrdMap, Vector};
 use isthmus_engine::{DomainId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -39,6 +42,12 @@ pub struct Catalog {
     /// Ids that volumes may have got which a forced generation has not heard of: from the first to before the second of each pair. A
     /// replica of such a volume was not deleted: it is kept where it is.
     pub unheard: Vec<(u64, u64)>,
+    /// Snapshots by id.
+    pub snapshots: Snapshots,
+    /// No snapshot gets a lower id from now on. Ids begin at 1, and are never used again.
+    pub next_snapshot: u64,
+    /// Schedules by name.
+    pub schedules: OrdMap<String, ScheduleRecord>,
     /// Who may reach the cluster.
     pub access: Access,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].
@@ -72,11 +81,33 @@ impl Catalog {
     pub const TEXT_BYTES_MAX: usize = 512;
     /// Volumes a cluster may have.
     pub const VOLUMES_MAX: usize = 10_000;
-    /// Of these, deleted ones that are kept. Beyond either limit, the oldest of them goes.
+    /// Of these, deleted ones that are kept though no clone needs them. Beyond either limit, the oldest of them goes.
     pub const DELETED_MAX: usize = 1000;
     /// Labels of one volume at most.
     pub const LABELS_MAX: usize = 16;
-    /// Ids of volumes that are passed over when a generation is forced: more than volumes can have been made that it has not heard of.
+    /// Snapshots of one volume at most, without failed ones.
+    pub const VOLUME_SNAPSHOTS_MAX: usize = 1024;
+    /// Volumes of one snapshot at most.
+    pub const GROUP_VOLUMES_MAX: usize = 256;
+    /// Snapshots a cluster may have. With [`Catalog::IMAGES_MAX`], they take at most 7 MiB of the encoded catalog.
+    pub const SNAPSHOTS_MAX: usize = 20_000;
+    /// Members of all snapshots together at most.
+    pub const IMAGES_MAX: usize = 100_000;
+    /// Failed snapshots kept, so that whoever waits for one learns why.
+    pub const FAILED_SNAPSHOTS_MAX: usize = 32;
+    /// How often a snapshot is cut before it fails.
+    pub const ATTEMPTS_MAX: u8 = 6;
+    /// Origins that a read may have to go through.
+    pub const CLONE_DEPTH_MAX: usize = 32;
+    /// Schedules a cluster may have.
+    pub const SCHEDULES_MAX: usize = 128;
+    /// Bytes of a schedule's name at most: its snapshots' names add `-20270131-235900z`.
+    pub const SCHEDULE_NAME_BYTES_MAX: usize = Catalog::NAME_BYTES_MAX - 17;
+    /// Runs kept of each schedule.
+    pub const RUNS_MAX: usize = 10;
+    /// Snapshots that a schedule may keep: a volume needs room for the next one, and for a restore.
+    pub const KEPT_MAX: usize = 1000;
+    /// Ids of volumes and of snapshots that are passed over when a generation is forced: more than can have been made that it has not heard of.
     pub const IDS_PASSED_OVER: u64 = 1 << 20;
     /// Bytes of a volume at most (256 TiB).
     pub const VOLUME_BYTES_MAX: u64 = 256 << 40;

@@ -2,6 +2,7 @@
 
 use super::attachment::Attachment;
 use super::replica::{Holdings, Mark};
+use super::snapshot::{Origin, Restore};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,6 +73,10 @@ pub struct VolumeRecord {
     pub labels: BTreeMap<String, String>,
     /// Set while it is deleted and can be brought back. Then nobody uses it, and its name is free.
     pub deletion: Option<Deletion>,
+    /// Set if it is a clone.
+    pub origin: Option<Origin>,
+    /// Set while it is being put back to a snapshot.
+    pub restore: Option<Restore>,
 }
 
 /// When a volume was deleted, and until when it is kept, in ms of wall-clock time since 1970.
@@ -81,6 +86,14 @@ pub struct Deletion {
     pub at_ms: u64,
     /// Until when, if there is room.
     pub until_ms: u64,
+}
+
+impl Deletion {
+    /// Whether the volume would have been erased but for its clones. It goes with the last of them.
+    #[must_use]
+    pub fn is_overdue(&self) -> bool {
+        self.until_ms <= self.at_ms
+    }
 }
 
 /// What an operator chose for a volume.

@@ -2,7 +2,7 @@
 
 use super::volume::{Deletion, Relocation, VolumeRecord};
 use imbl::{OrdMap, OrdSet};
-use isthmus_engine::{NodeId, VolumeId};
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
@@ -19,6 +19,8 @@ pub struct Volumes {
     replicas: BTreeMap<NodeId, usize>,
     /// Those with a relocation: each commit looks at them.
     moving: OrdSet<VolumeId>,
+    /// Origin, snapshot, clone.
+    clones: OrdSet<(VolumeId, SnapshotId, VolumeId)>,
 }
 
 impl Volumes {
@@ -50,6 +52,24 @@ impl Volumes {
         (self.moving.iter()).filter_map(|id| Some((*id, self.records.get(id)?.relocation?)))
     }
 
+    /// The clones of a volume, each after the snapshot that it was made from.
+    pub fn clones_of(&self, origin: VolumeId) -> impl Iterator<Item = (SnapshotId, VolumeId)> {
+        let from = self.clones.range((origin, SnapshotId(0), VolumeId(0))..);
+        from.map_while(move |(of, snapshot, clone)| (*of == origin).then_some((*snapshot, *clone)))
+    }
+
+    /// Whether a clone reads this image.
+    #[must_use]
+    pub fn is_cloned(&self, origin: VolumeId, snapshot: SnapshotId) -> bool {
+        let all = (origin, snapshot, VolumeId(0))..=(origin, snapshot, VolumeId(u64::MAX));
+        self.clones.range(all).next().is_some()
+    }
+
+    /// The deleted ones that no clone needs, in the order of their deletion.
+    pub fn erasable(&self) -> impl Iterator<Item = (VolumeId, Deletion)> {
+        (self.deleted()).filter(|(id, _)| self.clones_of(*id).next().is_none())
+    }
+
     /// Adds a volume, or replaces its record.
     pub fn insert(&mut self, id: VolumeId, record: VolumeRecord) {
         self.remove(&id);
@@ -61,6 +81,7 @@ impl Volumes {
             *self.replicas.entry(*node).or_default() += 1;
         }
         self.moving.extend(record.relocation.map(|_| id));
+        self.clones.extend(clone_entry(id, &record));
         self.records.insert(id, record);
     }
 
@@ -71,6 +92,9 @@ impl Volumes {
             Some(deletion) => drop(self.deleted.remove(&(deletion, *id))),
         }
         self.moving.remove(id);
+        if let Some(entry) = clone_entry(*id, &record) {
+            self.clones.remove(&entry);
+        }
         self.replicas.retain(|node, count| {
             *count -= usize::from(record.replicas.contains(node));
             *count > 0
@@ -78,7 +102,7 @@ impl Volumes {
         Some(record)
     }
 
-    /// To change anything but a volume's name, deletion and relocation, and the nodes of its replicas.
+    /// To change anything but a volume's name, deletion, origin and relocation, and the nodes of its replicas.
     pub(crate) fn get_mut(&mut self, id: &VolumeId) -> Option<&mut VolumeRecord> {
         self.records.get_mut(id)
     }
@@ -125,7 +149,12 @@ impl Volumes {
             .records
             .iter()
             .filter(|(_, it)| it.relocation.is_some());
+        let clones = self
+            .records
+            .iter()
+            .filter_map(|(id, it)| clone_entry(*id, it));
         replicas == self.replicas
+            && self.clones == clones.collect()
             && moving.map(|(id, _)| id).eq(&self.moving)
             && self.ids.len() + self.deleted.len() == self.records.len()
             && self
@@ -136,6 +165,10 @@ impl Volumes {
                     Some(deletion) => self.deleted.contains(&(deletion, *id)),
                 })
     }
+}
+
+fn clone_entry(id: VolumeId, record: &VolumeRecord) -> Option<(VolumeId, SnapshotId, VolumeId)> {
+    record.origin.map(|it| (it.volume, it.snapshot, id))
 }
 
 impl Deref for Volumes {

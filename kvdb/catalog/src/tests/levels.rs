@@ -117,6 +117,6 @@ fn a_catalog_is_written_as_all_nodes_of_its_level_read_it() {
     assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
     cluster.done(raise(reports()));
     let bytes = cluster.catalog.encode().unwrap();
-    assert_eq!(bytes[4..6], [10, 0]);
+    assert_eq!(bytes[4..6], [11, 0]);
     assert_eq!(Catalog::decode(&bytes).unwrap(), cluster.catalog);
 }

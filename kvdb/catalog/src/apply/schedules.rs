@@ -1,0 +1,262 @@
+//! Schedules: what is planned, how far time is settled, and what came of each run (decision 53).
+
+use super::{Outcome, check_name, cut};
+use crate::answer::{Answer, Refusal};
+use crate::command::DueRun;
+use crate::record::{
+    Catalog, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, SnapshotRecord,
+    Subjects,
+};
+use isthmus_engine::SnapshotId;
+use std::collections::{BTreeSet, VecDeque};
+
+impl Catalog {
+    pub(super) fn create_schedule(
+        &mut self,
+        name: &str,
+        plan: &SchedulePlan,
+        replaces: bool,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        check_name("schedule", name)?;
+        if name.len() > Catalog::SCHEDULE_NAME_BYTES_MAX {
+            return Err(Refusal::Invalid(format!(
+                "schedule name {name}: use at most {} characters, since its snapshots' names add the time",
+                Catalog::SCHEDULE_NAME_BYTES_MAX
+            )));
+        }
+        plan.check()?;
+        let (verb, mut record) = match self.schedules.get(name) {
+            Some(_) if !replaces => return Err(Refusal::ScheduleExists(name.to_owned())),
+            Some(old) if old.plan == *plan => return Ok(Outcome::done(false)),
+            Some(old) => ("changed", old.clone()),
+            None if self.schedules.len() >= Catalog::SCHEDULES_MAX => {
+                return Err(Refusal::Invalid(format!(
+                    "a cluster has at most {} schedules: delete one, or let one select several volumes",
+                    Catalog::SCHEDULES_MAX
+                )));
+            }
+            None => ("created", ScheduleRecord::new(plan.clone(), at_ms)),
+        };
+        if (&record.plan.pace, &record.plan.time_zone) != (&plan.pace, &plan.time_zone) {
+            record.settled_ms = None;
+        }
+        record.plan = plan.clone();
+        self.schedules.insert(name.to_owned(), record);
+        let what = format!("{verb} schedule {name}: {}", plan.words());
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn delete_schedule(&mut self, name: &str) -> Result<Outcome, Refusal> {
+        self.schedule(name)?;
+        self.schedules.remove(name);
+        // Or a later schedule of that name would delete them by its rules.
+        let own: Vec<SnapshotId> = self.snapshots_by(name).map(|(id, _)| id).collect();
+        for id in &own {
+            if let Some(record) = self.snapshots.get_mut(*id) {
+                record.schedule = None;
+            }
+        }
+        let what = format!("deleted schedule {name}; its {} snapshots stay", own.len());
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn suspend_schedule(
+        &mut self,
+        name: &str,
+        is_suspended: bool,
+    ) -> Result<Outcome, Refusal> {
+        let mut record = self.schedule(name)?.clone();
+        if record.is_suspended == is_suspended {
+            return Ok(Outcome::done(false));
+        }
+        (record.is_suspended, record.settled_ms) = (is_suspended, None);
+        self.schedules.insert(name.to_owned(), record);
+        let verb = if is_suspended { "suspended" } else { "resumed" };
+        Ok(Outcome::Audited(
+            Answer::Done,
+            format!("{verb} schedule {name}"),
+        ))
+    }
+
+    pub(super) fn settle_schedule(
+        &mut self,
+        name: &str,
+        (from_ms, to_ms): (Option<u64>, u64),
+        missed: Option<(u64, u64)>,
+        due: Option<&DueRun>,
+    ) -> Outcome {
+        let is_meant = |it: &&ScheduleRecord| !it.is_suspended && it.settled_ms == from_ms;
+        let record = self.schedules.get(name).filter(is_meant);
+        let Some(mut record) = record.filter(|_| from_ms != Some(to_ms)).cloned() else {
+            return Outcome::done(false);
+        };
+        record.settled_ms = Some(to_ms);
+        if let Some((count, due_ms)) = missed {
+            record.note(Run {
+                due_ms,
+                name: String::new(),
+                note: String::new(),
+                state: RunState::Missed { count },
+            });
+        }
+        if let Some(due) = due {
+            let begun = due.volumes.clone().and_then(|volumes| {
+                let begun = self.begin_snapshot(&due.name, &volumes, Some(name), to_ms);
+                begun.map_err(|refusal| refusal.to_string())
+            });
+            let (name, state) = match begun {
+                Ok(_) => (due.name.clone(), RunState::Running),
+                Err(why) => (String::new(), RunState::Failed { why: cut(&why) }),
+            };
+            record.note(Run {
+                due_ms: due.due_ms,
+                name,
+                note: cut(&due.note),
+                state,
+            });
+        }
+        self.schedules.insert(name.to_owned(), record);
+        Outcome::done(true)
+    }
+
+    /// Notes the end of the run that waits for this snapshot, if one does.
+    pub(super) fn end_run(&mut self, id: SnapshotId, state: RunState) {
+        let Some(snapshot) = self.snapshots.get(&id) else {
+            return;
+        };
+        let schedule = snapshot.schedule.as_ref();
+        let Some(record) = schedule.and_then(|name| self.schedules.get_mut(name)) else {
+            return;
+        };
+        let is_meant = |run: &Run| run.state == RunState::Running && run.name == snapshot.name;
+        if let Some(at) = record.runs.iter().position(is_meant) {
+            record.count(&state);
+            record.runs[at].state = state;
+        }
+    }
+
+    pub(super) fn prune_schedule(
+        &mut self,
+        name: &str,
+        plan: &SchedulePlan,
+        chosen: &BTreeSet<SnapshotId>,
+    ) -> Outcome {
+        let record = self.schedules.get(name);
+        if record.is_none_or(|it| it.is_suspended || it.plan != *plan) {
+            return Outcome::done(false);
+        }
+        let ready = self.snapshots_by(name).filter(|(_, it)| it.is_ready());
+        let mut going: Vec<SnapshotId> = ready.map(|(id, _)| id).collect();
+        going.pop();
+        going.retain(|id| chosen.contains(id) && self.restored_with(*id).is_none());
+        going.iter().for_each(|id| self.drop_snapshot(*id));
+        Outcome::done(!going.is_empty())
+    }
+
+    /// The snapshots that belong to a schedule, oldest first.
+    pub fn snapshots_by<'a>(
+        &'a self,
+        schedule: &'a str,
+    ) -> impl Iterator<Item = (SnapshotId, &'a SnapshotRecord)> {
+        let all = self.snapshots.iter().map(|(id, it)| (*id, it));
+        all.filter(move |(_, it)| it.schedule.as_deref() == Some(schedule))
+    }
+
+    fn schedule(&self, name: &str) -> Result<&ScheduleRecord, Refusal> {
+        (self.schedules.get(name)).ok_or_else(|| Refusal::UnknownSchedule(cut(name)))
+    }
+}
+
+impl ScheduleRecord {
+    fn new(plan: SchedulePlan, created_ms: u64) -> ScheduleRecord {
+        ScheduleRecord {
+            plan,
+            created_ms,
+            is_suspended: false,
+            settled_ms: None,
+            succeeded: 0,
+            failed: 0,
+            missed: 0,
+            runs: VecDeque::new(),
+        }
+    }
+
+    fn note(&mut self, run: Run) {
+        self.count(&run.state);
+        self.runs.push_back(run);
+        if self.runs.len() > Catalog::RUNS_MAX {
+            self.runs.pop_front();
+        }
+    }
+
+    fn count(&mut self, state: &RunState) {
+        let (counter, count) = match state {
+            RunState::Running => return,
+            RunState::Succeeded => (&mut self.succeeded, 1),
+            RunState::Failed { .. } => (&mut self.failed, 1),
+            RunState::Missed { count } => (&mut self.missed, *count),
+        };
+        *counter = counter.saturating_add(count);
+    }
+}
+
+impl SchedulePlan {
+    /// Checks the bounds. Whether its texts mean anything, the node that takes the request has checked.
+    fn check(&self) -> Result<(), Refusal> {
+        let mut texts = vec![&self.time_zone];
+        match &self.pace {
+            Pace::Every { seconds: 0 } => {
+                return Err(Refusal::Invalid(
+                    "a schedule runs at most every second".to_owned(),
+                ));
+            }
+            Pace::Every { .. } => {}
+            Pace::Cron(expression) => texts.push(expression),
+        }
+        match &self.subjects {
+            Subjects::Named(names) if (1..=Catalog::GROUP_VOLUMES_MAX).contains(&names.len()) => {
+                (names.iter()).try_for_each(|name| check_name("volume", name))?;
+            }
+            Subjects::Named(names) => {
+                return Err(Refusal::Invalid(format!(
+                    "a schedule covers 1 to {} volumes, not {}",
+                    Catalog::GROUP_VOLUMES_MAX,
+                    names.len()
+                )));
+            }
+            Subjects::Selected(selector) => texts.push(selector),
+        }
+        if texts.iter().any(|it| it.len() > Catalog::TEXT_BYTES_MAX) {
+            return Err(Refusal::Invalid(format!(
+                "a schedule's cron expression, time zone and selector have at most {} bytes each",
+                Catalog::TEXT_BYTES_MAX
+            )));
+        }
+        let ScheduleAction::Snapshot(keep) = self.action;
+        if !(1..=Catalog::KEPT_MAX).contains(&keep.total()) {
+            return Err(Refusal::Invalid(format!(
+                "a schedule's keep rules add up to 1 to {} snapshots, not {}",
+                Catalog::KEPT_MAX,
+                keep.total()
+            )));
+        }
+        Ok(())
+    }
+
+    fn words(&self) -> String {
+        let pace = match &self.pace {
+            Pace::Every { seconds } => format!("every {seconds} s"),
+            Pace::Cron(expression) => format!("at {expression:?}"),
+        };
+        let subjects = match &self.subjects {
+            Subjects::Named(names) => Vec::from_iter(names.iter().map(String::as_str)).join(", "),
+            Subjects::Selected(selector) => format!("the volumes with {selector}"),
+        };
+        let ScheduleAction::Snapshot(keep) = self.action;
+        format!(
+            "{pace} ({}), keeping the last {}, {} hourly, {} daily, {} weekly and {} monthly, a snapshot of {subjects}",
+            self.time_zone, keep.last, keep.hourly, keep.daily, keep.weekly, keep.monthly
+        )
+    }
+}

@@ -1,0 +1,128 @@
+//! Something that the cluster does again and again, and what came of it (decision 53).
+
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, VecDeque};
+
+/// A schedule. Times are in ms since 1970, by the clocks of most nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduleRecord {
+    /// What its operator chose.
+    pub plan: SchedulePlan,
+    /// When it was made, by the clock of the node that was asked.
+    pub created_ms: u64,
+    /// While set, nothing is due, missed or deleted.
+    pub is_suspended: bool,
+    /// What was due up to this time has run or was missed. None until the leader has seen the schedule new, changed or resumed.
+    pub settled_ms: Option<u64>,
+    /// Runs that succeeded.
+    pub succeeded: u64,
+    /// Runs that failed.
+    pub failed: u64,
+    /// Times that were due and had no run.
+    pub missed: u64,
+    /// The last [`crate::Catalog::RUNS_MAX`], newest last.
+    pub runs: VecDeque<Run>,
+}
+
+/// What is done, to which volumes, and when.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchedulePlan {
+    /// When.
+    pub pace: Pace,
+    /// The IANA name of the zone in which cron's fields and the keep rules' days count.
+    pub time_zone: String,
+    /// To which volumes.
+    pub subjects: Subjects,
+    /// What.
+    pub action: ScheduleAction,
+}
+
+/// When a schedule is due.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Pace {
+    /// At each multiple of this time since 1970.
+    Every {
+        /// At least 1.
+        seconds: u32,
+    },
+    /// When the wall clock of its zone matches this expression.
+    Cron(String),
+}
+
+/// The volumes of a schedule, found anew for each run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subjects {
+    /// Those that have these names.
+    Named(BTreeSet<String>),
+    /// Those whose labels match this selector.
+    Selected(String),
+}
+
+/// What a run does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScheduleAction {
+    /// One snapshot over all its volumes.
+    Snapshot(Keep),
+}
+
+/// Which of a schedule's snapshots stay: those that any of these rules names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Keep {
+    /// So many of the newest.
+    pub last: u16,
+    /// The newest of each of the last so many hours that have one.
+    pub hourly: u16,
+    /// The same for days.
+    pub daily: u16,
+    /// The same for weeks, which begin on Monday.
+    pub weekly: u16,
+    /// The same for months.
+    pub monthly: u16,
+}
+
+impl Keep {
+    /// How many stay at most.
+    #[must_use]
+    pub fn total(&self) -> usize {
+        let counts = [
+            self.last,
+            self.hourly,
+            self.daily,
+            self.weekly,
+            self.monthly,
+        ];
+        counts.into_iter().map(usize::from).sum()
+    }
+}
+
+/// What came of a time that was due.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    /// That time; of missed ones, the last.
+    pub due_ms: u64,
+    /// The name of what it made, or was to make; empty if it did not begin.
+    pub name: String,
+    /// What it left out, for people; mostly empty.
+    pub note: String,
+    /// How it stands.
+    pub state: RunState,
+}
+
+/// How a run stands.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RunState {
+    /// It has begun.
+    Running,
+    /// It did its work.
+    Succeeded,
+    /// It did not.
+    Failed {
+        /// For people.
+        why: String,
+    },
+    /// Nobody led the cluster in time, or the run before had not ended.
+    Missed {
+        /// So many times in a row.
+        count: u64,
+    },
+}
