@@ -2,6 +2,7 @@
 
 mod access;
 mod attachments;
+mod clones;
 mod codec;
 mod configuration;
 mod deletions;
@@ -16,6 +17,7 @@ mod nodes;
 mod places;
 mod properties;
 mod replicas;
+mod snapshots;
 mod voters;
 
 use crate::{

@@ -1,7 +1,9 @@
 //! Random sequences of commands over a cluster small enough that they meet.
 
+use super::snapshots::{self, Word};
 use super::*;
-use crate::{BootId, Durability, Handover, OnPeerLoss, UpdateEnd};
+use crate::{BootId, Durability, Handover, OnPeerLoss, SnapshotCommand, UpdateEnd};
+use isthmus_engine::SnapshotId;
 use proptest::prelude::*;
 
 /// A command with its epoch and replicas still to be taken from the state it meets.
@@ -21,7 +23,7 @@ struct Step {
 fn step() -> impl Strategy<Value = Step> {
     let off = prop_oneof![9 => Just(0_u32), 1 => 1_u32..3];
     (
-        0_u8..29,
+        0_u8..38,
         1_u64..4,
         1_u32..6,
         1_u32..6,
@@ -69,6 +71,7 @@ fn command(catalog: &Catalog, step: &Step) -> Command {
     let domain = DomainId(step.domain);
     match step.what {
         0 => create(&format!("volume-{}", step.volume)),
+        29.. => snapshot_command(catalog, step),
         26 => Command::Volume(VolumeCommand::Discard {
             volume,
             idle: step.accept.then_some(epoch),
@@ -262,8 +265,44 @@ fn command(catalog: &Catalog, step: &Step) -> Command {
     }
 }
 
+fn snapshot_command(catalog: &Catalog, step: &Step) -> Command {
+    let (volume, name) = (VolumeId(step.volume), format!("point-{}", step.other));
+    let own = || catalog.snapshots.of(volume).map(|(id, _)| id);
+    let snapshot = own().nth(step.off as usize).unwrap_or(SnapshotId(0));
+    let cutting = catalog
+        .snapshots
+        .cutting(volume)
+        .map_or(snapshot, |(id, _)| id);
+    let word = |word, id| snapshots::word(catalog, word, id, volume);
+    match (step.what, step.accept) {
+        (29, _) => snapshots::take(&name, &[volume, VolumeId(step.domain.into())]),
+        (30, _) => snapshots::delete(&name),
+        (31 | 32, _) => word(Word::Cut, cutting),
+        (33, _) => word(Word::Held, cutting),
+        (34, true) => word(Word::Void, cutting),
+        (34, false) => Command::Snapshot(SnapshotCommand::Fail {
+            snapshot: cutting,
+            why: String::new(),
+        }),
+        (35, _) => clones::clone(&format!("volume-{}", step.other), snapshot, volume),
+        (36, force) => Command::Snapshot(SnapshotCommand::Restore {
+            volume,
+            snapshot,
+            before: name,
+            force,
+        }),
+        _ => word(Word::Restored, snapshot),
+    }
+}
+
 /// Epochs never go back, and each change of a volume's primary to another one, or of its set, has a new one.
 fn check_change(before: &Catalog, command: &Command, after: &Catalog) {
+    for (id, old) in &before.snapshots {
+        let mut members = old.members.keys();
+        let is_back =
+            |it: &VolumeId| before.is_image_dropped(*id, *it) && !after.is_image_dropped(*id, *it);
+        assert!(!members.any(is_back), "a dropped image stays so");
+    }
     for (id, old) in &before.volumes {
         let Some(new) = after.volumes.get(id) else {
             let is_idle = matches!(
@@ -271,7 +310,7 @@ fn check_change(before: &Catalog, command: &Command, after: &Catalog) {
                 Command::Volume(VolumeCommand::Delete { idle: Some(_), .. })
             );
             assert!(
-                old.primary.is_none() || is_idle || old.deletion.is_some(),
+                old.primary.is_none() || is_idle || old.restore.is_some() || old.deletion.is_some(),
                 "only a volume without a primary, or an idle one, is deleted"
             );
             assert!(
@@ -330,6 +369,10 @@ proptest! {
         cluster.done(started(4, 4, 1));
         if is_upgraded {
             cluster.catalog.level = crate::Level::NEWEST;
+            let first = cluster.snapshot("point-1", &[DEMO]);
+            if steps[0].accept {
+                cluster.done(clones::clone("volume-2", first, DEMO));
+            }
         }
         cluster.catalog.volumes.get_mut(&super::DEMO).unwrap().policy.durability = Durability::Flush;
         let mut copy = cluster.catalog.clone();
