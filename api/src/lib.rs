@@ -4,7 +4,7 @@
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
 //! Reading order: [`observed`], [`domains`], [`volumes`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
-//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
+//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
 //! compare what is said with what is described.
 
 mod attachments;
@@ -30,6 +30,7 @@ pub mod nodes;
 pub mod observed;
 mod problems;
 pub mod recovery;
+pub mod schedules;
 pub mod size;
 pub mod status;
 pub mod text;

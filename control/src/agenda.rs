@@ -9,6 +9,7 @@
 //! nodes or for kvdb delays no other. A turn with [`Detail::Roster`] goes from `begin` straight to `look`.
 
 use crate::controller::{Controller, Detail, Findings, View};
+use crate::cuts::Cuts;
 use crate::deletions::Purger;
 use crate::domains::Domains;
 use crate::level::Rise;
@@ -17,6 +18,7 @@ use crate::moves::Moves;
 use crate::policy::{Policy, Sites};
 use crate::positions::Positions;
 use crate::rotation::Rotator;
+use crate::schedules::Scheduler;
 use crate::time::Agreement;
 use isthmus_catalog::Catalog;
 use isthmus_engine::Time;
@@ -58,11 +60,15 @@ pub enum Topic {
     Rotation,
     /// [`Purger`].
     Deletions,
+    /// [`Cuts`].
+    Cuts,
+    /// [`Scheduler`].
+    Schedules,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 9] = [
+    pub const ALL: [Topic; 11] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -72,6 +78,8 @@ impl Topic {
         Topic::Time,
         Topic::Rotation,
         Topic::Deletions,
+        Topic::Cuts,
+        Topic::Schedules,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -85,6 +93,8 @@ impl Topic {
             Topic::Time => Box::new(Agreement),
             Topic::Rotation => Box::new(Rotator),
             Topic::Deletions => Box::new(Purger::default()),
+            Topic::Cuts => Box::new(Cuts::default()),
+            Topic::Schedules => Box::new(Scheduler::default()),
         }
     }
 }

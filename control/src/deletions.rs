@@ -2,7 +2,7 @@
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::time::passed_ms;
-use isthmus_catalog::{Catalog, Command, VolumeCommand};
+use isthmus_catalog::{Catalog, Command, Deletion, VolumeCommand};
 use isthmus_engine::VolumeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,6 +20,8 @@ pub struct Purger {
     /// How many it erased for room at its last look. While that does not help, it doubles.
     erased: usize,
     looks: u32,
+    /// The clones that were broken when replicas were last asked for.
+    suspects: BTreeSet<VolumeId>,
 }
 
 impl Controller for Purger {
@@ -28,35 +30,27 @@ impl Controller for Purger {
             0 => Detail::Replicas,
             _ => Detail::Nodes,
         };
-        (catalog.volumes.deleted().len() > 0).then_some(detail)
+        pending(catalog).next().map(|_| detail)
     }
 
     fn look(&mut self, view: &View<'_>) -> Findings {
         let volumes = &view.catalog.volumes;
         // By the clocks of most nodes: one that runs ahead must not erase anything.
         let now_ms = passed_ms(view.catalog, view.reports).unwrap_or(0);
-        let expired: BTreeSet<VolumeId> = (volumes.deleted())
+        let expired: BTreeSet<VolumeId> = pending(view.catalog)
             .filter(|(_, deletion)| deletion.until_ms <= now_ms)
             .map(|(id, _)| id)
             .take(BATCH_MAX)
             .collect();
-        // A member that can't be used keeps its node's journal from recycling, which stops all volumes there.
-        let is_broken = |id: &VolumeId| {
-            let mut members = volumes.get(id).into_iter().flat_map(|it| &it.in_sync);
-            members.any(|member| {
-                view.replica(member.node, *id)
-                    .is_some_and(|it| it.is_broken)
-            })
+        let broken = match self.looks % REPLICAS_EVERY {
+            0 => self.broken(view),
+            _ => BTreeSet::new(),
         };
-        let broken: BTreeSet<VolumeId> = (volumes.deleted().map(|(id, _)| id))
-            .filter(is_broken)
-            .take(BATCH_MAX)
-            .collect();
         let short_node = |id: &VolumeId| {
             let mut holders = volumes.get(id)?.replicas.iter();
             holders.find(|node| view.reports.get(node).is_some_and(|it| it.is_short_of_room))
         };
-        let in_the_way: Vec<_> = (volumes.deleted())
+        let in_the_way: Vec<_> = pending(view.catalog)
             .filter_map(|(id, _)| Some((id, *short_node(&id)?)))
             .take((self.erased * 2).clamp(1, BATCH_MAX))
             .collect();
@@ -85,4 +79,34 @@ impl Controller for Purger {
         }
         findings
     }
+}
+
+impl Purger {
+    /// Those with a member that can't be used, which keeps its node's journal from recycling and so stops all volumes there; and their
+    /// clones, if all of them are deleted.
+    fn broken(&mut self, view: &View<'_>) -> BTreeSet<VolumeId> {
+        let catalog = view.catalog;
+        let suspects = std::mem::take(&mut self.suspects);
+        let mut broken = BTreeSet::new();
+        for (id, _) in catalog.volumes.deleted() {
+            let volume = &catalog.volumes[&id];
+            let mut members = volume.in_sync.iter().map(|it| view.replica(it.node, id));
+            if !members.any(|said| said.is_some_and(|it| it.is_broken)) {
+                continue;
+            }
+            // A clone is unable for as long as it waits for its origin's image, as after a start.
+            self.suspects.extend(volume.origin.map(|_| id));
+            let is_lasting = volume.origin.is_none() || suspects.contains(&id);
+            if is_lasting && broken.len() < BATCH_MAX && catalog.is_dispensable(id) {
+                broken.extend(catalog.with_clones(id));
+            }
+        }
+        broken
+    }
+}
+
+/// The deleted volumes that a purge would change, oldest first. The others go by themselves with their last clone.
+fn pending(catalog: &Catalog) -> impl Iterator<Item = (VolumeId, Deletion)> {
+    let deleted = catalog.volumes.deleted();
+    deleted.filter(|(id, it)| !it.is_overdue() || catalog.clones_of(*id).next().is_none())
 }

@@ -3,12 +3,14 @@
 //!
 //! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
 //! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
-//! [`time`] (by which certificates expire), [`rotation`] (of their authority), [`deletions`] (of volumes that are kept).
+//! [`time`] (by which certificates expire), [`rotation`] (of their authority), [`deletions`] (of volumes that are kept), [`cuts`] (snapshots that take too long),
+//! [`schedules`].
 //! [`bare`] runs [`members`] without a node. [`places`] makes an operator's command from the reports.
 
 pub mod agenda;
 pub mod bare;
 pub mod controller;
+pub mod cuts;
 pub mod deletions;
 pub mod domains;
 pub mod level;
@@ -19,6 +21,7 @@ pub mod policy;
 pub mod positions;
 pub mod report;
 pub mod rotation;
+pub mod schedules;
 pub mod time;
 
 pub use agenda::{Agenda, Settings, Topic, Turn};

@@ -5,6 +5,7 @@
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::Reports;
 use isthmus_catalog::{AccessCommand, Catalog, Command, Level};
+use isthmus_engine::NodeId;
 use std::time::Duration;
 
 /// A new time is agreed on when the last one is so old. Each costs one entry in kvdb's log.
@@ -40,17 +41,13 @@ impl Controller for Agreement {
 
 /// The latest time that the clocks of most nodes have passed, in ms since 1970; none if too few answer with a clock that was set.
 pub fn passed_ms(catalog: &Catalog, reports: &Reports) -> Option<u64> {
-    let (clocks, majority) = clocks(catalog, reports);
-    Some(clocks[clocks.len().checked_sub(majority)?])
+    Clocks::of_nodes(catalog, reports).passed_ms()
 }
 
 fn next(catalog: &Catalog, reports: &Reports) -> Option<u64> {
     let (agreed_ms, passed_ms) = (catalog.access.agreed_ms, passed_ms(catalog, reports)?);
     let Some(age_ms) = passed_ms.checked_sub(agreed_ms) else {
-        // It goes back only if most clocks say that it has not come yet.
-        let (clocks, majority) = clocks(catalog, reports);
-        return Some(clocks[majority - 1])
-            .filter(|at_ms| at_ms.saturating_add(SKEW_MS) < agreed_ms);
+        return Clocks::of_nodes(catalog, reports).gone_back_from(agreed_ms);
     };
     let age = Duration::from_millis(age_ms);
     // A node with a wrong clock counts on from the agreed time, so it must not start with an old one.
@@ -61,12 +58,48 @@ fn next(catalog: &Catalog, reports: &Reports) -> Option<u64> {
     (age >= AGREED_EVERY || is_needed).then_some(passed_ms)
 }
 
-/// The clocks that count, in rising order, and how many of them make a majority.
-fn clocks(catalog: &Catalog, reports: &Reports) -> (Vec<u64>, usize) {
-    let counted = catalog.nodes.iter().filter(|(_, node)| !node.is_diskless);
-    let said: Vec<Option<u64>> = counted.map(|(id, _)| reports.get(id)?.clock_ms).collect();
-    let set = said.iter().flatten().filter(|it| **it >= SET_CLOCK_MS_MIN);
-    let mut clocks: Vec<u64> = set.copied().collect();
-    clocks.sort_unstable();
-    (clocks, said.len() / 2 + 1)
+/// What the clocks of some nodes say.
+#[derive(Debug)]
+pub(crate) struct Clocks {
+    /// Of those that answer and were set, in rising order.
+    said: Vec<u64>,
+    /// How many are most of the nodes.
+    majority: usize,
+}
+
+impl Clocks {
+    fn of(nodes: impl Iterator<Item = NodeId>, reports: &Reports) -> Clocks {
+        let all: Vec<Option<u64>> = nodes.map(|id| reports.get(&id)?.clock_ms).collect();
+        let set = all.iter().flatten().filter(|it| **it >= SET_CLOCK_MS_MIN);
+        let mut said: Vec<u64> = set.copied().collect();
+        said.sort_unstable();
+        Clocks {
+            said,
+            majority: all.len() / 2 + 1,
+        }
+    }
+
+    fn of_nodes(catalog: &Catalog, reports: &Reports) -> Clocks {
+        let counted = catalog.nodes.iter().filter(|(_, node)| !node.is_diskless);
+        Clocks::of(counted.map(|(id, _)| *id), reports)
+    }
+
+    /// For what must go on while kvdb does, though most nodes are lost with the larger site.
+    pub(crate) fn of_nodes_or_voters(view: &View<'_>) -> Clocks {
+        match Clocks::of_nodes(view.catalog, view.reports) {
+            nodes if nodes.passed_ms().is_some() => nodes,
+            _ => Clocks::of(view.voters.iter().copied(), view.reports),
+        }
+    }
+
+    /// The latest time that most have passed.
+    pub(crate) fn passed_ms(&self) -> Option<u64> {
+        Some(self.said[self.said.len().checked_sub(self.majority)?])
+    }
+
+    /// The time to go back to, if most say that this one has not come yet.
+    pub(crate) fn gone_back_from(&self, at_ms: u64) -> Option<u64> {
+        let reached_ms = self.said.get(self.majority - 1).copied();
+        reached_ms.filter(|it| it.saturating_add(SKEW_MS) < at_ms)
+    }
 }

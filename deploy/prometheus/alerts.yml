@@ -208,6 +208,17 @@ groups:
           description: "This delays failovers and the handling of lost replicas."
           runbook: docs/runbook.md#isthmuskvdbslow
 
+  - name: isthmus-schedules
+    rules:
+      - alert: IsthmusScheduleFailing
+        expr: max by (schedule) (isthmus_schedule_failing) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last run of schedule {{ $labels.schedule }} failed"
+          description: "Its newest snapshot is older than planned. The older ones stay."
+          runbook: docs/runbook.md#isthmusschedulefailing
+
   - name: isthmus-certificates
     rules:
       - alert: IsthmusCertificateExpiring

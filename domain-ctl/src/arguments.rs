@@ -5,6 +5,7 @@ pub mod applications;
 mod labels;
 mod recovery;
 mod rotation;
+mod schedules;
 mod upgrade;
 mod upkeep;
 mod volumes;
@@ -16,6 +17,7 @@ pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use labels::{Label, Requirement};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
+pub use schedules::{CreateSchedule, NamedSchedule};
 pub use upgrade::Upgrade;
 pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{
@@ -104,9 +106,8 @@ impl Arguments {
             Command::Get { what } => matches!(what, Get::Applications(_)),
             Command::Create { what } => matches!(what, Create::Applications(_)),
             Command::Delete { what } => matches!(what, Delete::Applications(_)),
-            Command::Activate { .. } | Command::Deactivate { .. } | Command::Applications(_) => {
-                true
-            }
+            Command::Applications(command) => command.schedule().is_none(),
+            Command::Activate { .. } | Command::Deactivate { .. } => true,
             _ => false,
         }
     }
@@ -412,6 +413,12 @@ pub enum Get {
         #[arg(long, value_name = "NAME")]
         volume: Option<String>,
     },
+    /// Schedules of snapshots: what is due, ran, failed or was missed
+    #[command(
+        alias = "schedule",
+        after_help = "Examples:\n  domain-ctl get schedules\n  domain-ctl get schedules nightly -o json"
+    )]
+    Schedules(Wanted),
     /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,

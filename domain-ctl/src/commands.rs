@@ -22,6 +22,7 @@ mod nodes;
 mod places;
 mod recovery;
 mod rotation;
+mod schedules;
 mod status;
 mod support;
 mod upgrade;
@@ -73,6 +74,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::Volumes(wanted) => volumes::get(&client, &wanted),
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
+            Get::Schedules(wanted) => schedules::get(&client, &wanted),
             Get::Links => links::get(&client),
             Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
             Get::Events { follow } => events::get(&client, follow),
@@ -80,8 +82,11 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::Credentials(wanted) => credentials::get(&client, &wanted),
             Get::Applications(_) => unreachable!("it went to Kubernetes"),
         },
-        Command::Applications(_)
-        | Command::Activate {
+        Command::Applications(command) => match command.schedule() {
+            Some((wanted, suspends)) => schedules::switch(&client, wanted, suspends),
+            None => unreachable!("it went to Kubernetes"),
+        },
+        Command::Activate {
             what: Activate::Migrations(_),
         }
         | Command::Deactivate {
@@ -187,6 +192,15 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Create {
             what: Create::Certificate(wanted),
         } => client_certificate::create(&client, &wanted),
+        Command::Create {
+            what: Create::Schedule(wanted),
+        } => schedules::create(&client, wanted),
+        Command::Describe {
+            what: Describe::Schedule { name },
+        } => schedules::describe(&client, &name),
+        Command::Delete {
+            what: Delete::Schedule(wanted),
+        } => schedules::delete(&client, &wanted),
         Command::Revoke(wanted) => credentials::revoke(&client, &wanted),
         Command::Rotate { what } => rotation::rotate(&client, &what),
         Command::Completion { shell } => {

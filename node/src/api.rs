@@ -43,6 +43,7 @@ mod rollbacks;
 mod room;
 mod rotation;
 pub mod routes;
+mod schedules;
 mod seen;
 pub mod server;
 mod support;

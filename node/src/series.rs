@@ -134,6 +134,9 @@ series! {
     CERTIFICATE_FILES_BAD = Gauge "isthmus_certificate_files_bad" NODE, "1 while this node refuses its certificate files, or can't store a renewed certificate.";
     CERTIFICATE_RENEWALS = Counter "isthmus_certificate_renewals_total" NODE, "Automatic renewals of this node's certificate.";
 
+    SCHEDULE_FAILING = Gauge "isthmus_schedule_failing" ["node", "schedule"], "1 while the last run of a schedule has failed, unless it is suspended.";
+    SCHEDULE_RUNS = Counter "isthmus_schedule_runs_total" ["node", "schedule", "result"], "Times that were due since the schedule was created, by result: succeeded, failed or missed. All nodes report the same.";
+
     EVENTS = Counter (counters::EVENTS) ["node", "kind"], "Events that this node observed on other nodes and its own replicas. See the log for details.";
     LOG_LEFT_OUT = Counter "isthmus_log_lines_left_out_total" NODE, "Log lines suppressed as repeats.";
 }

@@ -2,10 +2,10 @@
 
 use isthmus_catalog::{
     Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level,
-    NodeCommand, NodeEntry, RequestId,
+    NodeCommand, NodeEntry, RequestId, VolumeCommand, VolumePolicy,
 };
-use isthmus_control::{Process, Report};
-use isthmus_engine::{DomainId, Incarnation, NodeId};
+use isthmus_control::{Controller, Findings, Process, Report, Reports, View};
+use isthmus_engine::{DomainId, Incarnation, NodeId, Time, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -97,4 +97,53 @@ pub fn formed() -> Catalog {
         ));
     }
     catalog
+}
+
+/// Applies a command that is not refused.
+pub fn done(catalog: &mut Catalog, command: Command) {
+    let answer = apply(catalog, 100 + catalog.revision, command);
+    assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
+    assert_eq!(catalog.broken_rules(), Vec::<String>::new());
+}
+
+/// The cluster at the newest level, with these volumes, numbered from 1. None has a primary.
+pub fn with_volumes(names: &[&str]) -> Catalog {
+    let mut catalog = formed();
+    catalog.level = Level::NEWEST;
+    for name in names {
+        let create = VolumeCommand::Create {
+            name: (*name).to_owned(),
+            bytes: 4096,
+            block_bytes: 512,
+            policy: VolumePolicy::default(),
+            replicas_per_domain: 1,
+        };
+        done(&mut catalog, Command::Volume(create));
+    }
+    catalog
+}
+
+/// Makes a1 the volume's primary.
+pub fn serve(catalog: &mut Catalog, volume: VolumeId) {
+    let mut record = catalog.volumes[&volume].clone();
+    record.primary = record.in_sync.first().copied();
+    (record.served, record.granted_set) = (true, record.in_sync.clone());
+    catalog.volumes.insert(volume, record);
+}
+
+/// What the nodes that answer let a controller decide at this second.
+pub fn look(
+    controller: &mut dyn Controller,
+    catalog: &Catalog,
+    reports: &Reports,
+    second: u64,
+) -> Findings {
+    controller.look(&View {
+        catalog,
+        voters: &[1, 2, 3].map(NodeId).into(),
+        roster: None,
+        reports,
+        now: Time(0) + Duration::from_secs(second),
+        now_ms: u64::MAX,
+    })
 }

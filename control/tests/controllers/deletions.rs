@@ -1,9 +1,9 @@
 use crate::cluster::{formed, report};
 use crate::time::NOW;
-use isthmus_catalog::{Catalog, Command, Deletion, VolumeCommand, VolumeRecord};
+use isthmus_catalog::{Catalog, Command, Deletion, Origin, VolumeCommand, VolumeRecord};
 use isthmus_control::deletions::Purger;
 use isthmus_control::{Controller, ReplicaReport, Reports, View};
-use isthmus_engine::{Incarnation, NodeId, ReplicaId, Time, VolumeId};
+use isthmus_engine::{Incarnation, NodeId, ReplicaId, SnapshotId, Time, VolumeId};
 
 /// Volumes 1, 2, … on these nodes, deleted in the reverse order, and kept until these times.
 fn with_deleted(volumes: &[(u32, u64)]) -> Catalog {
@@ -87,4 +87,48 @@ fn a_broken_replica_ends_a_deleted_volume_only_while_it_is_counted_on() {
     });
     catalog.volumes.insert(VolumeId(1), record);
     assert_eq!(erased(&mut Purger::default(), &catalog, [NOW; 3], &[]), [1]);
+}
+
+fn change(catalog: &mut Catalog, id: u64, change: impl FnOnce(&mut VolumeRecord)) {
+    let mut record = catalog.volumes[&VolumeId(id)].clone();
+    change(&mut record);
+    catalog.volumes.insert(VolumeId(id), record);
+}
+
+fn clone_of(volume: u64) -> Option<Origin> {
+    Some(Origin {
+        volume: VolumeId(volume),
+        snapshot: SnapshotId(1),
+    })
+}
+
+#[test]
+fn an_origin_that_only_its_clone_keeps_is_left_alone_and_stands_before_nobody() {
+    let mut catalog = with_deleted(&[(2, NOW + 1), (2, NOW + 1), (2, 0)]);
+    change(&mut catalog, 2, |it| {
+        (it.deletion, it.origin) = (None, clone_of(3))
+    });
+    assert_eq!(
+        erased(&mut Purger::default(), &catalog, [NOW; 3], &[2]),
+        [1]
+    );
+    change(&mut catalog, 1, |it| {
+        (it.deletion, it.name) = (None, "back".to_owned())
+    });
+    assert_eq!(Purger::default().needs(&catalog), None);
+}
+
+#[test]
+fn a_deleted_clone_may_wait_a_while_for_its_origin() {
+    let mut catalog = with_deleted(&[(2, NOW + 1)]);
+    change(&mut catalog, 1, |it| {
+        it.origin = clone_of(0);
+        it.in_sync.insert(ReplicaId {
+            node: NodeId(2),
+            incarnation: Incarnation(2),
+        });
+    });
+    let mut purger = Purger::default();
+    let first = (0..20).position(|_| erased(&mut purger, &catalog, [NOW; 3], &[]) == [1]);
+    assert_eq!(first, Some(15));
 }

@@ -3,11 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 mod agenda;
+mod calendar;
 mod cluster;
+mod cuts;
 mod deletions;
 mod domains;
 mod failover;
 mod level;
 mod places;
 mod rotation;
+mod schedules;
 mod time;

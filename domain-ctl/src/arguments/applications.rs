@@ -23,7 +23,7 @@ pub struct KubernetesOptions {
     _namespace: Option<String>,
 }
 
-/// The verbs that only Kubernetes has.
+/// The verbs that are mostly for Kubernetes.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Fail applications over to the other Kubernetes cluster, or back
@@ -38,18 +38,33 @@ pub enum Command {
         #[command(subcommand)]
         what: Generate,
     },
-    /// Stop migration schedules from starting migrations
+    /// Stop a schedule of snapshots or of migrations from running
     Suspend {
         /// What to suspend.
         #[command(subcommand)]
         what: Suspend,
     },
-    /// Let suspended migration schedules run again
+    /// Let a suspended schedule run again
     Resume {
         /// What to resume.
         #[command(subcommand)]
         what: Resume,
     },
+}
+
+impl Command {
+    /// The schedule of snapshots that it is about, and whether that is to be suspended. Such a command goes to the admin API.
+    pub fn schedule(&self) -> Option<(&super::NamedSchedule, bool)> {
+        match self {
+            Command::Suspend {
+                what: Suspend::Schedule(it),
+            } => Some((it, true)),
+            Command::Resume {
+                what: Resume::Schedule(it),
+            } => Some((it, false)),
+            _ => None,
+        }
+    }
 }
 
 /// What to show of a Kubernetes cluster.
@@ -157,6 +172,12 @@ pub enum Delete {
 /// What to suspend.
 #[derive(Debug, Subcommand)]
 pub enum Suspend {
+    /// A schedule of snapshots: it takes and deletes none until it is resumed
+    #[command(
+        alias = "schedules",
+        after_help = "Example:\n  domain-ctl suspend schedule nightly"
+    )]
+    Schedule(super::NamedSchedule),
     /// Migration schedules
     #[command(name = "migrationschedules", visible_alias = "migrationschedule")]
     #[command(
@@ -168,6 +189,12 @@ pub enum Suspend {
 /// What to resume.
 #[derive(Debug, Subcommand)]
 pub enum Resume {
+    /// A schedule of snapshots
+    #[command(
+        alias = "schedules",
+        after_help = "Example:\n  domain-ctl resume schedule nightly"
+    )]
+    Schedule(super::NamedSchedule),
     /// Migration schedules
     #[command(name = "migrationschedules", visible_alias = "migrationschedule")]
     #[command(

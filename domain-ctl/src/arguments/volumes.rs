@@ -43,6 +43,8 @@ pub enum Create {
     Token(super::CreateToken),
     /// A client certificate, for NBD over TLS or the admin API
     Certificate(super::CreateCertificate),
+    /// A schedule that takes snapshots at set times, and deletes the old ones
+    Schedule(super::CreateSchedule),
     /// What Kubernetes holds.
     #[command(flatten)]
     Applications(Box<super::applications::Create>),
@@ -51,6 +53,16 @@ pub enum Create {
 /// What to describe.
 #[derive(Debug, Subcommand)]
 pub enum Describe {
+    /// A schedule of snapshots, and its last runs
+    #[command(
+        alias = "schedules",
+        display_order = 9,
+        after_help = "Example:\n  domain-ctl describe schedule nightly"
+    )]
+    Schedule {
+        /// The schedule's name
+        name: String,
+    },
     /// A volume, its replicas, and what to do about it
     #[command(
         alias = "volumes",
@@ -146,6 +158,12 @@ pub enum Delete {
     /// What Kubernetes holds.
     #[command(flatten)]
     Applications(super::applications::Delete),
+    /// A schedule of snapshots; its snapshots stay
+    #[command(
+        alias = "schedules",
+        after_help = "Example:\n  domain-ctl delete schedule nightly"
+    )]
+    Schedule(super::NamedSchedule),
 }
 
 /// How a volume is deleted.

@@ -107,6 +107,9 @@ async fn dispatch(arguments: &Arguments, place: &Place) -> Result<(), Failure> {
             grammar::Command::Resume {
                 what: Resume::MigrationSchedules(chosen),
             } => schedules::set_suspended(place, chosen, false).await,
+            grammar::Command::Suspend { .. } | grammar::Command::Resume { .. } => {
+                unreachable!("it goes to the admin API")
+            }
         },
         _ => unreachable!("it goes to the admin API"),
     }

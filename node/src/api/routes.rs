@@ -8,7 +8,7 @@ use crate::api::{
     attachments, changes, clients, credentials, deletions, differences, evacuation, input, intake,
     login, members, modify, places, reads, recovery, rotation, support, upgrade,
 };
-use crate::api::{console, events, kubernetes};
+use crate::api::{console, events, kubernetes, schedules};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -138,6 +138,23 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         )
         .route("/v1/kvdb/snapshot", get(recovery::snapshot::<A>))
         .route("/v1/kvdb/recover", post(recovery::recover_kvdb::<A>))
+        .route(
+            "/v1/schedules",
+            get(schedules::list::<A>).post(schedules::create::<A>),
+        )
+        .route(
+            "/v1/schedules/{name}",
+            get(schedules::one::<A>).delete(schedules::delete::<A>),
+        )
+        .route(
+            "/v1/schedules/{name}/replace",
+            post(schedules::replace::<A>),
+        )
+        .route(
+            "/v1/schedules/{name}/suspend",
+            post(schedules::suspend::<A>),
+        )
+        .route("/v1/schedules/{name}/resume", post(schedules::resume::<A>))
         .route("/v1/failovers", get(reads::failover_list::<A>))
         .route("/v1/latencies", get(reads::latencies::<A>))
         .route("/v1/events", get(events::events::<A>))

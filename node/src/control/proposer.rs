@@ -41,7 +41,7 @@ impl<A: ClusterAccess> Proposer<A> {
 }
 
 fn log(command: &Command, why: &str, answer: Result<Answer, Unavailable>) {
-    use tracing::{info, warn};
+    use tracing::{debug, info, warn};
     match command {
         Command::Domain(DomainCommand::EndUpdate { update, end }) => match answer {
             Ok(Answer::Refused(refusal)) => warn!(update, %refusal, "domain update step refused"),
@@ -53,6 +53,8 @@ fn log(command: &Command, why: &str, answer: Result<Answer, Unavailable>) {
             Ok(_) => info!("cluster level raised: {why}"),
             Err(unavailable) => info!(%unavailable, "will check the cluster level again"),
         },
+        // A schedule may run each second, and keeps its own list of runs.
+        Command::Schedule(_) if matches!(answer, Ok(Answer::Done)) => debug!(?command, why, "done"),
         _ => match answer {
             Ok(Answer::Refused(refusal)) => {
                 warn!(?command, %refusal, "kvdb refused its leader's proposal")

@@ -25,6 +25,7 @@ pub fn text(sample: &Sample) -> String {
     }
     page.kvdb(sample);
     page.certificates(sample);
+    page.schedules(sample);
     page.finish()
 }
 
@@ -266,6 +267,24 @@ impl Page {
             figures.has_bad_files.into(),
         );
         self.counter(series::CERTIFICATE_RENEWALS, &[node], figures.renewals);
+    }
+
+    fn schedules(&self, sample: &Sample) {
+        for (name, it) in &sample.schedules {
+            let is_failing = it.failure().is_some();
+            self.bytes(
+                series::SCHEDULE_FAILING,
+                &[&sample.node, name],
+                is_failing.into(),
+            );
+            for (result, count) in [
+                ("succeeded", it.succeeded),
+                ("failed", it.failed),
+                ("missed", it.missed),
+            ] {
+                self.counter(series::SCHEDULE_RUNS, &[&sample.node, name, result], count);
+            }
+        }
     }
 
     fn kvdb(&self, sample: &Sample) {

@@ -4,7 +4,7 @@ use crate::certificates::report;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
 use crate::store::space::Space;
-use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_catalog::{Catalog, ScheduleRecord, VolumeRecord};
 use isthmus_engine::{NodeId, Standing, VolumeId};
 use isthmus_host::{Figures, VolumeFigures};
 use isthmus_kvdb::KvdbMetrics;
@@ -44,6 +44,8 @@ pub struct Sample {
     pub revision: u64,
     /// The certificates that it depends on.
     pub certificates: report::Figures,
+    /// The cluster's schedules, by name.
+    pub schedules: Vec<(String, ScheduleRecord)>,
 }
 
 /// A volume, or several together.
@@ -134,6 +136,7 @@ pub async fn take(own: &OwnState, volumes_max: usize) -> Sample {
         kvdb: own.kvdb.metrics(),
         revision: catalog.revision,
         certificates: report::figures(&own.keeper),
+        schedules: catalog.schedules.clone().into_iter().collect(),
         ..Sample::default()
     };
     for (peer, figures) in own.links.list() {

@@ -8,6 +8,7 @@ use crate::metrics::sample::{OTHERS, Row, Sample};
 use crate::series::{self, ALL, Series};
 use crate::store::space::Space;
 use isthmus_api::LinkState;
+use isthmus_catalog::{Keep, Pace, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects};
 use isthmus_host::Figures;
 use isthmus_transport::PeerStats;
 use std::collections::BTreeSet;
@@ -31,6 +32,16 @@ fn row(volume: &str) -> Row {
 }
 
 /// A node of which everything is known.
+fn schedule() -> ScheduleRecord {
+    let plan = SchedulePlan {
+        pace: Pace::Every { seconds: 60 },
+        time_zone: "UTC".to_owned(),
+        subjects: Subjects::Selected("app".to_owned()),
+        action: ScheduleAction::Snapshot(Keep::default()),
+    };
+    ScheduleRecord::new(plan, 0)
+}
+
 fn sample() -> Sample {
     let link = LinkFigures {
         state: LinkState::LatencyExceeded,
@@ -55,6 +66,7 @@ fn sample() -> Sample {
         roles: [("primary", 1)].into(),
         rows: vec![row("demo")],
         links: vec![("b1".to_owned(), link, stats)],
+        schedules: vec![("nightly".to_owned(), schedule())],
         certificates: report::Figures {
             certificates: vec![Default::default()],
             ..report::Figures::default()

@@ -56,6 +56,12 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
     config::add(cluster.folder(), Node::B1, &table).unwrap();
     cluster.start_node(Node::B1);
     cluster.until_in_sync(SOON);
+    cluster.until_done(
+        &[
+            "create", "schedule", "rare", "--cron", "@yearly", "-l", "app",
+        ],
+        SOON,
+    );
 
     let history = history(0x0e11);
     let pattern = rounds::steady(8 << 11, 1);

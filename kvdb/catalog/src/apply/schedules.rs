@@ -57,7 +57,7 @@ impl Catalog {
                 record.schedule = None;
             }
         }
-        let what = format!("deleted schedule {name}; its {} snapshots stay", own.len());
+        let what = format!("deleted schedule {name}; its snapshots stay");
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -169,7 +169,9 @@ impl Catalog {
 }
 
 impl ScheduleRecord {
-    fn new(plan: SchedulePlan, created_ms: u64) -> ScheduleRecord {
+    /// One that has not run yet.
+    #[must_use]
+    pub fn new(plan: SchedulePlan, created_ms: u64) -> ScheduleRecord {
         ScheduleRecord {
             plan,
             created_ms,

@@ -24,6 +24,19 @@ pub struct ScheduleRecord {
     pub runs: VecDeque<Run>,
 }
 
+impl ScheduleRecord {
+    /// Why its last run that has ended failed, unless it is suspended.
+    #[must_use]
+    pub fn failure(&self) -> Option<&str> {
+        let mut runs = self.runs.iter().rev().filter(|_| !self.is_suspended);
+        runs.find_map(|run| match &run.state {
+            RunState::Running | RunState::Missed { .. } => None,
+            RunState::Succeeded => Some(None),
+            RunState::Failed { why } => Some(Some(why.as_str())),
+        })?
+    }
+}
+
 /// What is done, to which volumes, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchedulePlan {

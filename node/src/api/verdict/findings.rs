@@ -60,6 +60,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
         findings.extend(unsafe_sites(status));
     }
     findings.extend(full_disks(facts, status));
+    findings.extend(failing_schedules(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));
     Verdict::of(findings)
 }
@@ -316,6 +317,20 @@ fn full_disks(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding> {
             let next = format!("make room on the disk of {name}, or grow it");
             about(facts, name, Finding::new(Warning, text, next))
         })
+    })
+}
+
+fn failing_schedules(facts: &Facts) -> impl Iterator<Item = Finding> {
+    facts.catalog.schedules.iter().filter_map(|(name, record)| {
+        let text = format!(
+            "the last run of schedule {name} failed: {}",
+            record.failure()?
+        );
+        Some(Finding::new(
+            Warning,
+            text,
+            format!("domain-ctl describe schedule {name}"),
+        ))
     })
 }
 

@@ -5,11 +5,12 @@ use serde_json::Value;
 
 const RANKS: [&str; 4] = ["anyone", "viewer", "operator", "admin"];
 /// Whatever the description says, these need an admin.
-const FOR_ADMINS: [&str; 10] = [
+const FOR_ADMINS: [&str; 11] = [
     "DELETE /v1/deletedvolumes",
     "DELETE /v1/volumes/{name}$",
     "DELETE /v1/nodes",
     "/fence",
+    "/replace",
     "/recover",
     "/mend",
     "/kvdb/",

@@ -1,0 +1,66 @@
+//! Schedules of snapshots.
+
+use super::access::lifetime_seconds;
+use clap::{ArgGroup, Args, value_parser};
+
+/// A schedule to make.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("when").required(true)), group(ArgGroup::new("which").required(true)))]
+#[command(
+    after_help = "Examples:\n  domain-ctl create schedule often --every 15m --keep 24 --keep-daily 7 --volume db --volume wal\n  domain-ctl create schedule nightly --cron @daily --time-zone Europe/Berlin --selector app=shop\nEach run is one snapshot over all its volumes. A snapshot stays if any --keep flag names it; without any, the last 24 stay."
+)]
+pub struct CreateSchedule {
+    /// 1 to 46 characters from a-z 0-9 . _ -; its snapshots are called NAME-DATE-TIME
+    pub name: String,
+    /// Run at this interval, e.g. 30s, 15m, 6h or 1d, counted from midnight UTC
+    #[arg(long, value_name = "TIME", value_parser = lifetime_seconds, group = "when")]
+    pub every: Option<u64>,
+    /// Run at these minutes, hours, days, months and weekdays, e.g. '30 2 * * mon-fri'
+    #[arg(long, value_name = "EXPRESSION", group = "when")]
+    pub cron: Option<String>,
+    /// The zone in which --cron and the --keep flags count, e.g. Europe/Berlin
+    #[arg(long, alias = "timezone", value_name = "ZONE", default_value = "UTC")]
+    pub time_zone: String,
+    /// A volume to cover; repeat it for a group
+    #[arg(
+        long = "volume",
+        value_name = "NAME",
+        value_delimiter = ',',
+        group = "which"
+    )]
+    pub volumes: Vec<String>,
+    /// Cover the volumes that have these labels at each run: KEY=VALUE, KEY!=VALUE, KEY or !KEY
+    #[arg(short = 'l', long, value_name = "LABELS", group = "which")]
+    pub selector: Vec<String>,
+    /// Keep the last N snapshots
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
+    pub keep: Option<u16>,
+    /// Keep the newest snapshot of each of the last N hours that have one
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
+    pub keep_hourly: Option<u16>,
+    /// The same for days
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
+    pub keep_daily: Option<u16>,
+    /// The same for weeks, which begin on Monday
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
+    pub keep_weekly: Option<u16>,
+    /// The same for months
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
+    pub keep_monthly: Option<u16>,
+    /// If the schedule exists, replace all its settings; the new --keep flags apply to its older snapshots, too
+    #[arg(long)]
+    pub replace: bool,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// A schedule to delete, suspend or resume.
+#[derive(Debug, Args)]
+pub struct NamedSchedule {
+    /// The schedule's name
+    pub name: String,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}

@@ -1,0 +1,234 @@
+//! Schedules of snapshots: making them, and showing what is due, ran, failed or was missed.
+
+use crate::arguments::{self, NamedSchedule, Wanted};
+use crate::client::{Client, segment, with_reason};
+use crate::commands::listing::Kind;
+use crate::failure::Failure;
+use crate::{output, table};
+use isthmus_api::ApiError;
+use isthmus_api::client::Method;
+use isthmus_api::schedules::{
+    CreateSchedule, Keep, LocalTime, ObservedSchedule, ReplaceSchedule, RunState, Schedule,
+    ScheduleAction, ScheduleDeleted, ScheduleList, SchedulePlan, ScheduleRun, SwitchSchedule,
+};
+
+const PATH: &str = "/v1/schedules";
+/// Volumes that a line of the table names.
+const NAMED_MAX: usize = 3;
+
+const SCHEDULES: Kind<Schedule> = Kind {
+    headers: &[
+        "NAME",
+        "WHEN",
+        "TIME-ZONE",
+        "VOLUMES",
+        "NEXT",
+        "LAST",
+        "RAN",
+        "FAILED",
+        "MISSED",
+        "KEPT",
+    ],
+    name: |schedule| &schedule.name,
+    row: |schedule, _| {
+        let plan = &schedule.plan;
+        let volumes = match &plan.selector {
+            Some(selector) => format!("{selector} ({})", schedule.matched.len()),
+            None if plan.volumes.len() > NAMED_MAX => format!("{} volumes", plan.volumes.len()),
+            None => plan.volumes.join(","),
+        };
+        let last = schedule.runs.last();
+        vec![
+            schedule.name.clone(),
+            when(plan),
+            plan.time_zone.clone(),
+            volumes,
+            next(schedule),
+            last.map_or_else(|| "-".to_owned(), state),
+            schedule.succeeded.to_string(),
+            schedule.failed.to_string(),
+            schedule.missed.to_string(),
+            schedule.snapshots.to_string(),
+        ]
+    },
+    missing: |name| {
+        let error = ApiError::new(format!("schedule {name} not found"));
+        Failure::Refused(error.next("`domain-ctl get schedules` lists them"))
+    },
+};
+
+/// `get schedules [NAME…]`.
+pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
+    let names = &wanted.selection.names;
+    if wanted.watch {
+        let parts = |list: ScheduleList| (list.items, list.observed.at_ms);
+        return SCHEDULES.follow(client, PATH, names, parts);
+    }
+    let mut list: ScheduleList = client.get(PATH)?;
+    SCHEDULES.select(&mut list.items, names)?;
+    output::print(&list, |list| {
+        let mut text = SCHEDULES.table(&list.items, list.observed.at_ms);
+        for schedule in &list.items {
+            if let Some(run) = schedule.runs.last().filter(|it| !it.reason.is_empty()) {
+                let (name, due) = (&schedule.name, time(&run.due));
+                text.push_str(&format!("{name} at {due}: {}\n", run.reason));
+            }
+        }
+        text
+    })
+}
+
+/// `describe schedule NAME`.
+pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
+    let shown: ObservedSchedule = client.get(&format!("{PATH}/{}", segment(name)))?;
+    output::print(&shown, |shown| description(&shown.schedule))
+}
+
+/// `create schedule NAME …`.
+pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), Failure> {
+    let (name, reason) = (wanted.name, wanted.reason);
+    let plan = SchedulePlan {
+        action: ScheduleAction::Snapshot,
+        every_seconds: wanted.every,
+        cron: wanted.cron,
+        time_zone: wanted.time_zone,
+        volumes: wanted.volumes,
+        selector: (!wanted.selector.is_empty()).then(|| wanted.selector.join(",")),
+        keep: Keep {
+            last: wanted.keep.unwrap_or(0),
+            hourly: wanted.keep_hourly.unwrap_or(0),
+            daily: wanted.keep_daily.unwrap_or(0),
+            weekly: wanted.keep_weekly.unwrap_or(0),
+            monthly: wanted.keep_monthly.unwrap_or(0),
+        },
+    };
+    let (shown, verb): (ObservedSchedule, _) = if wanted.replace {
+        let (path, body) = (
+            format!("{PATH}/{}/replace", segment(&name)),
+            ReplaceSchedule { plan, reason },
+        );
+        (client.change(Method::POST, &path, Some(&body))?, "set")
+    } else {
+        let body = CreateSchedule { name, plan, reason };
+        (client.change(Method::POST, PATH, Some(&body))?, "created")
+    };
+    output::print(&shown, |ObservedSchedule { schedule, .. }| {
+        format!(
+            "Schedule {} {verb} successfully\nNext run: {} ({}); keeps {}\n",
+            schedule.name,
+            next(schedule),
+            schedule.plan.time_zone,
+            keep(schedule.plan.keep)
+        )
+    })?;
+    if shown.schedule.matched.is_empty() {
+        output::complain(
+            "note: no volume has these labels; its runs fail until one has (`domain-ctl label volume`)",
+        );
+    }
+    Ok(())
+}
+
+/// `delete schedule NAME`.
+pub fn delete(client: &Client, wanted: &NamedSchedule) -> Result<(), Failure> {
+    let path = with_reason(format!("{PATH}/{}", segment(&wanted.name)), &wanted.reason);
+    let gone: ScheduleDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
+    output::print(&gone, |gone| {
+        format!(
+            "Schedule {} deleted successfully; its snapshots stay\n",
+            gone.name
+        )
+    })
+}
+
+/// `suspend schedule NAME` and `resume schedule NAME`.
+pub fn switch(client: &Client, wanted: &NamedSchedule, suspends: bool) -> Result<(), Failure> {
+    let (name, reason) = (&wanted.name, wanted.reason.clone());
+    let (verb, done) = match suspends {
+        true => ("suspend", "suspended"),
+        false => ("resume", "resumed"),
+    };
+    let path = format!("{PATH}/{}/{verb}", segment(name));
+    let shown: ObservedSchedule =
+        client.change(Method::POST, &path, Some(&SwitchSchedule { reason }))?;
+    output::print(&shown, |_| format!("Schedule {name} {done} successfully\n"))
+}
+
+fn description(schedule: &Schedule) -> String {
+    let plan = &schedule.plan;
+    let matched = match schedule.matched.is_empty() {
+        true => "none".to_owned(),
+        false => schedule.matched.join(", "),
+    };
+    let volumes = match &plan.selector {
+        Some(selector) => format!("{selector} (now: {matched})"),
+        None if plan.volumes == schedule.matched => matched,
+        None => format!("{} (of which exist: {matched})", plan.volumes.join(", ")),
+    };
+    let runs = format!(
+        "{} succeeded, {} failed, {} missed",
+        schedule.succeeded, schedule.failed, schedule.missed
+    );
+    let lines = [
+        ("Name", schedule.name.clone()),
+        ("When", when(plan)),
+        ("Time zone", plan.time_zone.clone()),
+        ("Volumes", volumes),
+        ("Keeps", keep(plan.keep)),
+        ("Snapshots", schedule.snapshots.to_string()),
+        ("Next run", next(schedule)),
+        ("Runs", runs),
+    ];
+    let lines = lines.map(|(label, value)| format!("{:<11} {value}\n", format!("{label}:")));
+    let rows = schedule.runs.iter().map(|run| {
+        let snapshot = run.snapshot.clone().unwrap_or_else(|| "-".to_owned());
+        vec![time(&run.due), state(run), snapshot, run.reason.clone()]
+    });
+    match Vec::from_iter(rows) {
+        rows if rows.is_empty() => lines.concat(),
+        rows => {
+            lines.concat() + "\n" + &table::render(&["DUE", "STATE", "SNAPSHOT", "REASON"], &rows)
+        }
+    }
+}
+
+fn when(plan: &SchedulePlan) -> String {
+    let Some(seconds) = plan.every_seconds else {
+        return plan.cron.clone().unwrap_or_default();
+    };
+    let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
+    let unit = units.find(|(scale, _)| seconds.is_multiple_of(*scale));
+    let (scale, unit) = unit.unwrap_or((1, 's'));
+    format!("every {}{unit}", seconds / scale)
+}
+
+fn keep(keep: Keep) -> String {
+    let rules = [
+        (keep.last, "newest"),
+        (keep.hourly, "hourly"),
+        (keep.daily, "daily"),
+        (keep.weekly, "weekly"),
+        (keep.monthly, "monthly"),
+    ];
+    let rules = rules.iter().filter(|(count, _)| *count > 0);
+    Vec::from_iter(rules.map(|(count, kind)| format!("{count} {kind}"))).join(", ")
+}
+
+fn next(schedule: &Schedule) -> String {
+    match &schedule.next {
+        Some(next) => time(next),
+        None if schedule.suspended => "suspended".to_owned(),
+        None => "unknown".to_owned(),
+    }
+}
+
+fn state(run: &ScheduleRun) -> String {
+    match run.state {
+        RunState::Missed if run.count > 1 => format!("Missed ({})", run.count),
+        state => format!("{state:?}"),
+    }
+}
+
+fn time(time: &LocalTime) -> String {
+    time.local.replacen('T', " ", 1)
+}
