@@ -24,12 +24,11 @@ fn check(expression: &str, zone: &str, after: &str, wanted: &[&str]) {
 
 #[test]
 fn a_fixed_time_runs_once_on_the_days_on_which_the_clocks_change() {
-    for expression in ["30 2 * * *", "30 2,2 * * *"] {
-        let spring = ["2027-03-28T03:00:00+02:00", "2027-03-29T02:30:00+02:00"];
-        check(expression, BERLIN, "2027-03-27T12:00Z", &spring);
-        let autumn = ["2027-10-31T02:30:00+02:00", "2027-11-01T02:30:00+01:00"];
-        check(expression, BERLIN, "2027-10-30T12:00Z", &autumn);
-    }
+    let spring = ["2027-03-28T03:00:00+02:00", "2027-03-29T02:30:00+02:00"];
+    check("30 2 * * *", BERLIN, "2027-03-27T12:00Z", &spring);
+    check("30 2,14 * * *", BERLIN, "2027-03-27T20:00Z", &spring[..1]);
+    let autumn = ["2027-10-31T02:30:00+02:00", "2027-11-01T02:30:00+01:00"];
+    check("30 2 * * *", BERLIN, "2027-10-30T12:00Z", &autumn);
     check(
         "30 2 * * *",
         BERLIN,

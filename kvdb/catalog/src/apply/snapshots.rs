@@ -70,8 +70,7 @@ impl Catalog {
                 return Err(Refusal::Unproven(volume.name.clone()));
             }
             self.check_not_restoring(volume)?;
-            let images = self.snapshots.of(*id).filter(|(_, it)| !it.has_failed());
-            if images.count() >= Catalog::VOLUME_SNAPSHOTS_MAX {
+            if self.snapshots.image_count(*id) >= Catalog::VOLUME_SNAPSHOTS_MAX {
                 return Err(Refusal::Invalid(format!(
                     "volume {0} has {1} snapshots, which is the most (deleted ones count while clones need them): delete some, see domain-ctl get snapshots --volume {0}",
                     volume.name,

@@ -17,6 +17,8 @@ pub struct Snapshots {
     /// The members of those that are being cut.
     cutting: OrdSet<(VolumeId, SnapshotId)>,
     failed: OrdSet<SnapshotId>,
+    /// How many that have not failed each volume has. Never zero.
+    images: OrdMap<VolumeId, usize>,
 }
 
 impl Snapshots {
@@ -46,6 +48,12 @@ impl Snapshots {
         self.cutting.iter().copied()
     }
 
+    /// How many snapshots of the volume hold an image, or will.
+    #[must_use]
+    pub fn image_count(&self, volume: VolumeId) -> usize {
+        self.images.get(&volume).copied().unwrap_or_default()
+    }
+
     /// The members of all snapshots, counted.
     #[must_use]
     pub fn member_count(&self) -> usize {
@@ -63,7 +71,13 @@ impl Snapshots {
         if record.is_cutting() {
             self.cutting.extend(members);
         }
-        self.failed.extend(record.has_failed().then_some(id));
+        if record.has_failed() {
+            self.failed.insert(id);
+        } else {
+            for volume in record.members.keys() {
+                self.images.insert(*volume, self.image_count(*volume) + 1);
+            }
+        }
         self.records.insert(id, record);
     }
 
@@ -75,6 +89,10 @@ impl Snapshots {
         for volume in record.members.keys() {
             self.members.remove(&(*volume, id));
             self.cutting.remove(&(*volume, id));
+            match self.image_count(*volume) - usize::from(!record.has_failed()) {
+                0 => self.images.remove(volume),
+                count => self.images.insert(*volume, count),
+            };
         }
         self.failed.remove(&id);
         Some(record)
