@@ -2,7 +2,7 @@
 
 use crate::blocks::BlockRange;
 use crate::history::History;
-use crate::ids::{Position, Seq};
+use crate::ids::{Position, Seq, SnapshotId};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -13,6 +13,11 @@ pub enum RecordKind {
     Write,
     /// Makes them read as zeroes (trim, write-zeroes).
     Clear,
+    /// Makes the volume as it is now an image. It has no blocks: its range is empty, and begins at the volume's end.
+    Cut {
+        /// Whose image.
+        snapshot: SnapshotId,
+    },
 }
 
 /// A record without its bytes.

@@ -54,6 +54,9 @@ impl Digest {
         self.take(position.seq.0);
         self.take(range.start);
         self.take(range.count << 1 | u64::from(*kind == RecordKind::Clear));
+        if let RecordKind::Cut { snapshot } = kind {
+            self.take(snapshot.0);
+        }
         for two in checksums.chunks(2) {
             self.take(pair(two[0], two.get(1).copied().unwrap_or_default()));
         }

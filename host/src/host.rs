@@ -6,6 +6,7 @@ mod marks;
 mod measured;
 mod news;
 mod opening;
+mod origins;
 mod replicas;
 mod schedule;
 mod scrub;
@@ -96,6 +97,7 @@ pub struct Host<D: Disk, R> {
     questions: QuestionNumbers,
     turns: Turns,
     marking: Marking,
+    origins: origins::Origins,
     journal_failed: bool,
     /// Replicas whose extents are damaged: they are made anew once the set is without them.
     damaged: BTreeSet<VolumeId>,
@@ -401,8 +403,10 @@ impl<D: Disk, R> Host<D, R> {
                     return;
                 }
                 busy |= replica.step_store(context!(host, now, outputs), &mut host.disk);
+                busy |= host.carry_between_origins(now, volume, outputs);
             }
         });
+        self.look_at_origins(now, outputs);
         busy
     }
 
@@ -505,6 +509,7 @@ impl<D: Disk, R> Host<D, R> {
             let Some(replica) = host.replicas.get_mut(&volume) else {
                 return;
             };
+            replica.look_at_images(context!(host, now, outputs));
             replica.checkpoint_if_due(context!(host, now, outputs));
             replica.on_durable(context!(host, now, outputs), durable);
             replica.take_deferred(context!(host, now, outputs));

@@ -22,6 +22,11 @@ pub mod wire;
 pub use event::Event;
 pub use figures::{EpochChange, Figures, Histogram, Served, VolumeFigures};
 pub use host::{Host, HostError, Identity, ScrubPace};
-pub use output::{ClientError, ClientRequest, Lane, Outcome, OutgoingFrame, Outputs, Run};
+pub use output::{
+    Changed, ClientError, ClientRequest, ImageRequest, Lane, Outcome, OutgoingFrame, Outputs, Run,
+};
 pub use proposal::command_of;
-pub use status::{CopyProgress, FaultKind, Overwritten, ReplicaFault, VolumeStatus};
+pub use status::{
+    CopyProgress, FaultKind, ImageStatus, ImagesStatus, Overwritten, ReplicaFault, Sizes,
+    VolumeStatus,
+};

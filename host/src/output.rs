@@ -3,7 +3,8 @@
 use crate::event::Event;
 use crate::status::Overwritten;
 use bytes::Bytes;
-use isthmus_engine::{NodeId, Proposal, VolumeId};
+use isthmus_catalog::Command;
+use isthmus_engine::{NodeId, Proposal, SnapshotId, VolumeId};
 
 /// Which of a volume's ordered streams between two nodes a frame travels on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -80,6 +81,43 @@ pub enum ClientRequest {
     },
 }
 
+/// What is asked of a volume's image, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImageRequest {
+    /// Its bytes.
+    Read {
+        /// Where.
+        offset: u64,
+        /// How many; at least one.
+        length: u64,
+    },
+    /// Which parts hold data.
+    Status {
+        /// Where.
+        offset: u64,
+        /// How many; at least one.
+        length: u64,
+    },
+    /// One page of what was written or trimmed since an older image. No data is read for it.
+    Changes {
+        /// Without one: all data.
+        since: Option<SnapshotId>,
+        /// Where the page begins.
+        offset: u64,
+    },
+}
+
+/// Bytes that may differ between two images.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Changed {
+    /// Where.
+    pub offset: u64,
+    /// How many.
+    pub length: u64,
+    /// Whether they are a hole in the newer one.
+    pub is_zero: bool,
+}
+
 /// A run of bytes for a block status answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Run {
@@ -98,6 +136,13 @@ pub enum Outcome {
     Data(Vec<Bytes>),
     /// The runs, in order; together as many bytes as asked for.
     Status(Vec<Run>),
+    /// A page of changes.
+    Changes {
+        /// Ascending.
+        changes: Vec<Changed>,
+        /// The offset of the next page, if there is one.
+        next: Option<u64>,
+    },
     /// The volume is served here now: its clients may come.
     Attached,
     /// It failed.
@@ -133,6 +178,8 @@ pub struct Outputs<R> {
     pub replies: Vec<(R, Outcome)>,
     /// Compare-and-sets for kvdb. Each is answered by `Host::on_answer`.
     pub proposals: Vec<(VolumeId, Proposal)>,
+    /// What primaries tell kvdb of snapshots and restores. They need no answer: each is said again until the catalog shows it.
+    pub commands: Vec<(VolumeId, Command)>,
     /// Whether some volume needs kvdb to confirm the catalog (one linearizable read serves all). Answered by `Host::on_confirmed`.
     pub confirm: bool,
     /// Volumes that stopped serving clients here: their connections are to be closed.
@@ -152,6 +199,7 @@ impl<R> Default for Outputs<R> {
             frames: Vec::new(),
             replies: Vec::new(),
             proposals: Vec::new(),
+            commands: Vec::new(),
             confirm: false,
             demoted: Vec::new(),
             events: Vec::new(),

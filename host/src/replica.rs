@@ -4,7 +4,7 @@
 //! What each request calls of them is `#[inline]`: the handlers are generic, and so compiled in the crate that uses them.
 //!
 //! Modules in reading order: `effects` (what the engine asks for is done), `clients` (requests in, replies out), `records` (journalled, sent, applied),
-//! `store_work` (what the extents are asked for), `maps` (where replicas may differ), `resync`, `checkpoint`, `recovery`, `health` (disks that are not what
+//! `store_work` (what the extents are asked for), `maps` (where replicas may differ), `resync`, `images` (snapshots and clones), `checkpoint`, `recovery`, `health` (disks that are not what
 //! they should be), `growing`, `measuring` (what is counted and timed), `tally` (what events add up to), `telling` (the log).
 
 mod checkpoint;
@@ -12,6 +12,7 @@ mod clients;
 mod effects;
 mod growing;
 mod health;
+mod images;
 mod maps;
 mod measuring;
 mod records;
@@ -21,6 +22,7 @@ mod store_work;
 mod tally;
 mod telling;
 
+pub(crate) use images::{OriginQuestion, Recipient};
 pub(crate) use recovery::Stored;
 pub use recovery::{Recovering, ReplicaError};
 
@@ -34,6 +36,7 @@ use crate::turns::Turns;
 use checkpoint::Checkpoint;
 use clients::{Attachment, Merges, Requests};
 use health::{Comparison, Health, Mending, Scrub, Shortfall, Space};
+use images::Images;
 use isthmus_catalog::Catalog;
 use isthmus_engine::{Effects, NodeId, Replica as Engine, Seq, Time, View, VolumeId};
 use isthmus_journal::{Journal, Lsn, StreamId};
@@ -113,6 +116,7 @@ pub struct Replica<R> {
     outbox: Outbox,
     maps: Maps,
     resync: Resync,
+    images: Images<R>,
     /// Of all records that were handed to the store (I10), as far as it is known.
     digest: Option<Digest>,
     checkpoint: Checkpoint,
@@ -185,6 +189,7 @@ impl<R> Replica<R> {
             self.resync.next_answer(),
             self.mending.next_look(),
             self.next_look_at_comparison(),
+            self.next_look_at_images(),
         ]
         .into_iter()
         .flatten()
@@ -277,6 +282,12 @@ impl<R> Replica<R> {
             || self.wants_rounds_for_checkpoint()
     }
 
+    /// Whether its store has something to go on with.
+    #[must_use]
+    pub fn has_store_work(&self) -> bool {
+        self.works.is_busy()
+    }
+
     /// Calls the engine and carries out what it asks for.
     fn with_engine(
         &mut self,
@@ -331,7 +342,8 @@ impl<R> Replica<R> {
             fault: self.health.status(),
             short_of_space_since: self.space.short_since(),
             overwritten: self.resync.overwritten(),
-            used_bytes: u64::from(self.store.slots_used()) << 20,
+            used_bytes: self.used_bytes(),
+            images: self.images_status(),
         }
     }
 

@@ -1,7 +1,8 @@
 //! What a host knows of a volume, for people and programs.
 
 use isthmus_engine::{
-    BlockRange, Epoch, Grant, NodeId, ReplicaId, Seq, SlowReplica, Standing, Time, VolumeId,
+    BlockRange, Epoch, Grant, NodeId, ReplicaId, Seq, SlowReplica, SnapshotId, Standing, Time,
+    VolumeId,
 };
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ pub enum FaultKind {
     Failing,
     /// Records of it were lost. It comes back by itself, compared whole, once the in-sync set is without it.
     Lost,
+    /// It is a clone, and its origin's image is not whole on this node. It comes back by itself once that is.
+    Origin,
 }
 
 /// Why a replica can't take part.
@@ -76,6 +79,39 @@ pub struct Compared {
     pub differing: Vec<BlockRange>,
     /// Whose replicas hold something else there.
     pub differs_from: Vec<NodeId>,
+}
+
+/// How much data an image, or the volume as it is, refers to. A clone's origin is not counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Sizes {
+    /// All of it.
+    pub used_bytes: u64,
+    /// What nothing else refers to: deleting it frees this.
+    pub exclusive_bytes: u64,
+}
+
+/// One of a replica's images.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ImageStatus {
+    /// Whose it is.
+    pub snapshot: SnapshotId,
+    /// False while a resync brings it.
+    pub is_whole: bool,
+    /// As last measured.
+    pub sizes: Option<Sizes>,
+}
+
+/// A replica's images.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImagesStatus {
+    /// The oldest first.
+    pub held: Vec<ImageStatus>,
+    /// Of the volume as it is, as last measured. None if it never had an image or an origin.
+    pub live: Option<Sizes>,
+    /// The space of dropped images is on its way back: bytes of the extents that are to be merged.
+    pub merging: Option<CopyProgress>,
+    /// Only on a primary: how far a restore has come through the volume.
+    pub restoring: Option<CopyProgress>,
 }
 
 /// One volume's replica on this node.
@@ -131,6 +167,8 @@ pub struct VolumeStatus {
     pub short_of_space_since: Option<Time>,
     /// What it had alone when it last came back with such writes since this process started.
     pub overwritten: Option<Overwritten>,
-    /// Bytes of slots in use.
+    /// Bytes of data, with that of its images. Counted in whole slots if it never had any.
     pub used_bytes: u64,
+    /// Its images.
+    pub images: ImagesStatus,
 }

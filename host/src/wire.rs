@@ -4,24 +4,24 @@
 //! A record's head is the same in the journal and on the wire, so it is made once for both:
 //!
 //! ```text
-//! 0   u8   1 (record)         1   u8   kind: 0 write, 1 clear     2  u16  flags: 1, that it is held is enough
+//! 0   u8   1 (record)         1   u8   kind: 0 write, 1 clear, 2 cut   2  u16  flags: 1, that it is held is enough
 //! 4   u32  generation, 8 u32 number: the sender's epoch           12 u32  generation, 16 u32 number: the record's epoch
 //! 20  u64  seq                28  u64  committed                  36 u64  first block      44 u64  blocks
-//! 52  u32  checksum of each block (write only), then the blocks
+//! 52  u32  checksum of each block (write only), then the blocks; of a cut, u64: its snapshot
 //! ```
 //!
 //! Everything else is a tag byte and a bincode value: 2 a message between replicas, 3 a change (journal), 4 a question or answer of copying.
 //! Behind a message that acknowledges records (`Acked`, `Held`) stands a u32: how many microseconds the newest of them took in the
 //! sender's journal. It is for figures only: who does not know it passes over it, and who sends none is not measured. Behind a request for
 //! a grant stands, the same way, the digest of what the sender has committed ([`Digest`]); and last behind a request and a grant a u32: the sender's
-//! lease in ms. The first release sends none.
+//! lease in ms. The first release sends none. Behind a `Join` stand the primary's images, if it has any ([`Offered`]).
 
 use crate::digest::Digest;
 use bincode::config::{Configuration as Coding, Fixint, Limit, LittleEndian};
 use bytes::{BufMut, Bytes, BytesMut};
 use isthmus_engine::{
-    BLOCK_BYTES, BlockRange, Entry, Epoch, Message, Position, RecordKind, Seq, VolumeId,
-    block_checksum,
+    BLOCK_BYTES, BlockRange, Entry, Epoch, Message, Position, RecordKind, Seq, SnapshotId,
+    VolumeId, block_checksum,
 };
 use isthmus_volume::BLOCKS_MAX;
 use serde::de::DeserializeOwned;
@@ -46,6 +46,8 @@ pub const TAG_MESSAGE: u8 = 2;
 pub const TAG_CHANGE: u8 = 3;
 /// A question or answer of copying.
 pub const TAG_COPY: u8 = 4;
+/// What stands behind another value and is about images. Since level 2.
+pub const TAG_IMAGES: u8 = 5;
 
 /// The bytes of a record: whole blocks and a checksum for each.
 #[derive(Clone, Debug, Default)]
@@ -127,6 +129,7 @@ fn head_with(flags: u16, epoch: Epoch, entry: &Entry, committed: Seq, checksums:
     head.put_u8(match entry.kind {
         RecordKind::Write => 0,
         RecordKind::Clear => 1,
+        RecordKind::Cut { .. } => 2,
     });
     head.put_u16_le(flags);
     for epoch in [epoch, entry.position.epoch] {
@@ -143,6 +146,9 @@ fn head_with(flags: u16, epoch: Epoch, entry: &Entry, committed: Seq, checksums:
     }
     for checksum in checksums {
         head.put_u32_le(*checksum);
+    }
+    if let RecordKind::Cut { snapshot } = entry.kind {
+        head.put_u64_le(snapshot.0);
     }
     head.freeze()
 }
@@ -164,15 +170,20 @@ pub fn decode_record(bytes: &Bytes, volume: VolumeId) -> Result<Record, Malforme
         number: number(at + 4),
     };
     let range = BlockRange::new(long(36), long(44));
-    if range.count == 0 || !range.fits(BLOCKS_MAX) {
+    if (range.count == 0) != (bytes[1] == 2) || !range.fits(BLOCKS_MAX) || range.end() == 0 {
         return Err(malformed("its blocks are outside any volume"));
     }
     let kind = match bytes[1] {
         0 => RecordKind::Write,
         1 => RecordKind::Clear,
+        2 if bytes.len() == HEAD_BYTES + 8 => RecordKind::Cut {
+            snapshot: SnapshotId(long(HEAD_BYTES)),
+        },
+        2 => return Err(malformed("a cut carries its snapshot, and nothing else")),
         other => return Err(malformed(&format!("unknown kind {other}"))),
     };
     let payload = match kind {
+        RecordKind::Cut { .. } => Payload::default(),
         RecordKind::Clear if bytes.len() == HEAD_BYTES => Payload::default(),
         RecordKind::Clear => return Err(malformed("a clear carries no bytes")),
         RecordKind::Write => {
@@ -427,6 +438,97 @@ pub enum Copying {
         /// Slots that hold extents.
         slots: u32,
     },
+    /// The answer to a `Want` that has an [`About`]. Since level 2.
+    HaveOfImage {
+        /// As in `Have`, like the next five.
+        id: u64,
+        /// The primary's committed position.
+        as_of: Seq,
+        /// With those that are unchanged.
+        same: u64,
+        /// Holes.
+        holes: u64,
+        /// Unreadable blocks.
+        bad: u64,
+        /// Of the blocks that follow.
+        checksums: Vec<u32>,
+        /// What else the joiner has to know.
+        sequel: Sequel,
+    },
+    /// To any replica: "what is in these blocks of the image with this cut? Mine are bad." Since level 2.
+    MendImage {
+        /// Names the question.
+        id: u64,
+        /// Which image.
+        cut: Position,
+        /// At most [`BLOCKS_MENDED_MAX`].
+        range: BlockRange,
+        /// Which blocks of the range (bit i: the i-th).
+        blocks: u64,
+    },
+    /// The answer. The bytes of the blocks follow, in order. Since level 2.
+    MendedImage {
+        /// Which question.
+        id: u64,
+        /// Those that are good here.
+        blocks: u64,
+        /// Their checksums.
+        checksums: Vec<u32>,
+    },
+}
+
+/// An image that a primary has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offered {
+    /// Whose it is.
+    pub snapshot: SnapshotId,
+    /// Its record.
+    pub cut: Position,
+    /// The volume's size then.
+    pub blocks: u64,
+}
+
+/// Images in one offer at most: more than a volume may have, with those on their way out.
+const OFFERED_MAX: usize = 4096;
+
+/// The images behind a `Join` from which records follow after `start`.
+///
+/// # Errors
+/// When they are none that a log up to there can have.
+pub fn decode_offered(rest: &[u8], start: Seq) -> Result<Vec<Offered>, Malformed> {
+    if rest.first() != Some(&TAG_IMAGES) {
+        return Ok(Vec::new());
+    }
+    let (offered, _) = decode_value::<Vec<Offered>>(TAG_IMAGES, rest)?;
+    let is_sound = offered.len() <= OFFERED_MAX
+        && offered.is_sorted_by(|one, next| one.cut.seq < next.cut.seq)
+        && offered
+            .iter()
+            .all(|it| it.cut.seq <= start && (1..=BLOCKS_MAX).contains(&it.blocks));
+    match is_sound {
+        true => Ok(offered),
+        false => Err(Malformed(
+            "images that are out of order, or outside any volume".into(),
+        )),
+    }
+}
+
+/// Which image a `Want` is about. It stands behind [`TAKES_LOST`]. Without one the question is about all layers up to the first cut since the join.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct About {
+    /// The image with this cut, or if that is dropped the next; none for the first cut since the join. After the last image comes the volume as it is.
+    pub cut: Option<Seq>,
+    /// The cut of an image that the joiner has right in these blocks: only what has changed since is asked for.
+    pub since: Option<Seq>,
+}
+
+/// What follows from an answer about an image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sequel {
+    /// Blocks (bit i: the i-th) that have not changed since the image that was named. `None` if the primary has dropped that: then the answer says nothing.
+    pub unchanged: Option<u64>,
+    /// Images before this record are the same as this one in these blocks; `None` if all are, and the volume, too.
+    pub next: Option<Seq>,
 }
 
 /// The question of a comparison.

@@ -7,6 +7,6 @@ pub mod store;
 
 pub use region_map::{RegionMap, RegionMapError};
 pub use store::{
-    BLOCKS_MAX, EXTENT_BLOCKS, STEP_BLOCKS, Steps, StoreError, StoreEvent, StoreOp,
-    TRANSFER_BLOCKS_MAX, VolumeSpec, VolumeStore, unknown_checksum,
+    BLOCKS_MAX, EXTENT_BLOCKS, Layers, Measure, STEP_BLOCKS, Steps, StoreError, StoreEvent,
+    StoreOp, TRANSFER_BLOCKS_MAX, VolumeSpec, VolumeStore, ballast_for, unknown_checksum,
 };

@@ -1,17 +1,19 @@
 //! [`VolumeStore`]: one replica on disk: thin extents with a checksum a block, and atomic checkpoints.
 //!
 //! It holds committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
-//! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `extent_map`,
-//! `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
-//! operation from submission to its event), `growth`, `thin`, `checkpoint`, `opening`. The format and its rules are in
-//! `docs/decisions/0003-extents-format.md`.
+//! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
+//! `holes`, `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
+//! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin` and `ballast` (space),
+//! `checkpoint`, `opening`. The format and its rules are in decisions 3 and 52.
 //!
 //! Invariants:
 //! * A block is never read while it is written: conflicting parts of operations run in the order of their submission.
 //! * A page that the last durable checkpoint refers to is never written; a slot that it refers to goes to no other extent.
 //! * A header that differs from its copy on disk stays in memory.
 
+mod ballast;
 mod block_set;
+mod changes;
 mod checkpoint;
 mod error;
 mod extent_map;
@@ -19,20 +21,31 @@ mod extent_queue;
 mod format;
 mod growth;
 mod header_cache;
+mod holes;
+mod layers;
+mod measure;
+mod merge;
 mod opening;
 mod parts;
+mod reads;
 mod requests;
 mod slots;
+mod status;
 mod thin;
 
+pub use ballast::ballast_for;
 pub use error::StoreError;
+pub use layers::Layers;
+pub use measure::Measure;
 pub use thin::{STEP_BLOCKS, Steps};
 
 use bytes::Bytes;
 use checkpoint::Checkpoints;
 use extent_map::ExtentMap;
-use extent_queue::ExtentQueue;
+use extent_queue::{ExtentQueue, Part};
+use format::Entry;
 use header_cache::HeaderCache;
+use holes::Holes;
 use isthmus_engine::{BlockRange, VolumeId};
 use isthmus_journal::{Disk, DiskOp, Done, FileId, OpId, OpIds};
 use requests::Request;
@@ -70,7 +83,7 @@ pub struct VolumeSpec {
 /// What became of an operation. Each submitted operation has exactly one event.
 #[derive(Debug)]
 pub enum StoreEvent {
-    /// A write or clear is visible to reads; a later checkpoint makes it durable.
+    /// A write, clear or merge is visible to reads; a later checkpoint makes it durable.
     Applied {
         /// The operation.
         op: StoreOp,
@@ -79,20 +92,34 @@ pub enum StoreEvent {
     Read {
         /// The operation.
         op: StoreOp,
+        /// What was read.
+        range: BlockRange,
         /// The whole range; absent and bad blocks are zeroes.
         data: Bytes,
         /// Of each block: for an absent one that of zeroes, for a bad one what it must have, or, where that is not known, another one than zeroes.
         checksums: Vec<u32>,
         /// Blocks (by their number in the volume, ascending) that could not be read or don't match their checksum.
         bad: Vec<u64>,
+        /// Blocks that lower layers than those read decide, ascending. They count as absent here. None if layer 0 was read.
+        inherited: Vec<BlockRange>,
     },
     /// Which blocks have content.
     Status {
         /// The operation.
         op: StoreOp,
-        /// From the start of the range: so many blocks that are allocated (true) or absent (false). They may end
-        /// before the range does, but cover at least one block of it.
+        /// What the runs cover. It may end before the range that was asked for does, but has at least one block of it.
+        range: BlockRange,
+        /// So many blocks that are allocated (true) or absent (false).
         runs: Vec<(u64, bool)>,
+        /// As of a read.
+        inherited: Vec<BlockRange>,
+    },
+    /// A step of a measure is added to it.
+    Measured {
+        /// The operation.
+        op: StoreOp,
+        /// With that step.
+        measure: Measure,
     },
     /// A checkpoint is durable.
     Checkpointed {
@@ -109,6 +136,21 @@ pub enum StoreEvent {
     },
 }
 
+impl StoreEvent {
+    /// Whose event it is.
+    #[must_use]
+    pub fn op(&self) -> StoreOp {
+        match self {
+            StoreEvent::Applied { op }
+            | StoreEvent::Read { op, .. }
+            | StoreEvent::Status { op, .. }
+            | StoreEvent::Measured { op, .. }
+            | StoreEvent::Checkpointed { op }
+            | StoreEvent::Failed { op, .. } => *op,
+        }
+    }
+}
+
 /// The files of a volume's folder.
 #[derive(Clone, Copy, Debug)]
 struct Files {
@@ -122,17 +164,16 @@ struct Files {
 /// What an operation in flight at the disk is for.
 #[derive(Debug)]
 enum Job {
-    /// Reads an extent's header.
-    LoadHeader { extent: u32 },
-    /// Reads or writes blocks `first..first + count` of an extent for a request.
-    Data {
-        extent: u32,
-        ticket: u64,
-        first: u64,
-        count: u64,
-        /// How many behind these are still to be read, one by one.
-        behind: u64,
-    },
+    /// Reads a slot's header.
+    LoadHeader { extent: u32, entry: Entry },
+    /// Reads blocks for a request.
+    Read(reads::DataRead),
+    /// Writes the blocks of a part.
+    Write { extent: u32, slot: u32, part: Part },
+    /// Reads blocks that go to another slot of their extent.
+    MergeRead { extent: u32 },
+    /// Writes some of them there.
+    MergeWrite { extent: u32 },
     /// A page of the running checkpoint.
     CheckpointWrite,
     /// A sync of the running checkpoint.
@@ -141,6 +182,8 @@ enum Job {
     CheckpointSuperblock,
     /// Gives the space of free slots back.
     Punch { slot: u32, count: u32 },
+    /// The same for the headers of a group of them.
+    PunchHeaders { group: u32 },
 }
 
 /// One replica on disk.
@@ -150,6 +193,13 @@ pub struct VolumeStore {
     files: Files,
     ids: OpIds,
     map: ExtentMap,
+    holes: Holes,
+    is_layered: bool,
+    /// The lowest layer of the volume, and those that its changes go to.
+    floor: u32,
+    live: Layers,
+    merging: BTreeMap<u32, merge::Merging>,
+    starving: ballast::Starving,
     slots: Slots,
     reserved: thin::Reserved,
     /// Free slots before this one may have space that an earlier process left there.
@@ -208,8 +258,14 @@ impl VolumeStore {
         expected: &dyn Fn(u64) -> Steps,
         out: &mut Vec<StoreEvent>,
     ) {
-        while let Some(extent) = self.listed.pop_front() {
-            self.look_at(extent, expected, disk);
+        loop {
+            while let Some(extent) = self.listed.pop_front() {
+                self.look_at(extent, expected, disk);
+            }
+            self.feed_starving(disk);
+            if self.listed.is_empty() {
+                break;
+            }
         }
         self.step_checkpoint(disk);
         while let Some((id, op)) = self.outbox.front() {
@@ -222,7 +278,7 @@ impl VolumeStore {
             disk.hurry();
         }
         self.headers
-            .evict(|extent| self.active.contains_key(&extent));
+            .evict(self.is_layered, |extent| self.active.contains_key(&extent));
         out.append(&mut self.events);
     }
 
@@ -236,19 +292,17 @@ impl VolumeStore {
             .remove(&id)
             .expect("the host hands each completion to its owner once");
         match job {
-            Job::LoadHeader { extent } => self.on_header_loaded(extent, result),
-            Job::Data {
-                extent,
-                ticket,
-                first,
-                count,
-                behind,
-            } => self.on_data(extent, ticket, (first, count, behind), result),
+            Job::LoadHeader { extent, entry } => self.on_header_loaded(extent, entry, result),
+            Job::Read(read) => self.on_read(read, result),
+            Job::Write { extent, slot, part } => self.on_written(extent, slot, part, result),
+            Job::MergeRead { extent } => self.on_merge_read(extent, result),
+            Job::MergeWrite { extent } => self.on_merge_written(extent, result),
             Job::CheckpointWrite | Job::CheckpointSync | Job::CheckpointSuperblock => {
                 self.on_checkpoint_io(&job, result.err());
             }
             // A failed punch leaves space in use until the slot is used again: no harm.
             Job::Punch { slot, count } => self.on_punched(slot, count),
+            Job::PunchHeaders { group } => self.slots.give_stripped(group),
         }
     }
 
@@ -298,31 +352,32 @@ impl VolumeStore {
     /// Whether a write to the block needs no further slot.
     #[must_use]
     pub fn has_slot_for(&self, block: u64) -> bool {
-        self.map.get(extent_map::extent_of(block)).is_some()
+        self.map.get(0, extent_map::extent_of(block)).is_some()
     }
 
     /// Whether the block was written, be it with zeroes. Known only while its header is in memory, as after a read.
-    pub fn is_known_as_written(&mut self, block: u64) -> bool {
-        let extent = extent_map::extent_of(block);
-        self.headers.contains(extent)
-            && self
-                .headers
-                .get(extent)
-                .present
-                .contains(block % EXTENT_BLOCKS)
+    pub fn is_known_as_written(&self, block: u64) -> bool {
+        let (_, entry) = self.target(extent_map::extent_of(block), self.view());
+        let header = entry.and_then(|entry| self.headers.peek(entry.slot));
+        header.is_some_and(|header| header.present.contains(block % EXTENT_BLOCKS))
     }
 
     /// The blocks of the first extent with a slot at or after `block`.
     #[must_use]
     pub fn extent_in_use_from(&self, block: u64) -> Option<BlockRange> {
+        self.extent_in_use_in(Layers::ALL, block)
+    }
+
+    /// [`VolumeStore::extent_in_use_from`] in these layers.
+    #[must_use]
+    pub fn extent_in_use_in(&self, layers: Layers, block: u64) -> Option<BlockRange> {
         if block >= self.spec.blocks {
             return None;
         }
         let last = extent_map::extent_of(self.spec.blocks - 1);
         let extent = self
             .map
-            .mapped_within(extent_map::extent_of(block), last)
-            .next()?;
+            .next_mapped(layers, extent_map::extent_of(block), last)?;
         let start = u64::from(extent) * EXTENT_BLOCKS;
         let end = self.spec.blocks.min(start + EXTENT_BLOCKS);
         Some(BlockRange::new(start, end - start))
@@ -334,6 +389,7 @@ impl VolumeStore {
         let active = self.active.len() * (size_of::<ExtentQueue>() + 8);
         let requests = self.requests.len() * (size_of::<Request>() + 8);
         self.map.memory_bytes()
+            + self.holes.memory_bytes()
             + self.slots.memory_bytes()
             + self.reserved.memory_bytes()
             + self.headers.memory_bytes()

@@ -5,7 +5,7 @@ use crate::configuration::Configuration;
 use crate::damage::Damage;
 use crate::effect::{Change, Effect, Effects};
 use crate::history::History;
-use crate::ids::{Epoch, NodeId, Seq};
+use crate::ids::{Epoch, NodeId, Position, Seq};
 use crate::log::{Entry, Token};
 use crate::message::Message;
 use crate::time::Time;
@@ -251,6 +251,22 @@ impl Replica {
         let target = following.told_committed.min(self.log.durable());
         if target > self.log.committed() && self.log.commit(target) > 0 {
             effects.push(Effect::Apply { through: target });
+        }
+    }
+
+    /// kvdb has noted that a primary committed this record. Every later primary from the set holds it, so no rewind can ask for it back.
+    pub fn on_known_as_committed(&mut self, position: Position, effects: &mut Effects) {
+        let through = position.seq;
+        if !matches!(self.role, Role::Primary(_))
+            && self.damaged.is_none()
+            && through <= self.log.durable()
+            && self
+                .log
+                .entry(through)
+                .is_some_and(|entry| entry.position == position)
+        {
+            self.log.commit(through);
+            effects.push(Effect::Apply { through });
         }
     }
 

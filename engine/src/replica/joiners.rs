@@ -127,10 +127,7 @@ impl Replica {
     pub fn could_bring_back(&self) -> bool {
         let Some(view) = &self.view else { return false };
         let in_sync = &view.configuration.in_sync;
-        let free = view
-            .configuration
-            .primary
-            .is_none_or(|primary| primary == self.me);
+
         let lacks = view.eligible.iter().chain(&view.rebooted).any(|replica| {
             (!in_sync.contains(replica) || view.rebooted.contains(replica))
                 && self.sessions.contains(&replica.node)
@@ -142,6 +139,19 @@ impl Replica {
             let mut others = in_sync.iter().filter(|other| !is_unable(other));
             view.may_degrade || others.any(|other| domain(other) == domain(broken))
         });
+        (lacks || is_broken) && self.could_lead()
+    }
+
+    /// Whether this replica is the one to become primary where no client says who.
+    #[must_use]
+    pub fn could_lead(&self) -> bool {
+        let Some(view) = &self.view else { return false };
+        let in_sync = &view.configuration.in_sync;
+        let free = view
+            .configuration
+            .primary
+            .is_none_or(|primary| primary == self.me);
+        let is_unable = |replica: &ReplicaId| self.unable_peers.contains(&replica.node);
         // Where several could, one does: in the preferred domain before others, then the lowest number.
         let rank = |node: NodeId| {
             let domain = view.domains.get(&node).copied();
@@ -161,7 +171,6 @@ impl Replica {
             && in_sync.contains(&self.me)
             && view.eligible.contains(&self.me)
             && !view.rebooted.contains(&self.me)
-            && (lacks || is_broken)
     }
 
     /// Up to where a joiner is known to hold the log; none for whoever does not copy from this primary. Nothing that it copies may be newer: else it

@@ -50,7 +50,11 @@ impl Replica {
         if !self.is_serving() {
             return Err(NotServed::NotPrimary);
         }
-        assert!(range.count > 0, "a record is about at least one block");
+        assert_eq!(
+            range.count == 0,
+            matches!(kind, RecordKind::Cut { .. }),
+            "every record but a cut is about at least one block"
+        );
         let (epoch, committed) = (self.configuration.epoch, self.log.committed());
         let entry = Entry {
             position: Position {

@@ -326,7 +326,7 @@ impl Backlog {
     fn note_sent(&mut self, entry: &Entry) {
         self.sent += match entry.kind {
             RecordKind::Write => 1 + entry.range.count,
-            RecordKind::Clear => 1,
+            RecordKind::Clear | RecordKind::Cut { .. } => 1,
         };
         self.last = entry.position.seq;
         let marked = self.marks.back().map_or(self.durable, |(_, sent)| *sent);

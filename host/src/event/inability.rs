@@ -23,6 +23,8 @@ pub enum Inability {
     JournalRefuses,
     /// Records of it were lost with the journal.
     RecordsLost,
+    /// It is a clone, and its origin is not whole on this node.
+    OriginMissing,
 }
 
 /// What a disk was asked for.
@@ -51,6 +53,7 @@ impl Inability {
             Inability::Refused { kind, .. } => *kind,
             Inability::JournalFailed { .. } | Inability::JournalRefuses => FaultKind::Failing,
             Inability::RecordsLost => FaultKind::Lost,
+            Inability::OriginMissing => FaultKind::Origin,
         }
     }
 }
@@ -64,6 +67,9 @@ impl fmt::Display for Inability {
             }
             Inability::Refused { work, error, .. } => &format!("{}: {error}", work.failure()),
             Inability::JournalFailed { error } => error,
+            Inability::OriginMissing => {
+                "the snapshot that this volume is a clone of is not whole on this node"
+            }
             Inability::JournalRefuses => {
                 "the journal takes no more records: it is full, or its disk failed"
             }
@@ -73,6 +79,9 @@ impl fmt::Display for Inability {
         };
         let next = match self.kind() {
             FaultKind::Full => "free space: the replica then comes back by itself",
+            FaultKind::Origin => {
+                "it comes back by itself once the original volume's replica here has resynced"
+            }
             FaultKind::Failing => "look at the disk, then restart the node",
             FaultKind::Lost => "if it is the only one in the set, what it lost can't be made good",
         };

@@ -167,9 +167,10 @@ impl<D: Disk, R> Host<D, R> {
                 continue;
             };
             let (life, tag) = (self.lives.fresh(volume), self.next_tag);
+            let origin = self.catalog.volumes.get(&volume).and_then(|it| it.origin);
             let chore = move |disk: &mut D| {
                 let folder = folder(volume);
-                let stored = Recovering::<R>::format(disk, &folder, volume, life, bytes)
+                let stored = Recovering::<R>::format(disk, &folder, (volume, life), bytes, origin)
                     .and_then(|()| Stored::open(disk, &folder, tag))
                     // What was begun must not pass for a replica at the next try.
                     .inspect_err(|_| _ = disk.remove(&folder));

@@ -101,6 +101,7 @@ impl<D: Disk, R> Host<D, R> {
             questions: QuestionNumbers::default(),
             turns: Turns::default(),
             marking: Marking::default(),
+            origins: super::origins::Origins::default(),
             journal_failed: false,
             damaged,
             announced,

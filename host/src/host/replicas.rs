@@ -31,7 +31,7 @@ impl<D: Disk, R> Host<D, R> {
             .copied()
             .collect();
         for volume in gone {
-            self.remove(volume, outputs);
+            self.remove(now, volume, outputs);
         }
         for (volume, record) in concerned
             .iter()
@@ -45,7 +45,7 @@ impl<D: Disk, R> Host<D, R> {
     pub(super) fn catch_up(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         let catalog = Arc::clone(&self.catalog);
         if catalog.was_deleted(volume) || self.was_removed(&catalog, volume) {
-            self.remove(volume, outputs);
+            self.remove(now, volume, outputs);
         } else if let Some(record) = catalog.volumes.get(&volume) {
             self.follow(now, &catalog, volume, record, outputs);
         }
@@ -64,7 +64,7 @@ impl<D: Disk, R> Host<D, R> {
             return;
         }
         if self.damaged.contains(&volume) && !self.may_be_counted_on(volume) {
-            self.remove_damaged(volume, outputs);
+            self.remove_damaged(now, volume, outputs);
         }
         // While no set counts, it is not known what was here.
         let counts = !catalog.is_set_void(volume);
@@ -78,6 +78,10 @@ impl<D: Disk, R> Host<D, R> {
                 self.schedule.wake(volume);
             }
             replica.on_course(context!(self, now, outputs), course);
+            replica.follow_snapshots(context!(self, now, outputs));
+            if replica.has_store_work() {
+                self.schedule.wake(volume);
+            }
         }
         let view = view(catalog, record);
         if let Some(replica) = self.replicas.get_mut(&volume)
@@ -122,13 +126,13 @@ impl<D: Disk, R> Host<D, R> {
     }
 
     /// The set is without a replica whose extents are damaged: it is made anew, and copied.
-    fn remove_damaged(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
+    fn remove_damaged(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         let reason = self.closed.get(&volume).cloned().unwrap_or_default();
         outputs.events.push((volume, Event::MadeAnew { reason }));
-        self.remove(volume, outputs);
+        self.remove(now, volume, outputs);
     }
 
-    fn remove(&mut self, volume: VolumeId, outputs: &mut Outputs<R>) {
+    fn remove(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.damaged.remove(&volume);
         self.unmade.remove(&volume);
         if let Some(replica) = self.replicas.remove(&volume) {
@@ -137,6 +141,7 @@ impl<D: Disk, R> Host<D, R> {
             outputs.replies.extend(replica.into_unanswered().map(gone));
             outputs.demoted.push(volume);
         }
+        self.forget_origin(now, volume, outputs);
         self.schedule.forget(volume);
         self.closed.remove(&volume);
         self.tags.retain(|_, owner| *owner != volume);

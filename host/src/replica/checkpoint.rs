@@ -4,10 +4,12 @@
 //! forward"); the checkpoint is begun once that is durable, and replay starts there.
 
 use super::health::StoredFindings;
+use super::images::Table;
 use super::store_work::StoreWork;
 use super::{Context, Replica};
 use crate::digest::Digest;
 use crate::wire::{Malformed, decode_state, encode_state};
+use isthmus_catalog::Origin;
 use isthmus_engine::{Durable, ReplicaId, Seq, Time};
 use isthmus_journal::Lsn;
 use isthmus_mutation::Mutation;
@@ -41,6 +43,8 @@ struct Running {
     state: Option<Vec<u8>>,
     /// Whether it was begun for a replica that lacks records: then the set is without it, and everything is to be compared.
     settles_lack: bool,
+    /// The layers of the images that it knows as dropped.
+    dropped: Vec<u32>,
 }
 
 impl Checkpoint {
@@ -108,6 +112,8 @@ pub(super) struct Behind {
     pub digest: Option<Digest>,
     /// What comparing with other members has found.
     pub findings: StoredFindings,
+    /// Its images. Left out where there never were any.
+    pub images: Table,
 }
 
 impl Behind {
@@ -116,6 +122,9 @@ impl Behind {
         state.extend(encode_state(&self.life));
         state.extend(encode_state(&self.digest));
         state.extend(encode_state(&self.findings));
+        if self.images != Table::default() {
+            state.extend(encode_state(&self.images));
+        }
     }
 
     pub(super) fn decode(rest: &[u8]) -> Behind {
@@ -127,7 +136,9 @@ impl Behind {
             behind.life = life;
             let (digest, rest) = decode_state(rest)?;
             behind.digest = digest;
-            (behind.findings, _) = decode_state(rest)?;
+            let (findings, rest) = decode_state(rest)?;
+            behind.findings = findings;
+            (behind.images, _) = decode_state(rest)?;
             Ok::<_, Malformed>(())
         };
         // Where it ends, an older version wrote it.
@@ -139,9 +150,9 @@ impl Behind {
 /// The version of [`State`].
 pub(super) const STATE_VERSION: u32 = 1;
 
-/// The state of a new replica. That of the first life is empty.
-pub(super) fn first_state(life: u16) -> Vec<u8> {
-    if life == 0 {
+/// The state of a new replica. That of the first life is empty, unless it is a clone's.
+pub(super) fn first_state(life: u16, origin: Option<Origin>) -> Vec<u8> {
+    if life == 0 && origin.is_none() {
         return Vec::new();
     }
     let state = State {
@@ -155,6 +166,7 @@ pub(super) fn first_state(life: u16) -> Vec<u8> {
     let behind = Behind {
         life,
         digest: Some(Digest::default()),
+        images: Table::new(origin),
         ..Behind::default()
     };
     behind.encode_to(&mut bytes);
@@ -240,6 +252,7 @@ impl<R> Replica<R> {
             life: self.life,
             digest: self.digest,
             findings: self.comparison.stored(self.checkpoint.was_full),
+            images: self.images.table().clone(),
         };
         behind.encode_to(&mut state);
         self.checkpoint = Checkpoint {
@@ -248,6 +261,7 @@ impl<R> Replica<R> {
                 carried,
                 state: Some(state),
                 settles_lack: self.shortfall.is_unread(),
+                dropped: self.checkpoint_images(),
             }),
             ..Checkpoint::default()
         };
@@ -288,6 +302,7 @@ impl<R> Replica<R> {
         };
         context.journal.release(self.stream(), running.from);
         self.health.forgotten_durably();
+        self.images_are_checkpointed(&running.dropped);
         // What is in doubt since before a restart may count on what was reserved for it then.
         if self.slots_needed(&[]) <= self.store.slots_ready() {
             self.store.give_kept_space_back();
@@ -302,7 +317,7 @@ impl<R> Replica<R> {
                 left_bytes == 0,
                 "a replica becomes whole with {left_bytes} bytes left to copy"
             );
-            self.resync.stop();
+            self.stop_copying();
             self.with_engine(context, |engine, _, effects| engine.on_copied(effects));
         }
     }

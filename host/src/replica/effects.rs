@@ -42,13 +42,14 @@ impl<R> Replica<R> {
             }
             Effect::Demoted => {
                 self.tell(context, Event::Demoted);
+                self.stop_leading_images();
                 self.fail_waiting(context);
                 if self.attachment.clients() > 0 {
                     context.outputs.demoted.push(self.volume);
                 }
             }
             Effect::StartCopy { from } => self.start_copying(context, from),
-            Effect::StopCopy => self.resync.stop(),
+            Effect::StopCopy => self.stop_copying(),
             Effect::Damaged { reason } => {
                 self.tell(context, Event::Stopped { reason: *reason });
                 self.forget_questions(|_| true);

@@ -141,7 +141,7 @@ impl Maps {
             })
     }
 
-    fn mark_all_todo(&mut self) {
+    pub fn mark_all_todo(&mut self) {
         let todo = self.todo.get_or_insert_with(|| RegionMap::new(self.blocks));
         todo.mark_all();
     }
@@ -268,6 +268,9 @@ impl<R> Replica<R> {
             // The primary's, from its next request for a grant on.
             self.digest = None;
             self.grow_to(dirty.as_deref().and_then(RegionMap::blocks_of).unwrap_or(0));
+        }
+        if *change == Change::Whole {
+            self.judge_images_with_the_replica();
         }
         self.maps.take_over(change);
     }

@@ -4,6 +4,7 @@ use super::Replica;
 use super::checkpoint::{Behind, Checkpoint, STATE_VERSION, State, first_state};
 use super::clients::{Attachment, Merges, Requests};
 use super::health::{Comparison, Findings, Health, Mending, Scrub, Shortfall, Space};
+use super::images::{Images, Table};
 use super::maps::Maps;
 use super::measuring::Measures;
 use super::records::{Doubtful, Inbox, JournalledChange, Outbox, Window};
@@ -14,11 +15,12 @@ use super::telling::Told;
 use crate::digest::Digest;
 use crate::event::Event;
 use crate::paths::{folder, mark_of, short_mark_of};
-use crate::wire::{self, TAG_CHANGE, decode_record, decode_value};
+use crate::wire::{self, TAG_CHANGE, TAG_IMAGES, decode_record, decode_value};
 use bytes::Bytes;
+use isthmus_catalog::Origin;
 use isthmus_engine::{
-    BLOCK_BYTES, Change, Damage, Durable, Effects, Replica as Engine, ReplicaId, Seq, Settings,
-    Time, VolumeId,
+    BLOCK_BYTES, Change, Damage, Durable, Effects, RecordKind, Replica as Engine, ReplicaId, Seq,
+    Settings, Time, VolumeId,
 };
 use isthmus_journal::{Disk, Lsn};
 use isthmus_mutation::Mutation;
@@ -131,8 +133,13 @@ impl<R> Recovering<R> {
             durable = state.durable;
             replay_from = Lsn(state.replay_from);
         }
+        if !behind.images.is_sound(spec.blocks) {
+            return Err(ReplicaError::State(
+                "the table of images makes no sense".into(),
+            ));
+        }
         let engine = Engine::new(me, settings, Durable::default(), Time::default());
-        let replica = Replica {
+        let mut replica = Replica {
             volume: spec.volume,
             life: behind.life,
             bytes: spec.blocks * BLOCK_BYTES,
@@ -147,6 +154,7 @@ impl<R> Recovering<R> {
             outbox: Outbox::default(),
             maps,
             resync: Resync::default(),
+            images: Images::new(behind.images),
             digest: behind.digest,
             checkpoint: Checkpoint::default(),
             health: Health::default(),
@@ -159,6 +167,8 @@ impl<R> Recovering<R> {
             tally: Tally::default(),
             told: Told::default(),
         };
+        // No older checkpoint comes back.
+        replica.change_images(|table| table.remove_where(|_| true));
         Ok(Recovering {
             replica,
             durable,
@@ -176,9 +186,9 @@ impl<R> Recovering<R> {
     pub fn format<D: Disk>(
         disk: &mut D,
         folder: &str,
-        volume: VolumeId,
-        life: u16,
+        (volume, life): (VolumeId, u16),
         bytes: u64,
+        origin: Option<Origin>,
     ) -> Result<(), ReplicaError> {
         VolumeStore::format_with(
             disk,
@@ -187,7 +197,7 @@ impl<R> Recovering<R> {
                 volume,
                 blocks: bytes / BLOCK_BYTES,
             },
-            first_state(life),
+            first_state(life, origin),
         )?;
         Ok(())
     }
@@ -257,7 +267,7 @@ impl<R> Recovering<R> {
     }
 
     fn replay_change(&mut self, bytes: &Bytes) -> Result<(), String> {
-        let (journalled, _) =
+        let (journalled, used) =
             decode_value::<JournalledChange>(TAG_CHANGE, bytes).map_err(|error| error.0)?;
         self.replica.grow_to(blocks_spoken_of(&journalled.change)?);
         if let Change::Rebase { committed, .. } = &journalled.change
@@ -276,6 +286,15 @@ impl<R> Recovering<R> {
                     replica.grow_to(RegionMap::blocks_of(map).unwrap_or(0));
                 }
                 replica.maps.replay_rebase(journalled.todo.as_deref())?;
+                if used < bytes.len() {
+                    let (table, _) = decode_value::<Table>(TAG_IMAGES, &bytes[used..])
+                        .map_err(|error| error.0)?;
+                    if !table.is_sound(BLOCKS_MAX) || table.origin != replica.origin() {
+                        return Err("a log was taken over whose images make no sense".into());
+                    }
+                    replica.grow_to(table.blocks());
+                    replica.change_images(|ours| *ours = table);
+                }
             }
             change => {
                 replica.take_over(change);
@@ -304,6 +323,14 @@ impl<R> Recovering<R> {
             "window and log go together"
         );
         replica.window.recount();
+        if self
+            .durable
+            .tail
+            .iter()
+            .any(|entry| matches!(entry.kind, RecordKind::Cut { .. }))
+        {
+            replica.store.become_layered();
+        }
         replica.engine = Engine::new(me, settings, self.durable, now);
         if self.lost {
             // It comes back compared whole, under this process: that makes good what it may lack besides.

@@ -6,6 +6,7 @@
 //!
 //! Invariants:
 //! * A copy never lands on what a newer record has brought.
+//! * A range leaves the to-do map when it is right in every image, too.
 //! * An answer leaves only when the target holds the records that it shows.
 //! * Only a checkpoint that was begun after everything was copied makes the target whole.
 //!
@@ -16,7 +17,8 @@ mod source;
 mod survey;
 mod target;
 
-pub(super) use source::{Asker, SourceRead};
+pub(super) use source::{Asker, Question, SourceRead};
+pub(super) use target::Answer;
 
 use crate::status::Overwritten;
 use source::Source;

@@ -1,6 +1,7 @@
 //! What the store is asked for, and who gets each result.
 
 use super::health::{ComparisonRead, MendingRead, kind_of};
+use super::images::ImageWork;
 use super::resync::SourceRead;
 use super::{Context, Replica};
 use crate::event::{DiskWork, Event};
@@ -22,7 +23,11 @@ pub(super) enum StoreWork {
         again: bool,
     },
     Source(SourceRead),
-    TargetRead(u64),
+    /// Of all layers up to an image, or of its own only.
+    TargetRead {
+        id: u64,
+        all_layers: bool,
+    },
     TargetWrite(u64),
     /// A read for a member whose blocks are bad.
     Mending(MendingRead),
@@ -33,6 +38,27 @@ pub(super) enum StoreWork {
     /// A block that a comparison has found wrong here.
     Repair,
     Checkpoint,
+    Image(ImageWork),
+}
+
+impl StoreWork {
+    /// Whether a clone has to fetch inherited blocks for it.
+    pub fn is_about_all_layers(&self) -> bool {
+        match self {
+            StoreWork::ClientRead { .. }
+            | StoreWork::MergeRead { .. }
+            | StoreWork::Mending(_)
+            | StoreWork::Comparison(_) => true,
+            StoreWork::Source(read) => read.is_about_all_layers(),
+            StoreWork::TargetRead { all_layers, .. } => *all_layers,
+            StoreWork::Image(work) => work.is_about_all_layers(),
+            StoreWork::TargetWrite(_)
+            | StoreWork::Mend(..)
+            | StoreWork::Scrub
+            | StoreWork::Repair
+            | StoreWork::Checkpoint => false,
+        }
+    }
 }
 
 /// What the store works on, besides records.
@@ -71,6 +97,11 @@ impl StoreWorks {
     #[inline]
     fn end(&mut self, op: StoreOp) -> Option<StoreWork> {
         self.open.remove(&op)
+    }
+
+    #[inline]
+    pub fn get(&self, op: StoreOp) -> Option<&StoreWork> {
+        self.open.get(&op)
     }
 
     pub fn under_way(&self) -> impl Iterator<Item = &StoreWork> {
@@ -121,7 +152,9 @@ impl<R> Replica<R> {
         self.step_store_in_its_space(disk, &mut events);
         let any = !events.is_empty();
         for event in events {
-            self.on_store(context, event);
+            if let Some(event) = self.unless_inherited(event) {
+                self.on_store(context, event);
+            }
         }
         self.look_at_survey(context);
         self.look_at_trimmed_space(context.now);
@@ -139,7 +172,14 @@ impl<R> Replica<R> {
         self.works.wake_if(self.store.is_waiting_for_disk());
     }
 
-    fn on_store(&mut self, context: &mut Context<'_, R>, event: StoreEvent) {
+    pub(super) fn on_store(&mut self, context: &mut Context<'_, R>, event: StoreEvent) {
+        if self.store.is_layered()
+            && let Some(StoreWork::Image(work)) = self.works.get(event.op())
+        {
+            let work = *work;
+            self.works.end(event.op());
+            return self.image_work_done(context, work, event);
+        }
         match event {
             StoreEvent::Applied { op } => match self.works.end(op) {
                 Some(StoreWork::TargetWrite(id)) => self.copy_written(context, id),
@@ -151,6 +191,8 @@ impl<R> Replica<R> {
                 data,
                 checksums,
                 bad,
+                inherited,
+                ..
             } => match self.works.end(op) {
                 Some(StoreWork::ClientRead { op, again }) => {
                     self.client_read_done(context, op, data, &bad, again)
@@ -166,14 +208,15 @@ impl<R> Replica<R> {
                     self.piece_read_done(context, &read, &data, &bad)
                 }
                 Some(StoreWork::Source(source)) => {
-                    self.source_read_done(context, &source, &data, &checksums, &bad)
+                    self.source_read_done(context, &source, &data, &checksums, (&bad, &inherited))
                 }
-                Some(StoreWork::TargetRead(id)) => {
-                    self.target_read_done(context, id, &data, checksums, &bad)
+                Some(StoreWork::TargetRead { id, .. }) => {
+                    self.target_read_done(context, id, &data, checksums, (&bad, &inherited))
                 }
                 _ => {}
             },
-            StoreEvent::Status { op, runs } => {
+            StoreEvent::Measured { .. } => unreachable!("only images are measured"),
+            StoreEvent::Status { op, runs, .. } => {
                 if let Some(StoreWork::ClientRead { op, .. }) = self.works.end(op) {
                     self.status_done(context, op, &runs);
                 }
@@ -228,7 +271,8 @@ impl<R> Replica<R> {
                 | StoreWork::Mending(_)
                 | StoreWork::Scrub
                 | StoreWork::Comparison(_)
-                | StoreWork::TargetRead(_),
+                | StoreWork::TargetRead { .. }
+                | StoreWork::Image(_),
             )
             | None => {}
             Some(StoreWork::MergeRead { .. }) => {

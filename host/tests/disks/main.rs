@@ -13,6 +13,7 @@ mod diverging;
 mod faults;
 mod figures;
 mod growth;
+mod images;
 mod journal;
 mod leases;
 #[path = "../../../tests/src/length.rs"]

@@ -1,5 +1,7 @@
 //! Two hosts over simulated disks, an atomic kvdb, and a link that loses nothing: what is needed to see what a disk's faults come to.
 
+#[path = "world/images.rs"]
+mod images;
 #[path = "world/operator.rs"]
 mod operator;
 
@@ -369,6 +371,9 @@ impl World {
             self.host(index)
                 .on_answer(now, volume, !refused, &mut outputs);
             self.take(index, outputs);
+        }
+        for (_, command) in outputs.commands {
+            self.apply(command);
         }
         if outputs.confirm {
             let (now, catalog, mut outputs) = (

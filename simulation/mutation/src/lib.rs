@@ -122,6 +122,18 @@ pub enum Mutation {
     LeadOnAlone,
     /// A silent site counts as fenced once its grants are no longer renewed, before they have run out (I8).
     FenceWithoutLease,
+    /// On a secondary a cut begins no new layer, so later writes change the image.
+    WriteIntoImage,
+    /// A resync copies only the volume as it is now.
+    ResyncSkipsImages,
+    /// The primaries of a group go on answering writes between their cuts.
+    GroupHoldsNothing,
+    /// Clearing a part of an extent does not hide what lower layers have.
+    ClearLeavesNoWhiteout,
+    /// Where two layers become one, the lower one's blocks count.
+    MergeKeepsOlder,
+    /// A restore leaves blocks as they are that are empty in the image.
+    RestoreSkipsZeroes,
 }
 
 impl Mutation {

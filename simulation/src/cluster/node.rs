@@ -569,6 +569,9 @@ impl Simulation {
         for (volume, proposal) in outputs.proposals {
             self.propose(index, volume, proposal);
         }
+        for (_, command) in outputs.commands {
+            self.tell_kvdb(index, command);
+        }
         if outputs.confirm {
             self.confirm(index);
         }

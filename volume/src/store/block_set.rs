@@ -65,6 +65,31 @@ impl BlockSet {
         BlockSet(std::array::from_fn(|index| self.0[index] & !other.0[index]))
     }
 
+    pub(super) fn count(self) -> u64 {
+        self.0.iter().map(|word| u64::from(word.count_ones())).sum()
+    }
+
+    pub(super) fn positions(self) -> impl Iterator<Item = u64> {
+        self.runs(0).flat_map(|(first, count)| first..first + count)
+    }
+
+    /// Its runs as first position and count. Those at most `gap` apart are one.
+    pub(super) fn runs(mut self, gap: u64) -> impl Iterator<Item = (u64, u64)> {
+        std::iter::from_fn(move || {
+            let (first, highest) = self.bounds()?;
+            let mut last = first;
+            for at in first + 1..=highest {
+                if self.contains(at) {
+                    last = at;
+                } else if at - last > gap {
+                    break;
+                }
+            }
+            self = self.without(BlockSet::range(0, last + 1));
+            Some((first, last + 1 - first))
+        })
+    }
+
     /// The lowest and the highest position, when there is any.
     pub(super) fn bounds(self) -> Option<(u64, u64)> {
         let low = self.0.iter().position(|word| *word != 0)?;

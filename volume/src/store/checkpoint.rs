@@ -299,9 +299,10 @@ impl VolumeStore {
         }));
         let root = Root {
             pages: table,
+            holes: self.is_layered.then(|| self.holes.clone()),
             state: waiting.state,
         }
-        .encode(self.spec.volume, generation, LIVE_MAP);
+        .encode(self.spec.volume, generation);
         for at in (0..root.len()).step_by(ROOT_WRITE_BYTES) {
             let bytes = root.slice(at..root.len().min(at + ROOT_WRITE_BYTES));
             pending.push_back(PageWrite::Root {
@@ -313,12 +314,15 @@ impl VolumeStore {
             volume: self.spec.volume,
             generation,
             blocks: self.spec.blocks,
-            live_map: LIVE_MAP,
+            live_map: 0,
             root_bytes: root.len() as u64,
             root_crc: crc32fast::hash(&root),
         };
         self.checkpoints.space_wanted = false;
         let failure = self.make_room_for_root(&superblock, disk).err();
+        if failure.is_some() && self.is_layered {
+            self.drop_ballast(disk);
+        }
         self.checkpoints.running = Some(Running {
             op: waiting.op,
             superblock,
@@ -340,16 +344,16 @@ impl VolumeStore {
         pending: &mut VecDeque<PageWrite>,
     ) -> Vec<HeaderCut> {
         let mut cuts = Vec::new();
-        for (extent, header) in self.headers.cut() {
-            let before = self
+        for (extent, slot, header) in self.headers.cut() {
+            let (layer, before) = self
                 .map
-                .get(extent)
-                .expect("an extent with a header has a slot");
+                .find(extent, slot)
+                .expect("a slot with a header is mapped");
             let entry = Entry {
                 slot: before.slot,
                 stamp: before.stamp.next(generation),
             };
-            self.map.set(extent, Some(entry));
+            self.map.set(layer, extent, Some(entry));
             cuts.push(HeaderCut {
                 extent,
                 slot: before.slot,
@@ -433,11 +437,9 @@ impl VolumeStore {
             .expect("a checkpoint that commits is running");
         assert_eq!(running.phase, Phase::Committing);
         for cut in &running.headers {
-            self.headers.end_checkpoint(cut.extent, true);
+            self.headers.end_checkpoint(cut.slot, true);
         }
-        for page in running.pages {
-            self.map.become_stored(page);
-        }
+        self.map.become_stored(running.pages);
         self.checkpoints.durable = running.superblock.generation;
         self.checkpoints.next = running.superblock.generation + 1;
         self.checkpoints.queue_punches(running.releasing);
@@ -454,11 +456,10 @@ impl VolumeStore {
             .expect("a checkpoint that fails is running");
         self.checkpoints.broken |= phase != Phase::Writing;
         for cut in &running.headers {
-            self.headers.end_checkpoint(cut.extent, false);
-            if let Some(entry) = self.map.get(cut.extent)
-                && entry.slot == cut.slot
-            {
+            self.headers.end_checkpoint(cut.slot, false);
+            if let Some((layer, _)) = self.map.find(cut.extent, cut.slot) {
                 self.map.set(
+                    layer,
                     cut.extent,
                     Some(Entry {
                         slot: cut.slot,
@@ -468,7 +469,7 @@ impl VolumeStore {
             }
         }
         for page in running.pages {
-            self.map.become_dirty(page.index);
+            self.map.become_dirty(page);
         }
         // The same parity, so the same copies; another number, so that what this attempt wrote is never taken for the next one's.
         self.checkpoints.next += 2;
@@ -522,7 +523,7 @@ impl PageWrite {
             PageWrite::Map { stored, entries } => {
                 let name = MapPageName {
                     volume,
-                    map: LIVE_MAP,
+                    layer: stored.layer,
                     index: stored.index,
                 };
                 (
@@ -543,9 +544,6 @@ impl PageWrite {
         }
     }
 }
-
-/// The map that clients write to. Snapshots will have maps of their own.
-pub(super) const LIVE_MAP: u32 = 0;
 
 /// Where a copy of a map page is.
 pub(super) fn map_offset(stored: &StoredPage) -> u64 {

@@ -1,8 +1,12 @@
-//! [`ExtentMap`]: which slot holds which extent, in pages as on disk. Only pages that were ever used exist.
+//! [`ExtentMap`]: which slot holds which extent of which layer, in pages as on disk. Only pages that are or were in use exist.
 
 use super::format::{EXTENT_BLOCKS, Entries, Entry, PAGE_ENTRIES, StoredPage};
+use super::layers::Layers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// A page's index and its layer: the pages that have an extent are neighbours.
+type PageKey = (u32, u32);
 
 /// One page of the map.
 #[derive(Debug)]
@@ -25,12 +29,17 @@ pub(super) struct PageCut {
 /// The map from extents to slots.
 #[derive(Debug)]
 pub(super) struct ExtentMap {
-    pages: BTreeMap<u32, Page>,
+    pages: BTreeMap<PageKey, Page>,
     /// Pages changed since the last cut.
-    dirty: BTreeSet<u32>,
+    dirty: BTreeSet<PageKey>,
     mapped: u32,
-    /// Pairs of pages in the map file that were given out; never given back.
+    /// Of those, how many each layer above 0 has; never none.
+    mapped_above: BTreeMap<u32, u32>,
+    /// Pairs of pages in the map file that were given out.
     locations: u32,
+    /// Those that came back. The first are free once the next checkpoint is durable.
+    leaving: Vec<u32>,
+    free: Vec<u32>,
     /// Shared by all pages without entries.
     no_entries: Arc<Entries>,
 }
@@ -41,7 +50,10 @@ impl ExtentMap {
             pages: BTreeMap::new(),
             dirty: BTreeSet::new(),
             mapped: 0,
+            mapped_above: BTreeMap::new(),
             locations: 0,
+            leaving: Vec::new(),
+            free: Vec::new(),
             no_entries: Arc::new([0; PAGE_ENTRIES as usize]),
         }
     }
@@ -63,18 +75,45 @@ impl ExtentMap {
             location: stored.location,
             stored: Some((stored.copy, stored.generation)),
         };
-        assert!(
-            self.pages.insert(stored.index, page).is_none(),
-            "page {} is added once",
-            stored.index
-        );
-        self.mapped += used;
+        let before = self.pages.insert((stored.index, stored.layer), page);
+        assert!(before.is_none(), "{stored:?} is added once");
+        self.count(stored.layer, used, 0);
         self.locations = self.locations.max(stored.location + 1);
     }
 
-    /// How many extents have a slot.
+    /// All pages on disk are added: the locations between them are free.
+    pub(super) fn find_free_locations(&mut self) {
+        let taken: BTreeSet<u32> = self.pages.values().map(|page| page.location).collect();
+        self.free = (0..self.locations)
+            .filter(|location| !taken.contains(location))
+            .collect();
+    }
+
+    fn count(&mut self, layer: u32, more: u32, fewer: u32) {
+        self.mapped = self.mapped + more - fewer;
+        if layer > 0 && more != fewer {
+            let count = self.mapped_above.entry(layer).or_default();
+            *count = *count + more - fewer;
+            if *count == 0 {
+                self.mapped_above.remove(&layer);
+            }
+        }
+    }
+
+    /// How many slots are in use.
     pub(super) fn mapped(&self) -> u32 {
         self.mapped
+    }
+
+    /// How many of them these layers have, the lowest one aside.
+    pub(super) fn mapped_in_upper(&self, layers: Layers) -> u32 {
+        let above = self.mapped_above.range(layers.numbers());
+        let upper = above.filter(|(layer, _)| **layer > layers.low);
+        upper.map(|(_, count)| count).sum()
+    }
+
+    pub(super) fn highest_layer(&self) -> u32 {
+        (self.mapped_above.last_key_value()).map_or(0, |(layer, _)| *layer)
     }
 
     /// How many pages there are, with entries or without.
@@ -87,108 +126,152 @@ impl ExtentMap {
         self.locations
     }
 
-    pub(super) fn get(&self, extent: u32) -> Option<Entry> {
-        let page = self.pages.get(&(extent / PAGE_ENTRIES))?;
+    /// Whether another page needs no further room.
+    pub(super) fn has_free_location(&self) -> bool {
+        !self.free.is_empty()
+    }
+
+    pub(super) fn get(&self, layer: u32, extent: u32) -> Option<Entry> {
+        let page = self.pages.get(&(extent / PAGE_ENTRIES, layer))?;
         Entry::unpack(page.entries[(extent % PAGE_ENTRIES) as usize])
     }
 
-    /// Whether the extent's page exists, so that [`ExtentMap::set`] may be called.
-    pub(super) fn has_page_of(&self, extent: u32) -> bool {
-        self.pages.contains_key(&(extent / PAGE_ENTRIES))
+    /// The extent's slots in these layers, the highest first.
+    pub(super) fn chain(
+        &self,
+        extent: u32,
+        layers: Layers,
+    ) -> impl DoubleEndedIterator<Item = (u32, Entry)> + '_ {
+        let (index, at) = (extent / PAGE_ENTRIES, (extent % PAGE_ENTRIES) as usize);
+        let keys = (index, layers.low)..=(index, layers.high);
+        let pages = (!layers.is_empty()).then(|| self.pages.range(keys));
+        (pages.into_iter().flatten().rev())
+            .filter_map(move |((_, layer), page)| Some((*layer, Entry::unpack(page.entries[at])?)))
     }
 
-    /// Makes the extent's page, at the next location of the map file.
-    pub(super) fn add_page_of(&mut self, extent: u32) {
-        let location = self.locations;
-        self.locations += 1;
+    /// The layer in which the extent has this slot.
+    pub(super) fn find(&self, extent: u32, slot: u32) -> Option<(u32, Entry)> {
+        (self.chain(extent, Layers::ALL)).find(|(_, entry)| entry.slot == slot)
+    }
+
+    /// Whether the extent's page exists, so that [`ExtentMap::set`] may be called.
+    pub(super) fn has_page_of(&self, layer: u32, extent: u32) -> bool {
+        self.pages.contains_key(&(extent / PAGE_ENTRIES, layer))
+    }
+
+    /// Makes the extent's page, at a free or the next location of the map file. Above layer 0 it lasts only until a checkpoint finds it empty.
+    pub(super) fn add_page_of(&mut self, layer: u32, extent: u32) {
+        let location = self.free.pop().unwrap_or(self.locations);
+        self.locations = self.locations.max(location + 1);
         let page = Page {
             entries: self.no_entries.clone(),
             used: 0,
             location,
             stored: None,
         };
-        let before = self.pages.insert(extent / PAGE_ENTRIES, page);
+        let before = self.pages.insert((extent / PAGE_ENTRIES, layer), page);
         assert!(before.is_none(), "the page of extent {extent} is made once");
     }
 
-    pub(super) fn set(&mut self, extent: u32, entry: Option<Entry>) {
-        let index = extent / PAGE_ENTRIES;
+    pub(super) fn set(&mut self, layer: u32, extent: u32, entry: Option<Entry>) {
+        let key = (extent / PAGE_ENTRIES, layer);
         let page = self
             .pages
-            .get_mut(&index)
+            .get_mut(&key)
             .expect("the page is made before its entries");
         let packed = &mut Arc::make_mut(&mut page.entries)[(extent % PAGE_ENTRIES) as usize];
         let was = u32::from(Entry::unpack(*packed).is_some());
         let is = u32::from(entry.is_some());
         *packed = Entry::pack(entry);
         page.used = page.used + is - was;
-        self.mapped = self.mapped + is - was;
         if page.used == 0 {
             page.entries = self.no_entries.clone();
         }
-        self.dirty.insert(index);
+        self.count(layer, is, was);
+        self.dirty.insert(key);
     }
 
-    /// The extents with a slot from `first` to `last`, ascending.
-    pub(super) fn mapped_within(&self, first: u32, last: u32) -> impl Iterator<Item = u32> + '_ {
-        let pages = self.pages.range(first / PAGE_ENTRIES..=last / PAGE_ENTRIES);
-        pages
-            .filter(|(_, page)| page.used > 0)
-            .flat_map(move |(index, page)| {
-                let base = index * PAGE_ENTRIES;
-                let from = first.max(base) - base;
-                let to = (last - base).min(PAGE_ENTRIES - 1);
-                let entries =
-                    (from..=to).filter(|at| Entry::unpack(page.entries[*at as usize]).is_some());
-                entries.map(move |at| base + at)
-            })
+    /// The first extent from `first` to `last` that has a slot in one of these layers.
+    pub(super) fn next_mapped(&self, layers: Layers, first: u32, mut last: u32) -> Option<u32> {
+        let mut found = None;
+        for (&(index, layer), page) in self.pages.range((first / PAGE_ENTRIES, layers.low)..) {
+            let base = index * PAGE_ENTRIES;
+            if base > last || first > last {
+                break;
+            }
+            if page.used == 0 || !layers.numbers().contains(&layer) {
+                continue;
+            }
+            let mut extents = first.max(base)..=last.min(base + PAGE_ENTRIES - 1);
+            match extents.find(|it| Entry::unpack(page.entries[(it - base) as usize]).is_some()) {
+                Some(extent) if extent == first => return Some(extent),
+                Some(extent) => (found, last) = (Some(extent), extent - 1),
+                None => {}
+            }
+        }
+        found
+    }
+
+    /// The extents from `first` to `last` that have a slot in one of these layers, ascending.
+    pub(super) fn mapped_within(
+        &self,
+        layers: Layers,
+        mut first: u32,
+        last: u32,
+    ) -> impl Iterator<Item = u32> + '_ {
+        std::iter::from_fn(move || {
+            let next = (first <= last).then(|| self.next_mapped(layers, first, last))??;
+            first = next + 1;
+            Some(next)
+        })
     }
 
     /// The changed pages for checkpoint `generation`, each in the copy that is not current, and where all pages are once
     /// it is current.
     pub(super) fn cut(&mut self, generation: u64) -> (Vec<PageCut>, Vec<StoredPage>) {
+        self.pages.retain(|(_, layer), page| {
+            let stays = *layer == 0 || page.used > 0;
+            self.leaving.extend((!stays).then_some(page.location));
+            stays
+        });
         let mut cuts = Vec::with_capacity(self.dirty.len());
         let mut table = Vec::with_capacity(self.pages.len());
-        for (&index, page) in &self.pages {
-            let location = page.location;
-            if self.dirty.contains(&index) {
-                let copy = page.stored.map_or(0, |(copy, _)| 1 - copy);
-                let stored = StoredPage {
-                    index,
-                    location,
-                    copy,
-                    generation,
-                };
+        for (&(index, layer), page) in &self.pages {
+            let at = |(copy, generation)| StoredPage {
+                index,
+                layer,
+                location: page.location,
+                copy,
+                generation,
+            };
+            if self.dirty.contains(&(index, layer)) {
+                let stored = at((page.stored.map_or(0, |(copy, _)| 1 - copy), generation));
                 cuts.push(PageCut {
                     stored,
                     entries: page.entries.clone(),
                 });
                 table.push(stored);
-            } else if let Some((copy, generation)) = page.stored {
-                table.push(StoredPage {
-                    index,
-                    location,
-                    copy,
-                    generation,
-                });
+            } else {
+                table.extend(page.stored.map(at));
             }
         }
         self.dirty.clear();
         (cuts, table)
     }
 
-    /// The checkpoint that cut this page is durable.
-    pub(super) fn become_stored(&mut self, stored: StoredPage) {
-        let page = self
-            .pages
-            .get_mut(&stored.index)
-            .expect("pages stay once made");
-        page.stored = Some((stored.copy, stored.generation));
+    /// The checkpoint that cut these pages is durable.
+    pub(super) fn become_stored(&mut self, pages: Vec<StoredPage>) {
+        for stored in pages {
+            let page = self.pages.get_mut(&(stored.index, stored.layer));
+            let page = page.expect("pages stay until the next cut");
+            page.stored = Some((stored.copy, stored.generation));
+        }
+        self.free.append(&mut self.leaving);
     }
 
     /// The checkpoint that cut this page failed: the next one writes it again.
-    pub(super) fn become_dirty(&mut self, index: u32) {
-        self.dirty.insert(index);
+    pub(super) fn become_dirty(&mut self, stored: StoredPage) {
+        self.dirty.insert((stored.index, stored.layer));
     }
 
     pub(super) fn memory_bytes(&self) -> usize {

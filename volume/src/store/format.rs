@@ -5,6 +5,8 @@
 
 use super::block_set::BlockSet;
 use super::error::StoreError;
+use super::holes::Holes;
+use super::layers::Cover;
 use bytes::Bytes;
 use isthmus_engine::VolumeId;
 
@@ -20,6 +22,10 @@ pub(super) const PAGE_ENTRIES: u32 = 504;
 const SECTOR_BYTES: usize = 512;
 
 const VERSION: u16 = 1;
+/// Of the root of a store with layers. All other pages stay as they are.
+const VERSION_LAYERED: u16 = 2;
+/// Where a header has its cleared blocks: behind the checksums.
+const CLEARED_AT: usize = 128 + 4 * EXTENT_BLOCKS as usize;
 const MAGIC_SUPERBLOCK: u32 = u32::from_le_bytes(*b"IsSB");
 const MAGIC_HEADER: u32 = u32::from_le_bytes(*b"IsEH");
 const MAGIC_MAP: u32 = u32::from_le_bytes(*b"IsMP");
@@ -31,6 +37,11 @@ const _: () = assert!(
     HEAD_BYTES + PAGE_ENTRIES as usize * 8 == PAGE_BYTES,
     "a map page is full"
 );
+
+/// Where a block of a slot is in the data file.
+pub(super) fn data_offset(slot: u32, block: u64) -> u64 {
+    u64::from(slot) * SLOT_BYTES + block * isthmus_engine::BLOCK_BYTES
+}
 
 /// Why bytes are not the page that was expected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,8 +84,12 @@ struct Head {
 impl Head {
     /// Writes the head and the page's checksum; the rest of the page is in place.
     fn seal(self, page: &mut [u8]) {
+        self.seal_as(VERSION, page);
+    }
+
+    fn seal_as(self, version: u16, page: &mut [u8]) {
         put(page, 0, self.magic.to_le_bytes());
-        put(page, 4, VERSION.to_le_bytes());
+        put(page, 4, version.to_le_bytes());
         put(page, 8, self.volume.0.to_le_bytes());
         put(page, 16, self.generation.to_le_bytes());
         put(page, 24, self.own[0].to_le_bytes());
@@ -90,7 +105,7 @@ impl Head {
             return Err(PageFault::Damaged);
         }
         let version = u16::from_le_bytes(get(page, 4));
-        if version != VERSION {
+        if version != VERSION && (magic, version) != (MAGIC_ROOT, VERSION_LAYERED) {
             return Err(PageFault::Version(version));
         }
         Ok(Head {
@@ -165,6 +180,8 @@ pub(super) struct Header {
     pub(super) present: BlockSet,
     /// Blocks whose content was lost to a disk error: neither present nor zero.
     pub(super) lost: BlockSet,
+    /// Blocks that were cleared, and hide what lower layers have. The three sets share no block.
+    pub(super) cleared: BlockSet,
     /// Checksums of the present blocks.
     pub(super) checksums: [u32; EXTENT_BLOCKS as usize],
 }
@@ -174,6 +191,7 @@ impl Header {
         Header {
             present: BlockSet::EMPTY,
             lost: BlockSet::EMPTY,
+            cleared: BlockSet::EMPTY,
             checksums: [0; EXTENT_BLOCKS as usize],
         }
     }
@@ -186,9 +204,36 @@ impl Header {
         }
     }
 
-    /// Whether no block has content, known or lost.
+    /// Whether it says nothing of any block.
     pub(super) fn is_empty(&self) -> bool {
-        self.present.is_empty() && self.lost.is_empty()
+        self.cover().all().is_empty()
+    }
+
+    pub(super) fn cover(&self) -> Cover {
+        Cover {
+            data: self.present.or(self.lost),
+            cleared: self.cleared,
+        }
+    }
+
+    /// It says nothing of these blocks any more.
+    pub(super) fn forget(&mut self, blocks: BlockSet) {
+        self.present = self.present.without(blocks);
+        self.lost = self.lost.without(blocks);
+        self.cleared = self.cleared.without(blocks);
+    }
+
+    /// What the two say together.
+    pub(super) fn over(upper: &Header, lower: &Header) -> Header {
+        let mut both = lower.clone();
+        both.forget(upper.cover().all());
+        both.present = both.present.or(upper.present);
+        both.lost = both.lost.or(upper.lost);
+        both.cleared = both.cleared.or(upper.cleared);
+        for at in upper.present.positions() {
+            both.checksums[at as usize] = upper.checksums[at as usize];
+        }
+        both
     }
 
     pub(super) fn encode(
@@ -201,6 +246,7 @@ impl Header {
         let mut page = vec![0; PAGE_BYTES];
         put(&mut page, 64, self.present.to_bytes());
         put(&mut page, 96, self.lost.to_bytes());
+        put(&mut page, CLEARED_AT, self.cleared.to_bytes());
         for (to, checksum) in page[128..]
             .as_chunks_mut::<4>()
             .0
@@ -237,16 +283,17 @@ impl Header {
         Ok(Header {
             present: BlockSet::from_bytes(&get(page, 64)),
             lost: BlockSet::from_bytes(&get(page, 96)),
+            cleared: BlockSet::from_bytes(&get(page, CLEARED_AT)),
             checksums: std::array::from_fn(|index| u32::from_le_bytes(checksums[index])),
         })
     }
 }
 
-/// Whose map page it is: the volume, the map (0 is the live one; others will be snapshots), and the page's index.
+/// Whose map page it is: the volume, the layer, and the page's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MapPageName {
     pub(super) volume: VolumeId,
-    pub(super) map: u32,
+    pub(super) layer: u32,
     pub(super) index: u32,
 }
 
@@ -264,7 +311,7 @@ pub(super) fn encode_map_page(name: MapPageName, generation: u64, entries: &Entr
         magic: MAGIC_MAP,
         volume: name.volume,
         generation,
-        own: [name.index, name.map],
+        own: [name.index, name.layer],
     }
     .seal(&mut page);
     Bytes::from(page)
@@ -284,7 +331,7 @@ pub(super) fn decode_map_page(
             magic: MAGIC_MAP,
             volume: name.volume,
             generation,
-            own: [name.index, name.map],
+            own: [name.index, name.layer],
         })
     {
         return Err(PageFault::Foreign);
@@ -302,7 +349,7 @@ pub(super) struct Superblock {
     pub(super) generation: u64,
     /// Blocks of the volume.
     pub(super) blocks: u64,
-    /// The map that clients write to.
+    /// Always 0.
     pub(super) live_map: u32,
     /// Length of the root in its file (`root.0` or `root.1`, by the generation's lowest bit).
     pub(super) root_bytes: u64,
@@ -364,6 +411,7 @@ impl Superblock {
 pub(super) struct StoredPage {
     /// The page's index in the map.
     pub(super) index: u32,
+    pub(super) layer: u32,
     /// The pair of pages in the map file that it has.
     pub(super) location: u32,
     /// The current copy.
@@ -376,31 +424,41 @@ pub(super) struct StoredPage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Root {
     pub(super) pages: Vec<StoredPage>,
+    /// `None` in a store without layers, whose root the first release reads.
+    pub(super) holes: Option<Holes>,
     pub(super) state: Vec<u8>,
 }
 
-const ROOT_PAGE_BYTES: usize = 16;
+/// Bytes for each map page in a root, without layers and with them.
+const ROOT_PAGE_BYTES: [usize; 2] = [16, 20];
 
 impl Root {
-    pub(super) fn encode(&self, volume: VolumeId, generation: u64, map: u32) -> Bytes {
+    pub(super) fn encode(&self, volume: VolumeId, generation: u64) -> Bytes {
+        let holes = self.holes.as_ref().map(Holes::encode).unwrap_or_default();
         let mut out = vec![0; HEAD_BYTES];
         put(&mut out, 32, (self.state.len() as u64).to_le_bytes());
-        out.reserve_exact(self.pages.len() * ROOT_PAGE_BYTES + self.state.len());
+        put(&mut out, 40, (holes.len() as u64).to_le_bytes());
+        out.reserve_exact(self.pages.len() * ROOT_PAGE_BYTES[1] + holes.len() + self.state.len());
         for page in &self.pages {
             out.extend(page.index.to_le_bytes());
             out.extend(page.location.to_le_bytes());
             out.extend((page.generation << 1 | u64::from(page.copy)).to_le_bytes());
+            match self.holes {
+                Some(_) => out.extend(page.layer.to_le_bytes()),
+                None => assert_eq!(page.layer, 0, "a store without layers"),
+            }
         }
+        out.extend(holes);
         out.extend(&self.state);
-        // One map is known so far; more would follow the first, each with its number and its count.
         let pages = u32::try_from(self.pages.len()).expect("pages are numbered by 32 bits");
+        let version = self.holes.as_ref().map_or(VERSION, |_| VERSION_LAYERED);
         Head {
             magic: MAGIC_ROOT,
             volume,
             generation,
-            own: [map, pages],
+            own: [0, pages],
         }
-        .seal(&mut out);
+        .seal_as(version, &mut out);
         Bytes::from(out)
     }
 
@@ -411,26 +469,34 @@ impl Root {
         }
         let head =
             Head::check(bytes, MAGIC_ROOT).map_err(|fault| StoreError::of_page("root", fault))?;
+        let is_layered = u16::from_le_bytes(get(bytes, 4)) == VERSION_LAYERED;
+        let page_bytes = ROOT_PAGE_BYTES[usize::from(is_layered)];
         let [map, pages] = head.own;
         let state_bytes = u64::from_le_bytes(get(bytes, 32));
-        let pages_bytes = u64::from(pages) * ROOT_PAGE_BYTES as u64;
-        let fits = (bytes.len() - HEAD_BYTES) as u64 == pages_bytes.saturating_add(state_bytes);
+        let holes_bytes = u64::from_le_bytes(get(bytes, 40));
+        let pages_bytes = u64::from(pages) * page_bytes as u64;
+        let all = pages_bytes.saturating_add(holes_bytes);
+        let fits = (bytes.len() - HEAD_BYTES) as u64 == all.saturating_add(state_bytes);
         let ours = head.volume == superblock.volume && head.generation == superblock.generation;
         if !fits || !ours || map != superblock.live_map {
             return Err(damaged());
         }
-        let (pages, state) = bytes[HEAD_BYTES..].split_at(pages_bytes as usize);
-        let pages = pages.as_chunks::<ROOT_PAGE_BYTES>().0.iter().map(|page| {
+        let (pages, rest) = bytes[HEAD_BYTES..].split_at(pages_bytes as usize);
+        let (holes, state) = rest.split_at(holes_bytes as usize);
+        let pages = pages.chunks_exact(page_bytes).map(|page| {
             let stamp = u64::from_le_bytes(get(page, 8));
             StoredPage {
                 index: u32::from_le_bytes(get(page, 0)),
+                layer: (page[16..].first_chunk().copied()).map_or(0, u32::from_le_bytes),
                 location: u32::from_le_bytes(get(page, 4)),
                 copy: (stamp & 1) as u32,
                 generation: stamp >> 1,
             }
         });
+        let holes = is_layered.then(|| Holes::decode(holes).ok_or_else(damaged));
         Ok(Root {
             pages: pages.collect(),
+            holes: holes.transpose()?,
             state: state.to_vec(),
         })
     }

@@ -8,6 +8,8 @@ use std::io;
 /// Slots by which the files grow at least and at most: small at first, so that a small volume stays small.
 pub(super) const GROWTH_SLOTS_MIN: u32 = 16;
 const GROWTH_SLOTS_MAX: u32 = 64;
+/// The same for ballast, which no write uses up.
+const BALLAST_SLOTS: u32 = 4;
 /// Free slots that are looked at in one go for space that they have kept: each costs a call to the file system.
 const KEPT_TRIES_MAX: u32 = 256;
 /// Pairs of pages by which the map file grows.
@@ -21,12 +23,7 @@ impl VolumeStore {
         steps: Steps,
         disk: &mut D,
     ) -> io::Result<u32> {
-        if !self.map.has_page_of(extent) {
-            if self.map.locations() == self.map_pairs {
-                self.grow_map(1, disk)?;
-            }
-            self.map.add_page_of(extent);
-        }
+        self.make_page(0, extent, disk)?;
         let slot = match self.take_thin_slot(steps, disk) {
             Some(slot) => slot,
             None if self.would_be_thin(steps) && self.frees_kept_steps(disk) => {
@@ -41,14 +38,30 @@ impl VolumeStore {
             }
         };
         self.map.set(
+            0,
             extent,
             Some(Entry {
                 slot,
                 stamp: Stamp::NEVER,
             }),
         );
-        self.headers.insert_dirty(extent, Header::empty());
+        self.headers.insert_dirty(extent, slot, Header::empty());
         Ok(slot)
+    }
+
+    pub(super) fn make_page<D: Disk>(
+        &mut self,
+        layer: u32,
+        extent: u32,
+        disk: &mut D,
+    ) -> io::Result<()> {
+        if !self.map.has_page_of(layer, extent) {
+            if self.map.locations() == self.map_pairs && !self.map.has_free_location() {
+                self.grow_map(1, disk)?;
+            }
+            self.map.add_page_of(layer, extent);
+        }
+        Ok(())
     }
 
     /// Whether a small write that finds no steps has to come again, when those of an earlier process are free. If a replay took the whole slots
@@ -94,6 +107,10 @@ impl VolumeStore {
 
     /// Map pages that may come into use without more room in the file; no bound when all pages are in use.
     fn map_pages_ready(&self) -> u32 {
+        if self.is_layered {
+            // The ballast is for these, too.
+            return u32::MAX;
+        }
         let extents = self.spec.blocks.div_ceil(EXTENT_BLOCKS);
         let missing = extents.div_ceil(u64::from(PAGE_ENTRIES)) - u64::from(self.map.page_count());
         let spare = self.map_pairs - self.map.locations();
@@ -110,6 +127,9 @@ impl VolumeStore {
     /// The disk's, `StorageFull` first of all; then some may have been allocated all the same.
     pub fn reserve<D: Disk>(&mut self, slots: u32, disk: &mut D) -> io::Result<()> {
         while self.slots_ready() < slots {
+            if !self.starving.tickets.is_empty() {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
             self.reserve_some(slots, disk)
                 .inspect_err(|_| self.checkpoints.note_full())?;
         }
@@ -134,6 +154,7 @@ impl VolumeStore {
     /// Free slots that get their space at once. Thin slots leave many bare ones behind, so it follows what is in use.
     fn run_slots_max(&self) -> u32 {
         match self.is_small() {
+            _ if self.is_layered => BALLAST_SLOTS,
             true => GROWTH_SLOTS_MAX,
             false => self.map.mapped().clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX),
         }
@@ -141,7 +162,11 @@ impl VolumeStore {
 
     /// The disk is full, as `error` says. But an earlier process may have reserved space in free slots, or not have come to giving it back: these
     /// are tried, those at the end first, where the file grew last. Where many are, some are left for the next time.
-    fn find_kept_space<D: Disk>(&mut self, error: io::Error, disk: &mut D) -> io::Result<()> {
+    pub(super) fn find_kept_space<D: Disk>(
+        &mut self,
+        error: io::Error,
+        disk: &mut D,
+    ) -> io::Result<()> {
         for _ in 0..KEPT_TRIES_MAX {
             let slot = self.slots.unallocated_before(self.kept_before).next();
             self.kept_before = slot.unwrap_or(0);
@@ -167,9 +192,10 @@ impl VolumeStore {
     /// Whether trims or thin slots have left more unused space than any volume keeps at hand.
     #[must_use]
     pub fn holds_trimmed_space(&self) -> bool {
+        let released = self.checkpoints.released_count();
         self.may_have_spare_space
-            && self.checkpoints.released_count() + self.slots.ready_count() as usize
-                > GROWTH_SLOTS_MIN as usize
+            && (released + self.slots.ready_count() as usize > GROWTH_SLOTS_MIN as usize
+                || (self.is_layered && released > 0))
     }
 
     /// Gives the space of free slots back, but for `slots_needed` and a few. Slots that a checkpoint refers to follow after the next one.
@@ -195,6 +221,7 @@ impl VolumeStore {
     }
 
     fn allocate_slots<D: Disk>(&mut self, first: u32, count: u32, disk: &mut D) -> io::Result<()> {
+        self.reserve_headers(first, count, disk)?;
         let (offset, bytes) = (u64::from(first), u64::from(count));
         disk.reserve(self.files.data, offset * SLOT_BYTES, bytes * SLOT_BYTES)?;
         self.slots.become_allocated(first, count);
@@ -225,7 +252,11 @@ impl VolumeStore {
             }
             disk.resize(self.files.data, bytes, true)
         };
-        let mut grown = capacity + capacity.clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX);
+        let mut grown = capacity
+            + match self.is_layered {
+                true => BALLAST_SLOTS,
+                false => capacity.clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX),
+            };
         if grow_to(grown).is_err() {
             grown = capacity + 1;
             grow_to(grown)?;
@@ -237,9 +268,9 @@ impl VolumeStore {
     }
 
     /// Makes room for more slots without space for their data. Returns the first.
-    pub(super) fn add_bare_slots<D: Disk>(&mut self, disk: &mut D) -> io::Result<u32> {
+    pub(super) fn add_bare_slots<D: Disk>(&mut self, count: u32, disk: &mut D) -> io::Result<u32> {
         let capacity = self.slots.capacity();
-        let grown = capacity + GROWTH_SLOTS_MIN;
+        let grown = capacity + count;
         disk.resize(self.files.headers, headers_bytes(grown), true)?;
         disk.resize(self.files.data, u64::from(grown) * SLOT_BYTES, false)?;
         self.checkpoints.note_grown();
@@ -264,6 +295,7 @@ impl VolumeStore {
         self.end_punch();
         self.reserved.is_freeing &= self.is_giving_space_back();
         (slot..slot + count).for_each(|slot| self.slots.give(slot, true));
+        self.on_space_back(slot, count);
     }
 }
 

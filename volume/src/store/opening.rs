@@ -2,7 +2,7 @@
 //! written: no headers, and no data.
 
 use super::checkpoint::{
-    Checkpoints, LIVE_MAP, ROOT_GROWTH_BYTES, map_offset, root_index, superblock_offset,
+    Checkpoints, ROOT_GROWTH_BYTES, map_offset, root_index, superblock_offset,
 };
 use super::extent_map::ExtentMap;
 use super::format::{
@@ -11,6 +11,7 @@ use super::format::{
 };
 use super::growth::{headers_bytes, map_bytes};
 use super::header_cache::HeaderCache;
+use super::layers::Layers;
 use super::slots::Slots;
 use super::{BLOCKS_MAX, CLEAN_HEADERS_MAX, Files, StoreError, VolumeSpec, VolumeStore};
 use isthmus_journal::{Disk, FileId, OpIds};
@@ -53,14 +54,15 @@ impl VolumeStore {
             .map_err(StoreError::io(format!("remove the unfinished {folder}")))?;
         let root = Root {
             pages: Vec::new(),
+            holes: None,
             state,
         }
-        .encode(spec.volume, 0, LIVE_MAP);
+        .encode(spec.volume, 0);
         let superblock = Superblock {
             volume: spec.volume,
             generation: 0,
             blocks: spec.blocks,
-            live_map: LIVE_MAP,
+            live_map: 0,
             root_bytes: root.len() as u64,
             root_crc: crc32fast::hash(&root),
         };
@@ -119,7 +121,16 @@ impl VolumeStore {
             volume: superblock.volume,
             blocks: superblock.blocks,
         };
+        if root.holes.is_some() {
+            slots.doubt_free_groups();
+        }
         let store = VolumeStore {
+            is_layered: root.holes.is_some(),
+            holes: root.holes.unwrap_or_default(),
+            floor: 0,
+            live: Layers::default(),
+            merging: BTreeMap::new(),
+            starving: Default::default(),
             spec,
             files,
             ids: OpIds::new(tag),
@@ -252,16 +263,18 @@ fn read_map<D: Disk>(
     let damaged = || StoreError::Damaged("map");
     let extents = superblock.blocks.div_ceil(EXTENT_BLOCKS);
     let mut map = ExtentMap::new();
-    let mut next = 0u64;
+    let mut last = None;
     for stored in &root.pages {
-        if u64::from(stored.index) < next || stored.location >= map_pairs {
+        let key = Some((stored.index, stored.layer));
+        let is_in_volume = u64::from(stored.index) * u64::from(PAGE_ENTRIES) < extents;
+        if std::mem::replace(&mut last, key) >= key || !is_in_volume || stored.location >= map_pairs
+        {
             return Err(damaged());
         }
-        next = u64::from(stored.index) + 1;
         let page = read(disk, files.map, map_offset(stored), PAGE_BYTES, "map")?;
         let name = MapPageName {
             volume: superblock.volume,
-            map: superblock.live_map,
+            layer: stored.layer,
             index: stored.index,
         };
         let entries = decode_map_page(&page, name, stored.generation)
@@ -277,5 +290,6 @@ fn read_map<D: Disk>(
         }
         map.add_stored(*stored, &entries);
     }
+    map.find_free_locations();
     Ok(map)
 }

@@ -1,19 +1,17 @@
 //! Operations from submission to their event: cut into parts, one for each extent, and put together again.
 
-use super::block_set::BlockSet;
 use super::extent_map::extent_of;
 use super::extent_queue::{Part, PartKind};
 use super::format::EXTENT_BLOCKS;
+use super::layers::{Layers, blocks_of};
+use super::measure::Measure;
+use super::status::Finding;
 use super::{StoreEvent, StoreOp, TRANSFER_BLOCKS_MAX, VolumeStore};
 use bytes::{Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, VolumeId, block_checksum};
 use isthmus_mutation::Mutation;
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-
-/// Extents with content that one status looks at; it answers for the part of its range before the next one.
-const STATUS_EXTENTS_MAX: usize = 256;
 
 static ZERO_BLOCK: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
 
@@ -38,13 +36,11 @@ pub(super) struct Request {
 #[derive(Debug)]
 pub(super) enum Work {
     Read(Reading),
-    /// Allocated blocks by extent.
-    Status(BTreeMap<u32, BlockSet>),
-    Write {
-        data: Bytes,
-        checksums: Arc<[u32]>,
-    },
+    Status(Finding),
+    Measure(Box<Measure>),
+    Write { data: Bytes, checksums: Arc<[u32]> },
     Clear,
+    Merge,
 }
 
 /// What a read has so far.
@@ -56,6 +52,7 @@ pub(super) struct Reading {
     /// `None` for absent blocks.
     checksums: Vec<Option<u32>>,
     bad: Vec<u64>,
+    inherited: Vec<BlockRange>,
 }
 
 #[derive(Debug)]
@@ -77,7 +74,14 @@ impl Reading {
             data: ReadData::Zeroes,
             checksums,
             bad: Vec::new(),
+            inherited: Vec::new(),
         }
+    }
+
+    /// Blocks of which the layers say nothing.
+    pub(super) fn add_inherited(&mut self, first: u64, count: u64) {
+        self.inherited
+            .extend(self.range.intersection(BlockRange::new(first, count)));
     }
 
     /// A block that can't be read, with the checksum that it must have, if that is known.
@@ -137,6 +141,12 @@ impl Reading {
 
     fn into_event(mut self, op: StoreOp) -> StoreEvent {
         self.bad.sort_unstable();
+        self.inherited.sort_unstable();
+        self.inherited.dedup_by(|next, last| {
+            let adjoins = last.end() == next.start;
+            last.count += if adjoins { next.count } else { 0 };
+            adjoins
+        });
         let data = match self.data {
             ReadData::Zeroes if self.range.count == 1 => Bytes::from_static(&ZERO_BLOCK),
             ReadData::Zeroes => BytesMut::zeroed(self.range.bytes() as usize).freeze(),
@@ -149,9 +159,11 @@ impl Reading {
         });
         StoreEvent::Read {
             op,
+            range: self.range,
             data,
             checksums: checksums.collect(),
             bad: self.bad,
+            inherited: self.inherited,
         }
     }
 }
@@ -169,7 +181,18 @@ impl VolumeStore {
         data: Bytes,
         checksums: impl Into<Arc<[u32]>>,
     ) {
-        let checksums = checksums.into();
+        self.write_in(op, self.live, range, data, checksums.into());
+    }
+
+    /// [`VolumeStore::write`] into these layers.
+    pub fn write_in(
+        &mut self,
+        op: StoreOp,
+        layers: Layers,
+        range: BlockRange,
+        data: Bytes,
+        checksums: Arc<[u32]>,
+    ) {
         assert_eq!(data.len() as u64, range.bytes(), "data of {range:?}");
         assert_eq!(
             checksums.len() as u64,
@@ -177,14 +200,9 @@ impl VolumeStore {
             "checksums of {range:?}"
         );
         assert!(range.count <= TRANSFER_BLOCKS_MAX, "a write of {range:?}");
-        let extents = (extent_of(range.start)..=extent_of(range.end() - 1)).collect();
-        self.begin(
-            op,
-            range,
-            Work::Write { data, checksums },
-            PartKind::Write,
-            extents,
-        );
+        let extents = extent_of(range.start)..=extent_of(range.end() - 1);
+        let work = Work::Write { data, checksums };
+        self.begin(op, range, work, (PartKind::Write, layers), extents);
     }
 
     /// Makes the blocks absent: they read as zeroes, and slots without any block left are given back.
@@ -192,8 +210,28 @@ impl VolumeStore {
     /// # Panics
     /// When the range is empty or not within the volume.
     pub fn clear(&mut self, op: StoreOp, range: BlockRange) {
-        let extents = self.extents_in_use(range).collect();
-        self.begin(op, range, Work::Clear, PartKind::Clear, extents);
+        self.clear_in(op, self.live, range);
+    }
+
+    /// [`VolumeStore::clear`] in these layers. What lower ones have is hidden, be it written there later.
+    pub fn clear_in(&mut self, op: StoreOp, layers: Layers, range: BlockRange) {
+        let mut extents: Vec<u32> = self.extents_in_use(layers, range).collect();
+        if layers.low > 0 {
+            let (first, last) = (extent_of(range.start), extent_of(range.end() - 1));
+            let is_partial = |it: &u32| {
+                range.intersection(blocks_of(*it, it + 1)) != Some(blocks_of(*it, it + 1))
+            };
+            extents.extend([first, last].into_iter().filter(is_partial));
+            extents.sort_unstable();
+            extents.dedup();
+            // No order has to be kept in the extents between these.
+            let mut at = first;
+            for extent in extents.iter().copied().chain([last + 1]) {
+                self.holes.set(layers, at..extent);
+                at = extent + 1;
+            }
+        }
+        self.begin(op, range, Work::Clear, (PartKind::Clear, layers), extents);
     }
 
     /// Reads blocks.
@@ -201,50 +239,72 @@ impl VolumeStore {
     /// # Panics
     /// When the range is empty, not within the volume, or longer than [`TRANSFER_BLOCKS_MAX`].
     pub fn read(&mut self, op: StoreOp, range: BlockRange) {
+        self.read_in(op, self.view(), range);
+    }
+
+    /// [`VolumeStore::read`] of these layers.
+    pub fn read_in(&mut self, op: StoreOp, layers: Layers, range: BlockRange) {
         assert!(range.count <= TRANSFER_BLOCKS_MAX, "a read of {range:?}");
-        let extents = self.extents_in_use(range).collect();
-        let reading = Reading::new(self.spec.volume, range);
-        self.begin(op, range, Work::Read(reading), PartKind::Read, extents);
+        let extents: Vec<u32> = match layers.low {
+            0 => self.extents_in_use(layers, range).collect(),
+            // Each part says what is inherited.
+            _ => (extent_of(range.start)..=extent_of(range.end() - 1)).collect(),
+        };
+        let work = Work::Read(Reading::new(self.spec.volume, range));
+        self.begin(op, range, work, (PartKind::Read, layers), extents);
     }
 
-    /// Asks which blocks have content.
-    ///
-    /// # Panics
-    /// When the range is empty or not within the volume.
-    pub fn status(&mut self, op: StoreOp, range: BlockRange) {
-        let (extents, end) = self.in_use(range, STATUS_EXTENTS_MAX);
-        let range = BlockRange::new(range.start, end - range.start);
-        self.begin(
-            op,
-            range,
-            Work::Status(BTreeMap::new()),
-            PartKind::Status,
-            extents,
-        );
-    }
-
-    /// The first extents of the range that may hold something once all that was submitted is done, and the block up to which there are no others.
+    /// The first extents of the range that may hold something in any layer once all that was submitted is done, and the block up to which there are no
+    /// others. Where something lies below the layers, a hole counts, too.
     ///
     /// # Panics
     /// When the range is empty or not within the volume.
     #[must_use]
     pub fn in_use(&self, range: BlockRange, extents_max: usize) -> (Vec<u32>, u64) {
-        let mut all = self.extents_in_use(range);
-        let extents = all.by_ref().take(extents_max).collect();
-        let next = all.next().map(|next| u64::from(next) * EXTENT_BLOCKS);
+        let mut extents: Vec<u32> = (self
+            .extents_in_use(Layers::ALL, range)
+            .take(extents_max + 1))
+        .collect();
+        let (mut at, all) = (extent_of(range.start), extent_of(range.end() - 1) + 1);
+        let limit = extents.len() + extents_max;
+        while self.floor > 0
+            && extents.len() <= limit
+            && let Some(run) = self.holes.next_run(Layers::ALL, at..all)
+        {
+            at = run.end;
+            extents.extend(run.take(extents_max + 1));
+        }
+        extents.sort_unstable();
+        extents.dedup();
+        let next = extents
+            .get(extents_max)
+            .map(|next| u64::from(*next) * EXTENT_BLOCKS);
+        extents.truncate(extents_max);
         (extents, next.unwrap_or(range.end()))
     }
 
-    /// The extents of the range that have a slot or operations under way, ascending. All others are absent, and stay so
-    /// for an operation that is submitted now.
-    fn extents_in_use(&self, range: BlockRange) -> impl Iterator<Item = u32> + '_ {
+    /// The extents of the range that have a slot in these layers or operations under way, ascending. All others have none for an operation that is
+    /// submitted now.
+    pub(super) fn extents_in_use(
+        &self,
+        layers: Layers,
+        range: BlockRange,
+    ) -> impl Iterator<Item = u32> + '_ {
         assert!(
             range.count > 0 && range.fits(self.spec.blocks),
             "{range:?} in {} blocks",
             self.spec.blocks
         );
-        let (first, last) = (extent_of(range.start), extent_of(range.end() - 1));
-        let mut mapped = self.map.mapped_within(first, last).peekable();
+        self.extents_within(layers, extent_of(range.start), extent_of(range.end() - 1))
+    }
+
+    pub(super) fn extents_within(
+        &self,
+        layers: Layers,
+        first: u32,
+        last: u32,
+    ) -> impl Iterator<Item = u32> + '_ {
+        let mut mapped = self.map.mapped_within(layers, first, last).peekable();
         let mut active = self
             .active
             .range(first..=last)
@@ -264,13 +324,13 @@ impl VolumeStore {
     }
 
     /// Queues a request's parts at their extents.
-    fn begin(
+    pub(super) fn begin(
         &mut self,
         op: StoreOp,
         range: BlockRange,
         work: Work,
-        kind: PartKind,
-        extents: Vec<u32>,
+        (kind, layers): (PartKind, Layers),
+        extents: impl IntoIterator<Item = u32>,
     ) {
         assert!(
             range.count > 0 && range.fits(self.spec.blocks),
@@ -278,8 +338,13 @@ impl VolumeStore {
             self.spec.blocks
         );
         let ticket = self.next_ticket();
-        let parts_left = extents.len();
+        assert!(
+            !layers.is_empty() && (self.is_layered || layers.high == 0),
+            "{layers:?}"
+        );
+        let mut parts_left = 0;
         for extent in extents {
+            parts_left += 1;
             let base = u64::from(extent) * EXTENT_BLOCKS;
             let first = range.start.max(base) - base;
             let end = range.end().min(base + EXTENT_BLOCKS) - base;
@@ -287,6 +352,7 @@ impl VolumeStore {
             queue.push(Part {
                 ticket,
                 kind,
+                layers,
                 first,
                 count: end - first,
             });
@@ -331,7 +397,9 @@ impl VolumeStore {
         if let Some(error) = failure.filter(|_| !request.has_failed) {
             request.has_failed = true;
             let op = request.op;
-            self.fail_checkpoints_after(ticket, &error);
+            if self.changes.contains(&ticket) {
+                self.fail_checkpoints_after(ticket, &error);
+            }
             self.events.push(StoreEvent::Failed { op, error });
         }
         if is_over {
@@ -345,16 +413,18 @@ impl VolumeStore {
             .remove(&ticket)
             .expect("a request is finished once");
         self.changes.remove(&ticket);
+        self.starving.tickets.remove(&ticket);
         if request.has_failed {
             return;
         }
         let op = request.op;
         self.events.push(match request.work {
-            Work::Write { .. } | Work::Clear => StoreEvent::Applied { op },
+            Work::Write { .. } | Work::Clear | Work::Merge => StoreEvent::Applied { op },
             Work::Read(reading) => reading.into_event(op),
-            Work::Status(found) => StoreEvent::Status {
+            Work::Status(finding) => finding.into_event(op, request.range),
+            Work::Measure(measure) => StoreEvent::Measured {
                 op,
-                runs: runs_of(request.range, &found),
+                measure: *measure,
             },
         });
     }
@@ -370,55 +440,18 @@ impl VolumeStore {
         (data.slice(bytes), &checksums[at..at + part.count as usize])
     }
 
-    /// Whether the request of this ticket is a read.
-    pub(super) fn is_read(&self, ticket: u64) -> bool {
-        matches!(self.requests[&ticket].work, Work::Read(_))
+    pub(super) fn work(&mut self, ticket: u64) -> &mut Work {
+        let request = self.requests.get_mut(&ticket);
+        &mut request
+            .expect("a request lives until its last part is over")
+            .work
     }
 
     /// What the read of this ticket has so far.
     pub(super) fn reading(&mut self, ticket: u64) -> &mut Reading {
-        match &mut self
-            .requests
-            .get_mut(&ticket)
-            .expect("a request lives until its last part is over")
-            .work
-        {
+        match self.work(ticket) {
             Work::Read(reading) => reading,
             other => panic!("a read's part is of a read, not of {other:?}"),
         }
     }
-
-    /// Notes which of an extent's blocks are allocated.
-    pub(super) fn add_status(&mut self, ticket: u64, extent: u32, allocated: BlockSet) {
-        match &mut self
-            .requests
-            .get_mut(&ticket)
-            .expect("a request lives until its last part is over")
-            .work
-        {
-            Work::Status(found) => found.insert(extent, allocated),
-            other => panic!("a status's part is of a status, not of {other:?}"),
-        };
-    }
-}
-
-fn runs_of(range: BlockRange, found: &BTreeMap<u32, BlockSet>) -> Vec<(u64, bool)> {
-    let mut runs: Vec<(u64, bool)> = Vec::new();
-    let mut add = |count: u64, allocated: bool| match runs.last_mut() {
-        Some(last) if last.1 == allocated => last.0 += count,
-        _ if count == 0 => {}
-        _ => runs.push((count, allocated)),
-    };
-    let mut at = range.start;
-    for (extent, allocated) in found {
-        let base = u64::from(*extent) * EXTENT_BLOCKS;
-        add(base.saturating_sub(at), false);
-        at = at.max(base);
-        while at < range.end().min(base + EXTENT_BLOCKS) {
-            add(1, allocated.contains(at - base));
-            at += 1;
-        }
-    }
-    add(range.end() - at, false);
-    runs
 }

@@ -1,5 +1,10 @@
 //! [`Slots`]: which slots of the data file are free.
 
+use std::collections::BTreeSet;
+
+/// Slots whose headers give their space back together: one word of the bitmaps.
+pub(super) const GROUP_SLOTS: u32 = 64;
+
 /// The slots that files have room for, and which of them may be taken.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
@@ -12,6 +17,8 @@ pub(super) struct Slots {
     ready_count: u32,
     /// No word before this one has a free slot.
     hint: usize,
+    /// Groups of free slots whose headers may have no space.
+    pub(super) stripped: BTreeSet<u32>,
 }
 
 impl Slots {
@@ -58,6 +65,30 @@ impl Slots {
 
     fn is_bare(&self, slot: u32) -> bool {
         self.bare(slot as usize / 64) & (1 << (slot % 64)) != 0
+    }
+
+    /// Takes a group's slots if all are free and without space.
+    pub(super) fn take_bare_group(&mut self, group: u32) -> bool {
+        let is_bare = self.bare(group as usize) == u64::MAX && !self.stripped.contains(&group);
+        if is_bare {
+            self.free[group as usize] = 0;
+            self.free_count -= GROUP_SLOTS;
+        }
+        is_bare
+    }
+
+    /// Gives such a group back, without its headers' space.
+    pub(super) fn give_stripped(&mut self, group: u32) {
+        (group * GROUP_SLOTS..(group + 1) * GROUP_SLOTS).for_each(|slot| self.give(slot, true));
+        self.stripped.insert(group);
+    }
+
+    /// An earlier process may have stripped any group that is free.
+    pub(super) fn doubt_free_groups(&mut self) {
+        let groups = (0u32..).zip(&self.free);
+        self.stripped = (groups.filter(|(_, free)| **free == u64::MAX))
+            .map(|(group, _)| group)
+            .collect();
     }
 
     /// The space of free slots was allocated.

@@ -2,6 +2,7 @@
 
 mod crashes;
 mod faults;
+mod layers;
 #[path = "../../../tests/src/length.rs"]
 mod length;
 mod ordering;

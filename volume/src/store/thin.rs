@@ -58,7 +58,9 @@ pub(super) struct Reserved {
     /// By slot. Not stored: after a start, headers tell it.
     steps: Vec<Steps>,
     /// Extents whose next write reserves all their space.
-    wanted_whole: BTreeSet<u32>,
+    pub(super) wanted_whole: BTreeSet<u32>,
+    /// Slots whose header could not be read: nobody waits to hear of their space.
+    pub(super) unreadable: BTreeSet<u32>,
     /// A replay waits for the steps of an earlier process to be given back.
     pub(super) is_freeing: bool,
 }
@@ -113,12 +115,15 @@ impl VolumeStore {
     pub fn look_up_steps_for(&mut self, range: BlockRange) -> bool {
         let mut waits = false;
         for extent in extents(range) {
-            if self.slot_lacking(range, extent).is_some()
-                && !self.headers.contains(extent)
-                && let Some(entry) = self.map.get(extent)
+            if let Some(entry) = self.target(extent, self.live).1
+                && !self.headers.contains(entry.slot)
+                && match self.is_layered {
+                    true => !self.reserved.unreadable.contains(&entry.slot),
+                    false => self.slot_lacking(range, extent).is_some(),
+                }
             {
                 waits = true;
-                if !self.active.entry(extent).or_default().loading {
+                if self.active.entry(extent).or_default().loading == 0 {
                     self.load_header(extent, entry);
                 }
             }
@@ -142,7 +147,7 @@ impl VolumeStore {
         if self.reserved.wanted_whole.remove(&extent) {
             steps = Steps::ALL;
         }
-        let Some(entry) = self.map.get(extent) else {
+        let Some(entry) = self.map.get(0, extent) else {
             return self.allocate(extent, steps.or(expected(extent.into())), disk);
         };
         // For copies and replays, which nobody let in. If it fails, the write may still fit, and tells if not.
@@ -158,7 +163,7 @@ impl VolumeStore {
         // Earlier ones may hold an earlier process's space, which a replay counts on.
         let slot = match self.slots.first_unallocated_from(self.kept_before) {
             Some(slot) => slot,
-            None => self.add_bare_slots(disk).ok()?,
+            None => self.add_bare_slots(growth::GROWTH_SLOTS_MIN, disk).ok()?,
         };
         self.reserved.set(slot, Steps(0));
         self.reserve_steps(slot, steps, disk).ok()?;
@@ -173,16 +178,16 @@ impl VolumeStore {
 
     /// Whether the slots that any volume keeps at hand hold all of this one: then none is thin.
     pub(super) fn is_small(&self) -> bool {
-        self.spec.blocks <= u64::from(growth::GROWTH_SLOTS_MIN) * EXTENT_BLOCKS
+        !self.is_layered && self.spec.blocks <= u64::from(growth::GROWTH_SLOTS_MIN) * EXTENT_BLOCKS
     }
 
     fn slot_lacking(&self, range: BlockRange, extent: u32) -> Option<u32> {
-        let slot = self.map.get(extent)?.slot;
+        let slot = self.map.get(0, extent)?.slot;
         (self.lacking(slot, Steps::of(range, extent.into())) != 0).then_some(slot)
     }
 
     fn lacking(&self, slot: u32, steps: Steps) -> u64 {
-        match self.is_small() {
+        match self.is_small() || self.is_layered {
             true => 0,
             false => steps.0 & !self.reserved.get(slot).0,
         }

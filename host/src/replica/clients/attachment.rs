@@ -92,7 +92,7 @@ impl<R> Replica<R> {
             .waiters
             .into_iter()
             .map(|waiter| waiter.reply);
-        self.requests.into_replies().chain(waiters)
+        (self.requests.into_replies().chain(waiters)).chain(self.images.into_replies())
     }
 
     /// An attached client is gone.
@@ -119,7 +119,7 @@ impl<R> Replica<R> {
         self.tell_wanted(context);
     }
 
-    /// A primary is wanted by clients, or by who moves it here; and without either, as long as a replica is to be brought back.
+    /// A primary is wanted by clients, or by who moves it here; and without either, as long as a replica is to be brought back, a snapshot cut or restored.
     pub(crate) fn tell_wanted(&mut self, context: &mut Context<'_, R>) {
         let wanted = match self.attachment.course {
             Course::Comes => true,
@@ -127,8 +127,12 @@ impl<R> Replica<R> {
             Course::Stays => {
                 let brings_back =
                     self.attachment.yields_until.is_none() && self.engine.could_bring_back();
+                let leads_images = self.images.needs_primary()
+                    && self.attachment.yields_until.is_none()
+                    && (self.engine.is_serving() || self.engine.could_lead());
                 self.attachment.clients > 0
                     || !self.attachment.waiters.is_empty()
+                    || leads_images
                     || (brings_back
                         && (self.engine.is_wanted()
                             || context.turns.take(context.now, self.volume)))
@@ -231,6 +235,7 @@ impl<R> Replica<R> {
     /// Whether clients may come here, as far as an orchestrator has said where the volume is used.
     fn is_let_in(&self, catalog: &Catalog, came_to: NodeId) -> bool {
         catalog.lets_in(self.volume, self.engine.me().node, came_to)
+            && (catalog.volumes.get(&self.volume)).is_none_or(|it| it.restore.is_none())
     }
 
     /// Why a client can't come, if that is known to last.
@@ -295,6 +300,12 @@ impl<R> Replica<R> {
             return Some(format!(
                 "choose which replica of {} to keep: a new generation of the cluster was forced, or all in-sync replicas were declared off or went back in time. Run `domain-ctl recover volume {}`",
                 record.name, record.name
+            ));
+        }
+        if record.restore.is_some() {
+            return Some(format!(
+                "volume {0} is being restored from a snapshot: connect again when that is over; `domain-ctl describe volume {0}` shows how far it is",
+                record.name
             ));
         }
         if let Course::Leaves(to) = self.attachment.course {

@@ -50,6 +50,7 @@ impl Over {
                     data[within(range.start)].copy_from_slice(&bytes[within(theirs.start)]);
                 }
                 RecordKind::Clear => data[within(range.start)].fill(0),
+                RecordKind::Cut { .. } => {}
             }
         }
         data.freeze()

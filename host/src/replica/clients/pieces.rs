@@ -75,13 +75,13 @@ pub(super) fn changes(request: &ClientRequest) -> bool {
 
 /// At most two ranges of blocks, without an allocation: every write asks for them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Written {
+pub(in crate::replica) struct Written {
     ranges: [BlockRange; 2],
     count: usize,
 }
 
 impl Written {
-    fn of(ranges: impl Iterator<Item = BlockRange>) -> Written {
+    pub(super) fn of(ranges: impl Iterator<Item = BlockRange>) -> Written {
         let mut written = Written {
             ranges: [BlockRange::new(0, 0); 2],
             count: 0,

@@ -128,7 +128,7 @@ impl<R> Replica<R> {
         });
     }
 
-    pub(super) fn bad_block(&self, block: u64) -> ClientError {
+    pub(in crate::replica) fn bad_block(&self, block: u64) -> ClientError {
         ClientError::Unreadable(format!(
             "block {block} of this node's replica does not match its checksum, and no other in-sync replica has answered with a good copy"
         ))

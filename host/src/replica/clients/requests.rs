@@ -1,6 +1,7 @@
 //! A client's request from its arrival to its reply: when it may begin, and which of its parts are still under way.
 
-use super::pieces::{Piece, changes, fill_step, pieces, span, written};
+use super::claims::without_claims;
+use super::pieces::{Piece, changes, fill_step, pieces, span};
 use super::reads::{About, ReadOperation};
 use crate::output::{ClientError, ClientRequest, Outcome};
 use crate::replica::measuring::{Kind, kind_of};
@@ -20,7 +21,8 @@ const _: () = assert!(
 /// A client's request under way.
 #[derive(Debug)]
 struct Request<R> {
-    reply: R,
+    /// None for a restore's.
+    reply: Option<R>,
     /// When it came.
     since: Time,
     /// What it is, and the bytes that it is about.
@@ -74,7 +76,7 @@ impl<R> Requests<R> {
     }
 
     pub(super) fn into_replies(self) -> impl Iterator<Item = R> {
-        self.open.into_values().map(|request| request.reply)
+        self.open.into_values().filter_map(|request| request.reply)
     }
 
     /// The read that this operation is, while it is under way.
@@ -110,6 +112,25 @@ impl<R> Replica<R> {
                 .push((reply, Outcome::Failed(ClientError::OutOfRange)));
             return;
         }
+        self.take_request(context, Some(reply), request);
+    }
+
+    /// A restore asks for something, within the volume.
+    pub(in crate::replica) fn submit_own(
+        &mut self,
+        context: &mut Context<'_, R>,
+        request: ClientRequest,
+    ) {
+        self.take_request(context, None, request);
+    }
+
+    #[inline]
+    fn take_request(
+        &mut self,
+        context: &mut Context<'_, R>,
+        reply: Option<R>,
+        request: ClientRequest,
+    ) {
         let durably = matches!(request, ClientRequest::Durably(_));
         let request = match request {
             ClientRequest::Durably(request) => *request,
@@ -146,12 +167,13 @@ impl<R> Replica<R> {
         !self.requests.waiting.is_empty()
             || !self.has_room(context)
             || self.merges.is_locked(request)
-            || !self.has_space_for(&written(request))
+            || self.holds_writes()
+            || !self.has_space_for(&self.claims(request))
     }
 
     /// Whether a client's change may be ordered. A checkpoint journals again what is in doubt, so that must never be more than
     /// the reserve holds; nor more than a new epoch can name.
-    fn has_room(&self, context: &Context<'_, R>) -> bool {
+    pub(in crate::replica) fn has_room(&self, context: &Context<'_, R>) -> bool {
         context.journal_room() >= context.journal_reserve
             && self.window.in_doubt_bytes() <= context.journal_reserve / 2
             && self.window.in_doubt().len() < IN_DOUBT_MAX
@@ -169,12 +191,21 @@ impl<R> Replica<R> {
                 break;
             };
             if self.engine.is_serving()
-                && (!self.has_room(context) || self.merges.is_locked(request))
+                && (!self.has_room(context)
+                    || self.merges.is_locked(request)
+                    || self.holds_writes())
             {
                 break;
             }
-            let ranges = written(request);
+            let ranges = self.claims(request);
             if self.engine.is_serving() && !self.has_space_for(&ranges) {
+                if self.space.short_since().is_some()
+                    && let Some(trim) = without_claims(request)
+                    && let Some(kept) = self.requests.open.get_mut(&number)
+                {
+                    kept.waits = Some(trim);
+                    continue;
+                }
                 let Some(error) = self.without_space(context, &ranges) else {
                     break;
                 };
@@ -331,20 +362,24 @@ impl<R> Replica<R> {
             return;
         };
         if let Some(request) = self.requests.open.remove(&operation.request) {
-            self.note_answered(context, &request);
-            let outcome = match request.error {
-                Some(error) => Outcome::Failed(error),
-                None => fetched,
-            };
-            context.outputs.replies.push((request.reply, outcome));
+            self.answer(context, request, fetched);
         }
     }
 
-    fn note_answered(&mut self, context: &mut Context<'_, R>, request: &Request<R>) {
+    /// With this outcome, unless a part of it has failed.
+    fn answer(&mut self, context: &mut Context<'_, R>, request: Request<R>, outcome: Outcome) {
+        let Some(reply) = request.reply else {
+            if request.error.is_some() {
+                self.restore_was_refused(context.now);
+            }
+            return self.works.wake();
+        };
         let took = context.now.since(request.since);
         context.pace.note(context.now, took);
         self.measures
             .note_served(request.kind, took, request.error.is_none());
+        let outcome = request.error.map_or(outcome, Outcome::Failed);
+        context.outputs.replies.push((reply, outcome));
     }
 
     pub(in crate::replica) fn operation_done(
@@ -395,9 +430,7 @@ impl<R> Replica<R> {
         if request.parts_left == 0
             && let Some(request) = self.requests.open.remove(&number)
         {
-            self.note_answered(context, &request);
-            let outcome = request.error.map_or(Outcome::Done, Outcome::Failed);
-            context.outputs.replies.push((request.reply, outcome));
+            self.answer(context, request, Outcome::Done);
         }
     }
 

@@ -67,7 +67,7 @@ impl<R> Replica<R> {
     }
 
     /// Hands a record to the engine.
-    pub(super) fn order(
+    pub(in crate::replica) fn order(
         &mut self,
         context: &mut Context<'_, R>,
         number: u64,

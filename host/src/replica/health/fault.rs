@@ -3,6 +3,7 @@
 //! ```text
 //!            no space ──▶ Full ──── all applied, some slots reserved or trimmed at the others ──▶ able
 //!  able ──── EIO, read-only, journal ──▶ Failing ──── the process starts anew
+//!            a clone without its origin ──▶ Origin ──── the origin is whole here ──▶ able
 //!            records lost (marked) ──▶ Lost ──── outside of the set ──▶ forgotten ──▶ checkpoint ──▶ mark removed ──▶ able
 //! ```
 //!
@@ -122,9 +123,14 @@ impl<R> Replica<R> {
     /// The disk does not let this replica take part.
     pub fn fail(&mut self, context: &mut Context<'_, R>, reason: Inability) {
         let kind = reason.kind();
+        self.note_image_news();
         if let Some(fault) = &mut self.health.fault {
             // From bad to worse only.
-            if fault.kind == FaultKind::Full && kind == FaultKind::Failing {
+            if matches!(
+                (fault.kind, kind),
+                (FaultKind::Full, FaultKind::Failing)
+                    | (FaultKind::Origin, FaultKind::Full | FaultKind::Failing)
+            ) {
                 fault.kind = kind;
                 fault.reason = reason;
             }
@@ -203,6 +209,9 @@ impl<R> Replica<R> {
         if fault.kind == FaultKind::Lost {
             return self.look_at_lost(context, disk);
         }
+        if fault.kind == FaultKind::Origin {
+            return self.become_able(context);
+        }
         if !would_fit {
             self.ask_used(context);
         }
@@ -253,6 +262,13 @@ impl<R> Replica<R> {
     }
 
     fn become_able(&mut self, context: &mut Context<'_, R>) {
+        self.note_image_news();
+        if self.lacks_origin()
+            && let Some(fault) = &mut self.health.fault
+        {
+            (fault.kind, fault.reason) = (FaultKind::Origin, Inability::OriginMissing);
+            return;
+        }
         let mut able = false;
         self.with_engine(context, |engine, now, effects| {
             able = engine.become_able(now, effects);
@@ -295,6 +311,7 @@ impl<R> Replica<R> {
         self.engine.forget();
         self.window.forget();
         self.maps.forget();
+        self.judge_images_with_the_replica();
         self.digest = None;
     }
 
@@ -319,7 +336,8 @@ impl<R> Replica<R> {
         else {
             return;
         };
-        if fault.kind == FaultKind::Lost {
+        // One that only lacks its origin makes checkpoints.
+        if matches!(fault.kind, FaultKind::Lost | FaultKind::Origin) {
             return;
         }
         let folder = folder(self.volume);
@@ -347,7 +365,7 @@ impl<R> Replica<R> {
     }
 
     /// Whether a committed record is not in the extents because the disk refused it.
-    fn misses_records(&self) -> bool {
+    pub(in crate::replica) fn misses_records(&self) -> bool {
         // Only then there is more than a few to look at.
         !self.health.is_able() && self.window.has_failed()
     }

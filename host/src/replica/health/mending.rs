@@ -200,6 +200,7 @@ impl<R> Replica<R> {
             }
         }
         if new > 0 {
+            self.suspect_images(blocks);
             self.mending.next_retry = context.now + RETRY;
             self.tell(
                 context,
@@ -330,14 +331,21 @@ impl<R> Replica<R> {
             .filter(|work| matches!(work, StoreWork::Mending(_)))
             .count();
         if may && answering < ANSWERS_MAX {
+            // What was written behind a cut must not land in front of it.
+            let image = self
+                .images
+                .table()
+                .first_with(Seq(committed.0.saturating_add(1)))
+                .copied();
             let read = MendingRead {
                 asker: Some(Asker { node: from, id }),
                 range,
                 blocks,
-                as_of: self.engine.log().committed(),
+                as_of: image.map_or(self.engine.log().committed(), |image| image.cut.seq),
             };
             let op = self.works.begin(StoreWork::Mending(read));
-            self.store.read(op, range);
+            let layers = image.map_or(self.store.view(), |it| self.images.table().view(it.layer));
+            self.store.read_in(op, layers, range);
         }
         Ok(())
     }

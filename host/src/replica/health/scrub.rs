@@ -58,6 +58,9 @@ impl<R> Replica<R> {
     #[must_use]
     pub fn next_scrub(&self) -> Option<Time> {
         let is_busy = self.scrub.reading || self.comparison.is_under_way();
+        if let Some(may_go_on) = self.scrubs_images() {
+            return (may_go_on && self.health.is_able()).then_some(Time::default());
+        }
         let alone = self.scrub.next_pass;
         (!is_busy && self.health.is_able()).then(|| self.next_comparison(alone).unwrap_or(alone))
     }
@@ -87,6 +90,9 @@ impl<R> Replica<R> {
 
     /// Reads the next extent, or ends the pass; `pause` is the time to the next one. Returns how many bytes are read.
     pub fn scrub_on(&mut self, now: Time, pause: Duration) -> u64 {
+        if self.scrubs_images().is_some() {
+            return self.scrub_images_on();
+        }
         if self.next_comparison(now).is_some() {
             return self.compare_on(now, pause);
         }
@@ -98,6 +104,7 @@ impl<R> Replica<R> {
             }
             None => {
                 self.scrub.end_pass(now + pause);
+                self.begin_scrubbing_images();
                 0
             }
         }

@@ -11,7 +11,7 @@ use crate::wire::Copying;
 use bytes::Bytes;
 use isthmus_engine::{BlockRange, NodeId, Position, Time};
 use isthmus_journal::Disk;
-use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent};
+use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent, ballast_for};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -91,6 +91,15 @@ impl<R> Replica<R> {
         let unapplied = self.window.unapplied();
         debug_assert!(self.window.is_counted_right());
         let merges = self.merges.ranges();
+        if self.store.is_layered() {
+            let add = |(blocks, count), range: BlockRange| (blocks + range.count, count + 1);
+            let under_way = (unapplied.blocks(), self.window.count() as u64);
+            return match merges.chain(more.iter().copied()).fold(under_way, add) {
+                (_, 0) => 0,
+                // Each may begin in one extent and end in another.
+                (blocks, count) => ballast_for(blocks, 2 * count + blocks / EXTENT_BLOCKS),
+            };
+        }
         let others: BTreeSet<u64> = merges
             .chain(more.iter().copied())
             .flat_map(extents)
@@ -109,6 +118,11 @@ impl<R> Replica<R> {
     pub(in crate::replica) fn has_space_for(&self, ranges: &[BlockRange]) -> bool {
         if ranges.is_empty() {
             return true;
+        }
+        if self.store.is_layered() {
+            return self.slots_needed(ranges) <= self.store.slots_ready()
+                || (!self.clears_are_under_way()
+                    && ranges.iter().all(|it| self.store.overwrites(*it)));
         }
         if !ranges.iter().all(|range| self.store.has_steps_for(*range)) {
             return false;

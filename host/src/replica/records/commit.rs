@@ -5,7 +5,7 @@
 use crate::replica::Replica;
 use crate::wire::Payload;
 use isthmus_engine::{Entry, RecordKind, Seq};
-use isthmus_volume::{StoreOp, VolumeStore};
+use isthmus_volume::{Layers, StoreOp, VolumeStore};
 
 impl<R> Replica<R> {
     pub(in crate::replica) fn apply(&mut self, through: Seq) {
@@ -27,15 +27,20 @@ impl<R> Replica<R> {
         if let Some(digest) = &mut self.digest {
             digest.note(&entry, &payload.checksums);
         }
-        self.resync.note_newer(entry.range, entry.position.seq);
+        let layers = self.store.live();
+        self.resync
+            .note_newer(layers, entry.range, entry.position.seq);
         self.mending.touch(entry.range);
         self.comparison.touch(entry.range);
+        if let RecordKind::Cut { snapshot } = entry.kind {
+            return self.apply_cut(entry, snapshot);
+        }
         if self.was_trimmed_on_arrival(entry) {
             return;
         }
         let op = StoreOp(self.works.number());
-        submit_change(&mut self.store, op, entry, payload.clone());
-        self.window.note_submitted(op, entry, payload);
+        submit_change(&mut self.store, op, layers, entry, payload.clone());
+        self.window.note_submitted(op, layers, entry, payload);
     }
 
     /// From the first one that failed on, all are applied again, in order: also those that succeeded, which may be newer.
@@ -43,9 +48,9 @@ impl<R> Replica<R> {
         if self.window.has_submitted() {
             return;
         }
-        self.window.submit_again(|entry, payload| {
+        self.window.submit_again(|layers, entry, payload| {
             let op = StoreOp(self.works.number());
-            submit_change(&mut self.store, op, entry, payload);
+            submit_change(&mut self.store, op, layers, entry, payload);
             op
         });
         self.works.wake();
@@ -53,9 +58,18 @@ impl<R> Replica<R> {
 }
 
 #[inline]
-fn submit_change(store: &mut VolumeStore, op: StoreOp, entry: Entry, payload: Payload) {
+fn submit_change(
+    store: &mut VolumeStore,
+    op: StoreOp,
+    layers: Layers,
+    entry: Entry,
+    payload: Payload,
+) {
     match entry.kind {
-        RecordKind::Write => store.write(op, entry.range, payload.data, payload.checksums),
-        RecordKind::Clear => store.clear(op, entry.range),
+        RecordKind::Write => {
+            store.write_in(op, layers, entry.range, payload.data, payload.checksums)
+        }
+        RecordKind::Clear => store.clear_in(op, layers, entry.range),
+        RecordKind::Cut { .. } => unreachable!("a cut changes no block"),
     }
 }

@@ -4,13 +4,14 @@ use super::digests::told_digest;
 use super::window::Doubtful;
 use crate::event::Inability;
 use crate::output::Lane;
+use crate::replica::resync::{Answer, Question};
 use crate::replica::{Context, Replica};
 use crate::wire::{
-    self, COPY_BLOCKS_MAX, Copying, Malformed, Payload, Record, TAG_COPY, TAG_MESSAGE, TAKES_LOST,
-    decode_record, decode_value,
+    self, About, COPY_BLOCKS_MAX, Copying, Malformed, Offered, Payload, Record, TAG_COPY,
+    TAG_IMAGES, TAG_MESSAGE, TAKES_LOST, decode_record, decode_value,
 };
 use bytes::Bytes;
-use isthmus_engine::{Entry, Message, NodeId, RecordKind};
+use isthmus_engine::{Entry, Message, NodeId};
 use isthmus_volume::BLOCKS_MAX;
 use std::collections::VecDeque;
 
@@ -19,6 +20,8 @@ use std::collections::VecDeque;
 enum Arrival {
     /// A record, and its head as it came.
     Record(Box<(Record, Bytes)>),
+    /// A `Join`, and the images behind it.
+    Join(Message, Vec<Offered>),
     /// Anything else.
     Message(Message),
 }
@@ -38,11 +41,17 @@ pub(in crate::replica) struct Inbox {
     deferred: VecDeque<(NodeId, Arrival)>,
     /// The bytes of the record that is being handed to the engine.
     staged: Option<Staged>,
+    /// The same for the images of a `Join`.
+    offered: Vec<Offered>,
 }
 
 impl Inbox {
     pub fn has_deferred(&self) -> bool {
         !self.deferred.is_empty()
+    }
+
+    pub fn take_offered(&mut self) -> Vec<Offered> {
+        std::mem::take(&mut self.offered)
     }
 
     /// Drops what waits of these peers.
@@ -96,7 +105,13 @@ impl<R> Replica<R> {
                     self.engine
                         .note_lease(from, wire::told_lease(&frame[used..]));
                 }
-                self.arrives(context, from, Arrival::Message(message));
+                let arrival = match message {
+                    Message::Join { start, .. } => {
+                        Arrival::Join(message, wire::decode_offered(&frame[used..], start)?)
+                    }
+                    message => Arrival::Message(message),
+                };
+                self.arrives(context, from, arrival);
                 if let Some((epoch, theirs)) = told {
                     self.compare(context, from, epoch, theirs);
                 }
@@ -123,7 +138,7 @@ impl<R> Replica<R> {
             Arrival::Message(
                 Message::GrantRequest { .. } | Message::Grant { .. } | Message::GiveUp { .. },
             ) => false,
-            Arrival::Message(_) => self.inbox.has_deferred(),
+            Arrival::Join(..) | Arrival::Message(_) => self.inbox.has_deferred(),
         };
         if waits {
             self.inbox.deferred.push_back((from, arrival));
@@ -140,15 +155,14 @@ impl<R> Replica<R> {
                     return;
                 }
                 if !self.has_space_to_follow(&record.0) {
-                    let Entry {
-                        position, range, ..
-                    } = record.0.entry;
+                    let (position, claims) =
+                        (record.0.entry.position, self.claims_of(record.0.entry));
                     // Space may have come back since the last look: it is looked for once for each record, before it is given up.
                     if self.space.short_since().is_none() || self.space.looks_again_for(position) {
-                        self.want_space_for(&[range]);
+                        self.want_space_for(&claims);
                         return;
                     }
-                    if self.space_may_come(context) || self.looks_up_space_for(&[range]) {
+                    if self.space_may_come(context) || self.looks_up_space_for(&claims) {
                         return;
                     }
                     // To be said before it is acknowledged: the primary has room, or it would not have ordered it.
@@ -165,6 +179,10 @@ impl<R> Replica<R> {
     fn take_arrival(&mut self, context: &mut Context<'_, R>, from: NodeId, arrival: Arrival) {
         let message = match arrival {
             Arrival::Message(message) => message,
+            Arrival::Join(message, offered) => {
+                self.inbox.offered = offered;
+                message
+            }
             Arrival::Record(record) => {
                 let (record, head) = *record;
                 self.perhaps_trim_on_arrival(record.entry);
@@ -194,7 +212,7 @@ impl<R> Replica<R> {
     }
 
     fn has_space_to_follow(&self, record: &Record) -> bool {
-        record.entry.kind == RecordKind::Clear || self.has_space_for(&[record.entry.range])
+        self.has_space_for(&self.claims_of(record.entry))
     }
 
     /// A follower takes what its primary let in, so it goes on a little longer than a primary does.
@@ -232,7 +250,24 @@ impl<R> Replica<R> {
                 self.resync
                     .note_joining(context.now, from, left_bytes, total_bytes);
                 let takes_lost = body.first() == Some(&TAKES_LOST);
-                self.questioned(context, from, id, range, hashes, takes_lost);
+                let about = match body
+                    .get(1..)
+                    .filter(|rest| rest.first() == Some(&TAG_IMAGES))
+                {
+                    Some(rest) => Some(decode_value::<About>(TAG_IMAGES, rest)?.0),
+                    None => None,
+                };
+                self.questioned(
+                    context,
+                    Question {
+                        from,
+                        id,
+                        range,
+                        hashes,
+                        takes_lost,
+                        about,
+                    },
+                );
                 Ok(())
             }
             Copying::Have {
@@ -242,14 +277,47 @@ impl<R> Replica<R> {
                 holes,
                 bad,
                 checksums,
-            } => self.on_have(
-                context,
-                from,
-                (id, as_of),
-                (same, holes, bad),
-                &checksums,
-                body,
-            ),
+            } => {
+                let answer = Answer {
+                    as_of,
+                    same,
+                    holes,
+                    bad,
+                    checksums,
+                    sequel: None,
+                };
+                self.on_have(context, (from, id), &answer, body)
+            }
+            Copying::HaveOfImage {
+                id,
+                as_of,
+                same,
+                holes,
+                bad,
+                checksums,
+                sequel,
+            } => {
+                let answer = Answer {
+                    as_of,
+                    same,
+                    holes,
+                    bad,
+                    checksums,
+                    sequel: Some(sequel),
+                };
+                self.on_have(context, (from, id), &answer, body)
+            }
+            Copying::MendImage {
+                id,
+                cut,
+                range,
+                blocks,
+            } => self.image_blocks_asked(context, (from, id), cut, (range, blocks)),
+            Copying::MendedImage {
+                id,
+                blocks,
+                checksums,
+            } => self.on_image_blocks(context, (from, id), (blocks, &checksums), body),
             Copying::Mend {
                 id,
                 epoch,

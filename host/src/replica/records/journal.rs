@@ -2,12 +2,12 @@
 
 use crate::event::Inability;
 use crate::replica::{Context, Replica};
-use crate::wire::{TAG_CHANGE, encode_value};
-use isthmus_engine::{Change, Entry, Token};
+use crate::wire::{TAG_CHANGE, TAG_IMAGES, encode_value};
+use isthmus_engine::{Change, Entry, RecordKind, Token};
 use isthmus_journal::Lsn;
 use serde::{Deserialize, Serialize};
 
-/// A change as it is journalled: with the to-do map that a rebase ends in.
+/// A change as it is journalled: with the to-do map that a rebase ends in. Behind that of a replica with layers stands its table of images.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::replica) struct JournalledChange {
     pub change: Change,
@@ -27,6 +27,10 @@ impl<R> Replica<R> {
             self.window.doubt(doubtful);
         }
         self.maps.note_record(entry.range);
+        if matches!(entry.kind, RecordKind::Cut { .. }) {
+            // What is let in behind it needs its space as it will be kept then.
+            self.store.become_layered();
+        }
         let doubtful = self
             .window
             .in_doubt()
@@ -63,18 +67,32 @@ impl<R> Replica<R> {
     ) {
         self.tell_what_is_overwritten(context, &change);
         let mut journalled = JournalledChange { change, todo: None };
+        let was_sound = self.maps.todo().is_none();
         self.take_over(&journalled.change);
+        let mut images = None;
         if let Change::Rebase {
-            dirty, doubtful, ..
+            dirty,
+            doubtful,
+            common,
+            committed,
+            ..
         } = &mut journalled.change
         {
+            let (offered, applied) = (
+                self.inbox.take_offered(),
+                common.map(|it| it.min(*committed)),
+            );
+            self.rebase_images(context, offered, applied, was_sound);
+            images =
+                (self.store.is_layered()).then(|| encode_value(TAG_IMAGES, self.images.table()));
             // What they say is in the to-do map now.
             *dirty = None;
             doubtful.clear();
             journalled.todo = Some(self.maps.todo_for_journal());
         }
-        let record = encode_value(TAG_CHANGE, &journalled);
-        match context.journal.append_reserved(self.stream(), &[record]) {
+        let record = std::iter::once(encode_value(TAG_CHANGE, &journalled));
+        let parts: Vec<_> = record.chain(images).collect();
+        match context.journal.append_reserved(self.stream(), &parts) {
             Ok(lsn) => self.journalled_as(context, lsn, token),
             Err(_) => self.journal_refused(context),
         }

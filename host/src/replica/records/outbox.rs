@@ -3,7 +3,8 @@
 use crate::output::{Lane, OutgoingFrame};
 use crate::replica::{Context, Replica};
 use crate::wire::{
-    Copying, TAG_COPY, encode_message, encode_value, record_head, record_head_to_be_held,
+    Copying, TAG_COPY, TAG_IMAGES, encode_message, encode_value, record_head,
+    record_head_to_be_held,
 };
 use bytes::Bytes;
 use isthmus_engine::{Message, NodeId, Time, Token};
@@ -149,7 +150,7 @@ impl<R> Replica<R> {
                     .view()
                     .and_then(|view| view.eligible.iter().find(|replica| replica.node == to));
                 let dirty = Some(self.maps.for_joiner(replica, common));
-                self.message_frame(
+                let mut frame = self.message_frame(
                     to,
                     &Message::Join {
                         epoch,
@@ -158,7 +159,13 @@ impl<R> Replica<R> {
                         history,
                         dirty,
                     },
-                )
+                );
+                self.resync.note_join(to, start);
+                let offered = self.images_to_offer(start);
+                if !offered.is_empty() {
+                    frame.body = encode_value(TAG_IMAGES, &offered);
+                }
+                frame
             }
             message => self.message_frame(to, &message),
         };

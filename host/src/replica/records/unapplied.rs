@@ -7,44 +7,63 @@ use std::collections::BTreeMap;
 
 /// By extent: how many records of the window, or on their way into the extents, write it; and at least the steps that they write.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Unapplied(BTreeMap<u64, (u32, Steps)>);
+pub(in crate::replica) struct Unapplied {
+    extents: BTreeMap<u64, (u32, Steps)>,
+    /// The blocks of all these records.
+    blocks: u64,
+}
 
 impl Unapplied {
     pub fn add(&mut self, entry: Entry) {
+        self.blocks += blocks(entry);
         for extent in written(entry) {
-            let (count, steps) = self.0.entry(extent).or_default();
+            let (count, steps) = self.extents.entry(extent).or_default();
             *count += 1;
             *steps = steps.or(Steps::of(entry.range, extent));
         }
     }
 
     pub fn remove(&mut self, entry: Entry) {
+        self.blocks -= blocks(entry);
         for extent in written(entry) {
-            let (count, _) = self.0.get_mut(&extent).expect("it was added");
+            let (count, _) = self.extents.get_mut(&extent).expect("it was added");
             *count -= 1;
             if *count == 0 {
-                self.0.remove(&extent);
+                self.extents.remove(&extent);
             }
         }
     }
 
+    pub fn blocks(&self) -> u64 {
+        self.blocks
+    }
+
     pub fn steps(&self, extent: u64) -> Steps {
-        self.0
+        self.extents
             .get(&extent)
             .map(|(_, steps)| *steps)
             .unwrap_or_default()
     }
 
     pub fn counts(&self) -> impl Iterator<Item = (u64, u32)> {
-        self.0.iter().map(|(extent, (count, _))| (*extent, *count))
+        self.extents
+            .iter()
+            .map(|(extent, (count, _))| (*extent, *count))
     }
 
     pub fn contains(&self, extent: u64) -> bool {
-        self.0.contains_key(&extent)
+        self.extents.contains_key(&extent)
     }
 
     pub fn extents(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.0.keys().copied()
+        self.extents.keys().copied()
+    }
+}
+
+fn blocks(entry: Entry) -> u64 {
+    match entry.kind {
+        RecordKind::Write => entry.range.count,
+        RecordKind::Clear | RecordKind::Cut { .. } => 0,
     }
 }
 

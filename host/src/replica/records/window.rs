@@ -4,7 +4,7 @@ use super::unapplied::Unapplied;
 use crate::wire::Payload;
 use bytes::Bytes;
 use isthmus_engine::{Entry, RecordKind, Seq, Time};
-use isthmus_volume::StoreOp;
+use isthmus_volume::{Layers, StoreOp};
 use std::collections::VecDeque;
 
 /// With so few records under way, builds for tests count them again at each look.
@@ -34,6 +34,8 @@ impl Doubtful {
 #[derive(Debug)]
 struct Applying {
     op: StoreOp,
+    /// Where it goes, also if it has to be applied again behind a cut.
+    layers: Layers,
     entry: Entry,
     payload: Payload,
     progress: Progress,
@@ -55,7 +57,7 @@ pub(in crate::replica) struct Window {
     doubtful_bytes: u64,
     /// Committed records on their way into the extents, in order.
     applying: VecDeque<Applying>,
-    /// The last record that gives blocks back.
+    /// The last record that gives blocks back, or is a cut.
     last_clear: Seq,
     /// What both queues write.
     unapplied: Unapplied,
@@ -89,8 +91,8 @@ impl Window {
     #[inline]
     pub fn doubt(&mut self, doubtful: Doubtful) {
         self.doubtful_bytes += doubtful.bytes();
-        if doubtful.entry.kind == RecordKind::Clear {
-            // What a clear gives back may be needed again by what comes after it.
+        if doubtful.entry.kind != RecordKind::Write {
+            // What a clear gives back, or a cut keeps, may be needed again by what comes after it.
             self.last_clear = doubtful.entry.position.seq;
         }
         self.unapplied.add(doubtful.entry);
@@ -126,9 +128,10 @@ impl Window {
 
     /// The store has got a committed record.
     #[inline]
-    pub fn note_submitted(&mut self, op: StoreOp, entry: Entry, payload: Payload) {
+    pub fn note_submitted(&mut self, op: StoreOp, layers: Layers, entry: Entry, payload: Payload) {
         self.applying.push_back(Applying {
             op,
+            layers,
             entry,
             payload,
             progress: Progress::Submitted,
@@ -160,11 +163,17 @@ impl Window {
     }
 
     /// Hands all committed records to `submit` once more, in order. The operations that it returns must ascend.
-    pub fn submit_again(&mut self, mut submit: impl FnMut(Entry, Payload) -> StoreOp) {
+    pub fn submit_again(&mut self, mut submit: impl FnMut(Layers, Entry, Payload) -> StoreOp) {
         for applying in &mut self.applying {
-            applying.op = submit(applying.entry, applying.payload.clone());
+            applying.op = submit(applying.layers, applying.entry, applying.payload.clone());
             applying.progress = Progress::Submitted;
         }
+    }
+
+    /// How many records are not applied yet.
+    #[inline]
+    pub fn count(&self) -> usize {
+        self.doubtful.len() + self.applying.len()
     }
 
     /// Whether all that is committed is in the extents.

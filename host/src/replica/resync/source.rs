@@ -1,13 +1,14 @@
 //! Resync, the primary's side: a joiner's questions are answered from the extents, as fast as leaves the clients' latency within its budget.
 
 mod ahead;
+mod images;
 
 use super::Resync;
-use super::target::UNKNOWN;
+use super::target::{UNKNOWN, mask_of_all};
 use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
 use crate::status::CopyProgress;
-use crate::wire::{BlockHash, Copying, block_hash};
+use crate::wire::{About, BlockHash, Copying, block_hash};
 use ahead::Ahead;
 use bytes::{BufMut, Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Replica as Engine, Seq, Time};
@@ -27,15 +28,19 @@ pub(super) struct Source {
     /// Answers that are ready, and wait for their joiner.
     ahead: Vec<Ahead>,
     next_look: Option<Time>,
+    /// The record after which each joiner was last told to follow.
+    starts: BTreeMap<NodeId, Seq>,
 }
 
+/// What a joiner wants to know.
 #[derive(Debug)]
-struct Question {
-    from: NodeId,
-    id: u64,
-    range: BlockRange,
-    hashes: Vec<BlockHash>,
-    takes_lost: bool,
+pub(in crate::replica) struct Question {
+    pub from: NodeId,
+    pub id: u64,
+    pub range: BlockRange,
+    pub hashes: Vec<BlockHash>,
+    pub takes_lost: bool,
+    pub about: Option<About>,
 }
 
 /// Whom an answer is for.
@@ -55,6 +60,13 @@ pub(in crate::replica) struct SourceRead {
     hashes: Vec<BlockHash>,
     takes_lost: bool,
     as_of: Seq,
+    view: images::View,
+}
+
+impl SourceRead {
+    pub fn is_about_all_layers(&self) -> bool {
+        self.view.is_of_all_layers()
+    }
 }
 
 /// How far a joiner says that it is.
@@ -99,6 +111,10 @@ impl Resync {
         progress.collect()
     }
 
+    pub fn note_join(&mut self, joiner: NodeId, start: Seq) {
+        self.source.starts.insert(joiner, start);
+    }
+
     pub fn note_joining(&mut self, now: Time, from: NodeId, left_bytes: u64, total_bytes: u64) {
         let joining = self.source.joiners.entry(from).or_insert(Joining {
             total_bytes,
@@ -134,12 +150,9 @@ impl<R> Replica<R> {
     pub(in crate::replica) fn questioned(
         &mut self,
         context: &mut Context<'_, R>,
-        from: NodeId,
-        id: u64,
-        range: BlockRange,
-        hashes: Vec<BlockHash>,
-        takes_lost: bool,
+        question: Question,
     ) {
+        let (from, id) = (question.from, question.id);
         let is_the_same = |answer: &Ahead| (answer.frame.to, answer.id) == (from, id);
         if self.resync.source.ahead.iter().any(is_the_same) {
             return;
@@ -147,13 +160,7 @@ impl<R> Replica<R> {
         let questions = &mut self.resync.source.questions;
         questions.retain(|question| (question.from, question.id) != (from, id));
         if questions.len() < ANSWERS_MAX {
-            questions.push_back(Question {
-                from,
-                id,
-                range,
-                hashes,
-                takes_lost,
-            });
+            questions.push_back(question);
         }
         self.answer_questions(context);
     }
@@ -181,7 +188,7 @@ impl<R> Replica<R> {
                 return;
             };
             under_way += 1;
-            let range = question.range;
+            let (range, view) = (question.range, self.view_for(&question));
             let op = self.works.begin(StoreWork::Source(SourceRead {
                 asker: Some(Asker {
                     node: question.from,
@@ -191,17 +198,18 @@ impl<R> Replica<R> {
                 hashes: question.hashes,
                 takes_lost: question.takes_lost,
                 as_of: self.engine.log().committed(),
+                view,
             }));
-            self.store.read(op, range);
+            self.store.read_in(op, view.layers, range);
         }
         self.resync.source.next_look = None;
     }
 
     /// Zeroes travel as holes, but written ones have reserved their space. If a range has a whole step of them in an extent, one travels as data,
     /// for which the joiner reserves the extent. Returns these blocks (bit i: the i-th).
-    fn anchors(&mut self, range: BlockRange, data: &[u8]) -> u64 {
+    fn anchors(&self, range: BlockRange, data: &[u8]) -> u64 {
         let split = range.count.min(EXTENT_BLOCKS - range.start % EXTENT_BLOCKS);
-        let mut is_written_zero = |at: u64| {
+        let is_written_zero = |at: u64| {
             let block = &data[(at * BLOCK_BYTES) as usize..][..BLOCK_BYTES as usize];
             self.store.is_known_as_written(range.start + at) && block.iter().all(|byte| *byte == 0)
         };
@@ -209,7 +217,7 @@ impl<R> Replica<R> {
             .into_iter()
             .filter_map(|part| {
                 let mut steps = part.clone().step_by(STEP_BLOCKS as usize);
-                steps.find(|at| (*at..part.end.min(at + STEP_BLOCKS)).all(&mut is_written_zero))
+                steps.find(|at| (*at..part.end.min(at + STEP_BLOCKS)).all(is_written_zero))
             })
             .fold(0, |mask, at| mask | (1 << at))
     }
@@ -220,16 +228,18 @@ impl<R> Replica<R> {
         source: &SourceRead,
         data: &Bytes,
         checksums: &[u32],
-        bad_blocks: &[u64],
+        (bad_blocks, inherited): (&[u64], &[BlockRange]),
     ) {
-        let Some(asker) = source.asker else {
+        // What was read of an image that was dropped meanwhile may be anything: the joiner asks again.
+        let Some(asker) = source.asker.filter(|_| self.still_has(source.view)) else {
             return self.answer_questions(context);
         };
         let (mut same, mut holes, mut bad) = (0u64, 0u64, 0u64);
         let mut sent = Vec::new();
         let mut lost = Vec::new();
         let mut body = BytesMut::new();
-        let anchors = match self.has_surveys(context) {
+        let unchanged = mask_of_all(source.range, inherited);
+        let anchors = match self.has_surveys(context) && source.view.layers.high == 0 {
             true => self.anchors(source.range, data),
             false => 0,
         };
@@ -238,6 +248,8 @@ impl<R> Replica<R> {
             if bad_blocks.contains(&(source.range.start + index as u64)) {
                 bad |= bit;
                 lost.push((source.range.start + index as u64, checksums[index]));
+            } else if unchanged & bit != 0 {
+                same |= bit;
             } else if anchors & bit != 0 {
                 sent.push(checksums[index]);
                 body.extend_from_slice(block);
@@ -265,16 +277,28 @@ impl<R> Replica<R> {
             lost.iter()
                 .for_each(|(_, checksum)| body.put_u32_le(*checksum));
         }
-        let have = Copying::Have {
-            id: asker.id,
-            as_of: source.as_of,
-            same,
-            holes,
-            bad,
-            checksums: sent,
+        let (id, as_of, checksums) = (asker.id, source.as_of, sent);
+        let have = match source.view.sequel(unchanged) {
+            Some(sequel) => Copying::HaveOfImage {
+                id,
+                as_of,
+                same,
+                holes,
+                bad,
+                checksums,
+                sequel,
+            },
+            None => Copying::Have {
+                id,
+                as_of,
+                same,
+                holes,
+                bad,
+                checksums,
+            },
         };
         let frame = self.copying_frame(asker.node, &have, body.freeze());
-        let (id, as_of) = (asker.id, source.as_of);
+
         self.resync.source.ahead.push(Ahead { id, as_of, frame });
         self.release_answers(context);
     }

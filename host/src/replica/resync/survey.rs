@@ -139,7 +139,12 @@ impl<R> Replica<R> {
             Stage::Waiting { after } if self.outbox.persisted() < after => {
                 survey.next_look = context.now + PATIENCE
             }
-            Stage::Waiting { .. } if self.store.slots_used() == 0 => self.become_skipping(context),
+            // Where a clone's primary has nothing, its origin shows.
+            Stage::Waiting { .. }
+                if self.store.slots_used() == 0 || self.images.table().origin.is_some() =>
+            {
+                self.become_skipping(context)
+            }
             Stage::Waiting { .. } => {
                 survey.stage = Stage::Shedding { has_shed: false };
                 self.survey_from(context, 0);
@@ -237,7 +242,9 @@ impl<R> Replica<R> {
 
     /// Clears what the to-do map has of an extent. The rest may be newer than the answer, and nothing would bring it again.
     fn shed(&mut self, id: u64, extent: BlockRange) {
-        let Some(todo) = self.maps.todo() else { return };
+        let (Some(todo), Some(layers)) = (self.maps.todo(), self.resync.all_being_filled()) else {
+            return;
+        };
         let granules = (extent.start..extent.end()).step_by(GRANULE_BLOCKS as usize);
         let marked: Vec<u64> = granules.filter(|block| todo.is_marked(*block)).collect();
         for run in marked.chunk_by(|one, next| one + GRANULE_BLOCKS == *next) {
@@ -245,7 +252,7 @@ impl<R> Replica<R> {
             let range = BlockRange::new(run[0], count);
             let op = self.works.begin(StoreWork::TargetWrite(id));
             self.mending.touch(range);
-            self.store.clear(op, range);
+            self.store.clear_in(op, layers, range);
             if let Some(survey) = &mut self.resync.survey {
                 survey.stage = Stage::Shedding { has_shed: true };
             }

@@ -3,25 +3,29 @@
 //! The joiner names each block's hash, so equal blocks don't travel. Mirrored writes go on meanwhile: an answer reflects all records
 //! up to `as_of` and none after; blocks that a newer record has touched here since the question keep what the record brought. Older
 //! records that this replica applies later bring themselves to the same end, because they are applied in order.
-//! What becomes of blocks that are bad at the primary: `lost`.
+//! What becomes of blocks that are bad at the primary: `lost`. How a range goes through the images first: `images`.
 
+mod images;
 mod lost;
+
+pub(super) use images::mask_of_all;
 
 use super::Resync;
 use crate::event::Event;
 use crate::output::{Lane, OutgoingFrame};
+use crate::replica::images::Step;
 use crate::replica::maps::Maps;
 use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
 use crate::status::CopyProgress;
 use crate::wire::{
-    BlockHash, COPY_BLOCKS_MAX, Copying, Malformed, Payload, TAG_COPY, TAKES_LOST, block_hash,
+    BlockHash, COPY_BLOCKS_MAX, Copying, Malformed, Payload, Sequel, TAG_COPY, block_hash,
     encode_value,
 };
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, RecordKind, Seq, Time};
 use isthmus_mutation::Mutation;
-use isthmus_volume::RegionMap;
+use isthmus_volume::{Layers, RegionMap};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -41,6 +45,8 @@ const LOOK_EVERY: u64 = 8;
 #[derive(Debug)]
 pub(super) struct Target {
     from: NodeId,
+    /// What each range goes through; at least one.
+    steps: Vec<Step>,
     /// Up to where the to-do map has been asked for in this round.
     cursor: u64,
     questions: BTreeMap<u64, Question>,
@@ -58,6 +64,12 @@ pub(super) struct Target {
 #[derive(Debug)]
 struct Question {
     range: BlockRange,
+    /// Which of the steps it is about.
+    step: usize,
+    /// Whether it is only about what has changed since the step before; and then, where this replica has no such change (bit i: the i-th block).
+    unchanged: Option<u64>,
+    /// What the primary has said of later images.
+    next: Option<Seq>,
     hashes: Vec<BlockHash>,
     /// What each block must have here; empty where this replica has not looked.
     checksums: Vec<u32>,
@@ -69,6 +81,17 @@ struct Question {
     answered: bool,
 }
 
+/// What a primary has answered, without the blocks.
+#[derive(Debug)]
+pub(in crate::replica) struct Answer {
+    pub as_of: Seq,
+    pub same: u64,
+    pub holes: u64,
+    pub bad: u64,
+    pub checksums: Vec<u32>,
+    pub sequel: Option<Sequel>,
+}
+
 impl Resync {
     /// This replica copies no more.
     pub fn stop(&mut self) {
@@ -76,14 +99,16 @@ impl Resync {
         self.survey = None;
     }
 
-    /// A record goes into the extents: no older answer may land on it.
+    /// A record goes into these layers: no older answer may land on it.
     #[inline]
-    pub fn note_newer(&mut self, range: BlockRange, seq: Seq) {
+    pub fn note_newer(&mut self, layers: Layers, range: BlockRange, seq: Seq) {
         let Some(target) = &mut self.target else {
             return;
         };
         for question in target.questions.values_mut() {
-            if let Some(shared) = question.range.intersection(range) {
+            if let Some(shared) = question.range.intersection(range)
+                && target.steps[question.step].layers.high == layers.high
+            {
                 let first = (shared.start - question.range.start) as usize;
                 question.newer[first..first + shared.count as usize].fill(seq);
             }
@@ -136,8 +161,11 @@ impl<R> Replica<R> {
         if let Some(source) = self.engine.configuration().primary {
             self.comparison.note_resync(source);
         }
+        let mut steps = self.images.table().steps();
+        steps.retain(|step| step.cut.is_none() || !Mutation::ResyncSkipsImages.is_on());
         self.resync.target = Some(Target {
             from,
+            steps,
             cursor: 0,
             questions: BTreeMap::new(),
             unlike: 0,
@@ -185,33 +213,53 @@ impl<R> Replica<R> {
             if Mutation::ClearToDoTooEarly.is_on() {
                 self.maps.note_done(range);
             }
-            let newer = vec![Seq::ZERO; range.count as usize];
-            let id = self.question_number(context);
-            let Some(target) = &mut self.resync.target else {
-                return;
-            };
-            target.asked += 1;
-            let looks = target.unlike < UNLIKE_MIN || target.asked.is_multiple_of(LOOK_EVERY);
-            let question = Question {
-                range,
-                hashes: match looks {
-                    true => Vec::new(),
-                    false => vec![UNKNOWN; range.count as usize],
-                },
-                checksums: Vec::new(),
-                newer,
-                asked: Time(u64::MAX),
-                writes: 0,
-                answered: false,
-            };
-            target.questions.insert(id, question);
-            if looks {
-                let op = self.works.begin(StoreWork::TargetRead(id));
-                self.store.read(op, range);
-            } else {
-                self.send_question(context, id);
-            }
+            self.ask_about(context, range, 0, false);
         }
+    }
+
+    /// Asks about a range in one step: about all layers up to it, or only about its own.
+    fn ask_about(
+        &mut self,
+        context: &mut Context<'_, R>,
+        range: BlockRange,
+        step: usize,
+        own_only: bool,
+    ) {
+        let id = self.question_number(context);
+        let Some(target) = &mut self.resync.target else {
+            return;
+        };
+        target.asked += 1;
+        // In layers, what is sent in vain takes space.
+        let looks = target.unlike < UNLIKE_MIN
+            || target.asked.is_multiple_of(LOOK_EVERY)
+            || self.store.is_layered();
+        let question = Question {
+            range,
+            step,
+            unchanged: own_only.then_some(0),
+            next: None,
+            hashes: match looks {
+                true => Vec::new(),
+                false => vec![UNKNOWN; range.count as usize],
+            },
+            checksums: Vec::new(),
+            newer: vec![Seq::ZERO; range.count as usize],
+            asked: Time(u64::MAX),
+            writes: 0,
+            answered: false,
+        };
+        target.questions.insert(id, question);
+        if !looks {
+            return self.send_question(context, id);
+        }
+        let layers = match (own_only, target.steps[step].layers) {
+            (true, layers) => layers,
+            (false, layers) => self.images.table().view(layers.high),
+        };
+        let all_layers = !own_only;
+        let op = self.works.begin(StoreWork::TargetRead { id, all_layers });
+        self.store.read_in(op, layers, range);
     }
 
     pub(in crate::replica) fn target_read_done(
@@ -220,7 +268,7 @@ impl<R> Replica<R> {
         id: u64,
         data: &Bytes,
         checksums: Vec<u32>,
-        bad: &[u64],
+        (bad, inherited): (&[u64], &[BlockRange]),
     ) {
         let Some(question) = self
             .resync
@@ -233,10 +281,12 @@ impl<R> Replica<R> {
         let blocks = data
             .chunks_exact(BLOCK_BYTES as usize)
             .zip(question.range.start..);
+        let unchanged = mask_of_all(question.range, inherited);
+        question.unchanged = question.unchanged.map(|_| unchanged);
         // A block that can't be read here is copied like one that differs.
         question.hashes = blocks
             .map(|(block, number)| {
-                if bad.contains(&number) {
+                if bad.contains(&number) || unchanged & 1 << (number - question.range.start) != 0 {
                     UNKNOWN
                 } else {
                     block_hash(block)
@@ -268,7 +318,7 @@ impl<R> Replica<R> {
             volume: self.volume,
             lane: Lane::Resync,
             head: encode_value(TAG_COPY, &want),
-            body: Bytes::from_static(&[TAKES_LOST]),
+            body: question.behind_want(&target.steps),
         };
         context.outputs.frames.push(frame);
     }
@@ -297,13 +347,18 @@ impl<R> Replica<R> {
     pub(in crate::replica) fn on_have(
         &mut self,
         context: &mut Context<'_, R>,
-        from: NodeId,
-        name: (u64, Seq),
-        masks: (u64, u64, u64),
-        checksums: &[u32],
+        (from, id): (NodeId, u64),
+        answer: &Answer,
         body: &Bytes,
     ) -> Result<(), Malformed> {
-        let ((id, as_of), (same, holes, bad)) = (name, masks);
+        let Answer {
+            as_of,
+            same,
+            holes,
+            bad,
+            ref checksums,
+            sequel,
+        } = *answer;
         let volume = self.volume;
         let Some(target) = self
             .resync
@@ -320,7 +375,16 @@ impl<R> Replica<R> {
         else {
             return Ok(());
         };
-        let count = question.range.count as usize;
+        let (count, layers) = (
+            question.range.count as usize,
+            target.steps[question.step].layers,
+        );
+        if !question.is_answered_by(answer) {
+            let (range, step) = (question.range, question.step);
+            target.questions.remove(&id);
+            self.ask_about(context, range, step, false);
+            return Ok(());
+        }
         let sent: Vec<usize> = (0..count)
             .filter(|index| (same | holes | bad) & (1 << index) == 0)
             .collect();
@@ -384,6 +448,7 @@ impl<R> Replica<R> {
         let lost = lost.into_iter().flatten();
         changes.extend(lost.map(|(range, payload)| (RecordKind::Write, range, payload)));
         question.answered = true;
+        question.next = sequel.map_or(Some(Seq::ZERO), |sequel| sequel.next);
         question.writes = changes.len();
         if question.hashes.iter().any(|hash| *hash != UNKNOWN) {
             target.unlike = if same == 0 { target.unlike + 1 } else { 0 };
@@ -405,9 +470,11 @@ impl<R> Replica<R> {
                     self.store.reserve_extent_of(block);
                 }
             }
-            match kind {
-                RecordKind::Write => self.store.write(op, range, payload.data, payload.checksums),
-                RecordKind::Clear => self.store.clear(op, range),
+            match kind == RecordKind::Write {
+                true => self
+                    .store
+                    .write_in(op, layers, range, payload.data, payload.checksums),
+                false => self.store.clear_in(op, layers, range),
             }
         }
         if !lost_blocks.is_empty() {
@@ -440,6 +507,9 @@ impl<R> Replica<R> {
             .get(&id)
             .is_some_and(|question| question.answered && question.writes == 0);
         if done && let Some(question) = target.questions.remove(&id) {
+            if let Some(step) = question.next_step(&target.steps, &self.store) {
+                return self.ask_about(context, question.range, step, true);
+            }
             self.maps.note_done(question.range);
             self.ask(context);
             self.checkpoint_if_due(context);

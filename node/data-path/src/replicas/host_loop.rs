@@ -3,7 +3,7 @@
 use super::freezes::Freezes;
 use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, Ticket};
 use super::outputs::DELETED;
-use super::proposals::Proposals;
+use super::proposals::{Proposals, Topic};
 use super::report;
 use crate::alarm::{Alarm, Alarms};
 use crate::clock;
@@ -242,9 +242,11 @@ impl HostLoop {
                 self.host.on_catalog(now, catalog, outputs);
                 self.send_away_who_is_not_let_in(concerned);
             }
-            Input::Answer { volume, done } => {
+            Input::Answer { topic, done } => {
                 self.proposals.on_answer();
-                self.host.on_answer(now, volume, done, outputs);
+                if let Topic::Configuration(volume) = topic {
+                    self.host.on_answer(now, volume, done, outputs);
+                }
             }
             Input::Confirmed { begun, catalog } => {
                 self.confirming = false;

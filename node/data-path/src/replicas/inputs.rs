@@ -1,5 +1,6 @@
 //! Everything that reaches the host's loop.
 
+use super::proposals::Topic;
 use crate::export_name::Manner;
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
@@ -38,7 +39,7 @@ pub enum Input {
     Catalog(Arc<Catalog>),
     /// kvdb has answered a proposal.
     Answer {
-        volume: VolumeId,
+        topic: Topic,
         done: bool,
     },
     /// The catalog as a linearizable read found it that was begun then.

@@ -2,6 +2,7 @@
 
 use super::host_loop::HostLoop;
 use super::inputs::{AttachError, Attached, Client, Served, Ticket, answer};
+use super::proposals::Topic;
 use crate::clock;
 use crate::clock::now_ms;
 use crate::counters;
@@ -43,10 +44,13 @@ impl HostLoop {
         }
         for (volume, proposal) in std::mem::take(&mut self.outputs.proposals) {
             let command = self.host.command_for(volume, &proposal);
-            self.proposals.push(volume, command);
+            self.proposals.push(Topic::Configuration(volume), command);
         }
-        while let Some((volume, command)) = self.proposals.pop() {
-            self.propose(volume, command);
+        for (volume, command) in self.outputs.commands.drain(..) {
+            self.proposals.push(Topic::Images(volume), command);
+        }
+        while let Some((topic, command)) = self.proposals.pop() {
+            self.propose(topic, command);
         }
         if std::mem::take(&mut self.outputs.confirm) {
             self.confirm();

@@ -7,10 +7,19 @@ use std::collections::{BTreeMap, VecDeque};
 /// Proposals under way: half of the calls that a session carries at once.
 const UNDER_WAY_MAX: usize = 32;
 
-/// At most one waits for each volume: its newest, in the place of its first. To its replica, one that is replaced was lost on the way.
+/// What a proposal is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// A volume's primary and set. Its replica is told the answer.
+    Configuration(VolumeId),
+    /// Its snapshots or its restore.
+    Images(VolumeId),
+}
+
+/// At most one waits for each topic: its newest, in the place of its first. To its replica, one that is replaced was lost on the way.
 pub struct Proposals<P> {
-    order: VecDeque<VolumeId>,
-    waiting: BTreeMap<VolumeId, P>,
+    order: VecDeque<Topic>,
+    waiting: BTreeMap<Topic, P>,
     under_way: usize,
 }
 
@@ -26,14 +35,14 @@ impl<P> Default for Proposals<P> {
 
 impl<P> Proposals<P> {
     /// A replica proposes something.
-    pub fn push(&mut self, volume: VolumeId, proposal: P) {
-        if self.waiting.insert(volume, proposal).is_none() {
-            self.order.push_back(volume);
+    pub fn push(&mut self, topic: Topic, proposal: P) {
+        if self.waiting.insert(topic, proposal).is_none() {
+            self.order.push_back(topic);
         }
     }
 
     /// One that may be sent now. It is under way until [`Proposals::on_answer`].
-    pub fn pop(&mut self) -> Option<(VolumeId, P)> {
+    pub fn pop(&mut self) -> Option<(Topic, P)> {
         if self.under_way == UNDER_WAY_MAX {
             return None;
         }
@@ -57,7 +66,7 @@ mod tests {
     fn few_are_under_way_and_a_repetition_takes_the_place_of_what_waits() {
         let mut proposals = Proposals::default();
         for round in 0..3 {
-            (0..5000).for_each(|id| proposals.push(VolumeId(id), round));
+            (0..5000).for_each(|id| proposals.push(Topic::Images(VolumeId(id)), round));
         }
         let mut sent: Vec<_> = std::iter::from_fn(|| proposals.pop()).collect();
         assert_eq!(sent.len(), UNDER_WAY_MAX);
@@ -65,6 +74,9 @@ mod tests {
             proposals.on_answer();
             sent.extend(proposals.pop());
         }
-        assert!(sent.into_iter().eq((0..5000).map(|id| (VolumeId(id), 2))));
+        assert!(
+            sent.into_iter()
+                .eq((0..5000).map(|id| (Topic::Images(VolumeId(id)), 2)))
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use super::host_loop::HostLoop;
 use super::inputs::Input;
+use super::proposals::Topic;
 use crate::clock;
 use crate::clock::now_ms;
 use crate::counters;
@@ -20,7 +21,7 @@ const CONFIRM_PAUSE: Duration = Duration::from_millis(1);
 const PAUSES_PER_LEASE: u32 = 8;
 
 impl HostLoop {
-    pub(super) fn propose(&self, volume: VolumeId, command: Command) {
+    pub(super) fn propose(&self, topic: Topic, command: Command) {
         let me = self.host.me();
         let cause = Cause {
             who: me.node.to_string(),
@@ -34,16 +35,16 @@ impl HostLoop {
             counters::note_commit(begun.elapsed(), answer.is_ok());
             let done = match answer {
                 Ok(Answer::Refused(refusal)) => {
-                    tracing::debug!(%volume, %refusal, "kvdb refused");
+                    tracing::debug!(?topic, %refusal, "kvdb refused");
                     false
                 }
                 Ok(_) => true,
                 Err(error) => {
-                    tracing::debug!(%volume, %error, "could not query kvdb");
+                    tracing::debug!(?topic, %error, "could not query kvdb");
                     false
                 }
             };
-            inputs.send(Input::Answer { volume, done });
+            inputs.send(Input::Answer { topic, done });
         });
     }
 

@@ -138,7 +138,7 @@ fn disk(status: &VolumeStatus, now: Time) -> DiskState {
             kind: match fault.kind {
                 isthmus_host::FaultKind::Full => FaultKind::Full,
                 isthmus_host::FaultKind::Failing => FaultKind::Failing,
-                isthmus_host::FaultKind::Lost => FaultKind::Lost,
+                isthmus_host::FaultKind::Lost | isthmus_host::FaultKind::Origin => FaultKind::Lost,
             },
             reason: fault.reason.clone(),
             since_ms: at(fault.since),

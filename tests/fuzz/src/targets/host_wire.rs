@@ -66,8 +66,13 @@ impl Target for Records {
             RecordKind::Write
         };
         let range = BlockRange::new(random.below(BLOCKS - 4), random.below(3) + 1);
+        let snapshot = isthmus_engine::SnapshotId(random.number());
+        let (kind, range) = match random.once_in(5) {
+            true => (RecordKind::Cut { snapshot }, BlockRange::new(BLOCKS, 0)),
+            false => (kind, range),
+        };
         let payload = match kind {
-            RecordKind::Clear => Payload::default(),
+            RecordKind::Clear | RecordKind::Cut { .. } => Payload::default(),
             RecordKind::Write => {
                 let content = random.next_u64().to_le_bytes();
                 let bytes = content.repeat((range.bytes() / 8) as usize);
@@ -114,7 +119,8 @@ impl Target for Records {
             return Verdict::Refused;
         };
         let range = record.entry.range;
-        assert!(range.count > 0 && range.fits(BLOCKS_MAX));
+        let is_cut = matches!(record.entry.kind, RecordKind::Cut { .. });
+        assert!((range.count > 0) != is_cut && range.fits(BLOCKS_MAX));
         assert!(record.payload.is_sound(VOLUME, range));
         let is_write = record.entry.kind == RecordKind::Write;
         assert_eq!(

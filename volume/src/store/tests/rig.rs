@@ -216,7 +216,8 @@ impl Rig {
                 }
                 other => panic!("{op:?} is no checkpoint but {other:?}"),
             },
-            StoreEvent::Status { op, runs } => {
+            StoreEvent::Measured { op, .. } => panic!("{op:?} was no measure"),
+            StoreEvent::Status { op, runs, .. } => {
                 let Some(Expected::Status(allocated)) = self.expected.remove(&op.0) else {
                     panic!("{op:?}")
                 };
@@ -235,6 +236,7 @@ impl Rig {
                 data,
                 checksums,
                 bad,
+                ..
             } => {
                 let Some(Expected::Read(range, stamps)) = self.expected.remove(&op.0) else {
                     panic!("{op:?}")

@@ -34,14 +34,14 @@ fn a_slot_goes_to_another_extent_only_after_the_checkpoint_that_records_its_retu
     let mut rig = Rig::new(2, 256 * 64);
     rig.write(BlockRange::new(0, 256));
     rig.restart();
-    assert_eq!(rig.store.map.get(0).unwrap().slot, 0);
+    assert_eq!(rig.store.map.get(0, 0).unwrap().slot, 0);
     rig.store.give_kept_space_back();
     rig.settle();
     rig.clear(BlockRange::new(0, 256));
     rig.write(BlockRange::new(256, 1));
     rig.settle();
     assert_ne!(
-        rig.store.map.get(1).unwrap().slot,
+        rig.store.map.get(0, 1).unwrap().slot,
         0,
         "the durable checkpoint still refers to it"
     );
@@ -50,11 +50,11 @@ fn a_slot_goes_to_another_extent_only_after_the_checkpoint_that_records_its_retu
     rig.step();
     rig.write(BlockRange::new(512, 1));
     rig.step();
-    assert_ne!(rig.store.map.get(2).unwrap().slot, 0);
+    assert_ne!(rig.store.map.get(0, 2).unwrap().slot, 0);
     rig.settle();
     rig.write(BlockRange::new(1024, 1));
     rig.settle();
-    assert_eq!(rig.store.map.get(4).unwrap().slot, 0);
+    assert_eq!(rig.store.map.get(0, 4).unwrap().slot, 0);
 }
 
 /// A store with reserved slots behind the holes that clears have left, on a disk that others have filled since.

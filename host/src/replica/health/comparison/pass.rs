@@ -328,7 +328,8 @@ impl<R> Replica<R> {
         comparison.next_pass = context.now + pause;
         // It has read all that the scrub would.
         self.scrub.end_pass(comparison.next_pass);
-        let findings = &mut comparison.findings;
+        self.begin_scrubbing_images();
+        let findings = &mut self.comparison.findings;
         findings.at = 0;
         if let Origin::Copied { .. } = findings.origin {
             findings.origin = Origin::Disputed;

@@ -1,0 +1,90 @@
+//! The table follows the log and the catalog: a committed cut adds an image, a deleted snapshot drops one.
+
+use super::table::{Image, Table};
+use crate::replica::{Context, Replica};
+use isthmus_engine::{Entry, RecordKind, SnapshotId};
+use isthmus_mutation::Mutation;
+
+impl<R> Replica<R> {
+    /// Changes the table, and tells all whom that concerns.
+    pub(in crate::replica) fn change_images<T>(
+        &mut self,
+        change: impl FnOnce(&mut Table) -> T,
+    ) -> T {
+        let result = change(&mut self.images.table);
+        let table = &self.images.table;
+        self.store.set_layers(table.floor(), table.live());
+        self.images.is_unseen = true;
+        self.images.is_news = true;
+        self.images.merging.stir();
+        self.images.sizes.stir();
+        result
+    }
+
+    /// A cut is committed, and all records before it are with the store.
+    pub(in crate::replica) fn apply_cut(&mut self, entry: Entry, snapshot: SnapshotId) {
+        let live = self.images.table.live();
+        self.change_images(|table| table.push(snapshot, entry.position, entry.range.start));
+        if Mutation::WriteIntoImage.is_on() && !self.engine.is_serving() {
+            self.store.set_layers(self.images.table.floor(), live);
+        }
+    }
+
+    /// Whether no resync has anything left to bring to this image.
+    pub(super) fn is_whole(&self, image: &Image) -> bool {
+        self.engine.is_whole() || image.layer < self.images.table.whole_below
+    }
+
+    /// The replica is whole again, or nothing in it can be trusted: either way that goes for all images.
+    pub(in crate::replica) fn judge_images_with_the_replica(&mut self) {
+        self.change_images(|table| table.whole_below = 0);
+    }
+
+    /// kvdb has committed something, or the table has changed.
+    pub fn follow_snapshots(&mut self, context: &mut Context<'_, R>) {
+        self.commit_noted_cuts(context);
+        let (catalog, volume) = (context.catalog, self.volume);
+        let is_dropped = |image: &Image| {
+            let record = catalog.snapshots.get(&image.snapshot);
+            let noted = record.and_then(|record| record.members.get(&volume)?.cut);
+            catalog.is_image_dropped(image.snapshot, volume)
+                || noted.is_some_and(|cut| cut.position != image.cut)
+        };
+        if self.images.table.kept().any(is_dropped) {
+            self.change_images(|table| table.drop_where(is_dropped));
+        }
+        self.images.is_unseen = false;
+        self.look_at_dropped();
+        let restore = catalog.volumes.get(&volume).and_then(|it| it.restore);
+        self.on_restore(context, restore);
+        let cutting = catalog.snapshots.cutting(volume);
+        self.images.cutting.keep_only(cutting.map(|(id, _)| id));
+        let needs_primary = cutting.is_some() || restore.is_some();
+        if std::mem::replace(&mut self.images.needs_primary, needs_primary) || needs_primary {
+            self.tell_wanted(context);
+            // So that this replica is looked at, and writes go on that were held.
+            self.works.wake();
+        }
+    }
+
+    /// A cut that kvdb has noted is committed. Its primary may never say so: it may be gone, and the volume idle.
+    fn commit_noted_cuts(&mut self, context: &mut Context<'_, R>) {
+        if !self.store.is_layered() {
+            return;
+        }
+        let is_noted = |entry: &Entry| {
+            let RecordKind::Cut { snapshot } = entry.kind else {
+                return false;
+            };
+            let record = context.catalog.snapshots.get(&snapshot);
+            let noted = record.and_then(|record| record.members.get(&self.volume)?.cut);
+            noted.is_some_and(|cut| cut.position == entry.position)
+        };
+        let noted = (self.window.in_doubt().map(|it| it.entry)).rfind(is_noted);
+        if let Some(entry) = noted {
+            self.with_engine(context, |engine, _, effects| {
+                engine.on_known_as_committed(entry.position, effects);
+            });
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The space of dropped images comes back: their layers are merged with the next one's, a few extents at a time.
+
+use super::reading::ImageWork;
+use super::table::{Image, Standing};
+use crate::replica::Replica;
+use crate::status::CopyProgress;
+use isthmus_engine::Time;
+use isthmus_volume::{Layers, StoreEvent};
+use std::time::Duration;
+
+/// How long a pass is left alone in which something failed. A checkpoint may bring space meanwhile.
+const AGAIN: Duration = Duration::from_secs(5);
+/// While records come, merging takes one part in so many of the time.
+const BUSY_PARTS: u32 = 3;
+/// What a step counts for towards the next checkpoint.
+const STEP_BYTES: usize = 256 << 10;
+
+/// Where merging is.
+#[derive(Debug, Default)]
+pub(super) struct Merging {
+    /// When the next step may begin, if there may be one.
+    due: Option<Time>,
+    /// When the one under way began.
+    running: Option<Time>,
+    /// The lowest layer of the span that is being merged, and the next block.
+    cursor: (u32, u64),
+    has_failed: bool,
+    /// The most slots that were left since there were none.
+    slots_max: u32,
+    rebase: Rebase,
+}
+
+/// A rebase joins layers that the last checkpoint may part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Rebase {
+    #[default]
+    Durable,
+    Recent,
+    InCheckpoint,
+}
+
+impl Merging {
+    pub fn stir(&mut self) {
+        self.due.get_or_insert_default();
+    }
+
+    pub fn wait_for_checkpoint(&mut self) {
+        self.rebase = Rebase::Recent;
+    }
+
+    pub fn next_look(&self) -> Option<Time> {
+        (self.due).filter(|_| self.running.is_none() && self.rebase == Rebase::Durable)
+    }
+}
+
+impl<R> Replica<R> {
+    /// Dropped images want a checkpoint. After that they part the layers no more, unless a resync still fills these.
+    pub(super) fn look_at_dropped(&mut self) {
+        let table = &self.images.table;
+        if table.dropped().next().is_some() || self.images.merging.rebase == Rebase::Recent {
+            self.let_journal_recycle();
+            self.works.wake();
+        }
+        let filled = self.resync.layers_being_filled();
+        let goes = |it: &Image| it.standing == Standing::Gone && !filled.contains(&it.layer);
+        if self.images.table.images.iter().any(goes) {
+            self.change_images(|table| table.remove_where(goes));
+        }
+    }
+
+    /// A resync has ended, well or not.
+    pub(in crate::replica) fn stop_copying(&mut self) {
+        self.resync.stop();
+        self.images.is_unseen = true;
+    }
+
+    /// A checkpoint takes the table as it is now. Returns the layers of the images that it knows as dropped.
+    pub(in crate::replica) fn checkpoint_images(&mut self) -> Vec<u32> {
+        if self.images.merging.rebase == Rebase::Recent {
+            self.images.merging.rebase = Rebase::InCheckpoint;
+        }
+        self.images.table.dropped().collect()
+    }
+
+    /// That checkpoint is durable.
+    pub(in crate::replica) fn images_are_checkpointed(&mut self, dropped: &[u32]) {
+        if self.images.merging.rebase == Rebase::InCheckpoint {
+            self.images.merging.rebase = Rebase::Durable;
+        }
+        for image in &mut self.images.table.images {
+            if dropped.contains(&image.layer) {
+                image.standing = Standing::Gone;
+            }
+        }
+        self.images.is_unseen |= self.store.is_layered();
+    }
+
+    fn spans_to_merge(&self) -> impl Iterator<Item = (Layers, u32)> + '_ {
+        let spans = self.images.table.spans().filter(|it| it.high > it.low);
+        spans.filter_map(|layers| Some((layers, self.store.left_to_merge(layers)?)))
+    }
+
+    pub(super) fn look_at_merging(&mut self, now: Time) {
+        if self.images.merging.next_look().is_none_or(|due| now < due) {
+            return;
+        }
+        let (low, block) = self.images.merging.cursor;
+        let left = self.spans_to_merge().map(|(_, slots)| slots).sum();
+        let next = self.spans_to_merge().find(|(layers, _)| layers.high >= low);
+        let merging = &mut self.images.merging;
+        let Some((layers, _)) = next.filter(|_| !self.window.has_failed()) else {
+            let has_begun = std::mem::take(&mut merging.cursor) != (0, 0);
+            merging.due = match std::mem::take(&mut merging.has_failed) || next.is_some() {
+                true => Some(now + AGAIN),
+                // What was dropped behind the cursor has its turn now.
+                false => has_begun.then_some(now),
+            };
+            if has_begun {
+                self.images.sizes.stir();
+                self.want_checkpoint();
+            } else if next.is_none() {
+                merging.slots_max = 0;
+            }
+            return;
+        };
+        merging.running = Some(now);
+        merging.slots_max = merging.slots_max.max(left);
+        let op = self.begin_image_work(ImageWork::Merge);
+        let block = if layers.low == low { block } else { 0 };
+        self.images.merging.cursor = match self.store.merge(op, layers, block) {
+            Some(block) => (layers.low, block),
+            None => (layers.high + 1, 0),
+        };
+    }
+
+    pub(super) fn merged(&mut self, now: Time, event: &StoreEvent) {
+        let merging = &mut self.images.merging;
+        let took = now.since(merging.running.take().unwrap_or(now));
+        let is_busy = self.requests.count() > 0 || self.window.first_in_doubt().is_some();
+        merging.due = Some(now + took * if is_busy { BUSY_PARTS - 1 } else { 0 });
+        merging.has_failed |= matches!(event, StoreEvent::Failed { .. });
+        self.checkpoint.note(STEP_BYTES);
+    }
+
+    /// In bytes of the places that are left, not of the space that they will give.
+    pub(super) fn merging_progress(&self) -> Option<CopyProgress> {
+        let mut images = self.images.table.images.iter();
+        let left = self.spans_to_merge().map(|(_, slots)| slots);
+        let left = left.reduce(|sum, slots| sum + slots);
+        let slots_max = self.images.merging.slots_max;
+        let left = left.or(images.any(|it| !it.is_kept()).then_some(slots_max))?;
+        Some(CopyProgress {
+            total_bytes: u64::from(left.max(slots_max)) << 20,
+            left_bytes: u64::from(left) << 20,
+            bytes_per_second: 0,
+        })
+    }
+}

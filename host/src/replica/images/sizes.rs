@@ -1,0 +1,113 @@
+//! How much data each image refers to, and how much only it does: measured now and then, in small steps, while something changes.
+
+use super::reading::ImageWork;
+use crate::replica::Replica;
+use crate::status::Sizes;
+use isthmus_engine::{BLOCK_BYTES, Seq, SnapshotId, Time};
+use isthmus_volume::{Measure, StoreEvent};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Between two steps, so that clients get the thread.
+const STEP_GAP: Duration = Duration::from_millis(2);
+/// Between two passes: this at least, and so many times as long as the last one took.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_TIMES: u32 = 8;
+
+/// The last sizes, and the pass under way.
+#[derive(Debug, Default)]
+pub(super) struct Measuring {
+    images: BTreeMap<SnapshotId, Sizes>,
+    live: Option<Sizes>,
+    kept_bytes: Option<u64>,
+    /// What was committed when the last pass began; none if something else has changed since.
+    as_of: Option<Seq>,
+    due: Time,
+    pass: Option<Pass>,
+}
+
+#[derive(Debug)]
+struct Pass {
+    since: Time,
+    snapshots: Vec<SnapshotId>,
+    /// None while the store has it.
+    so_far: Option<Measure>,
+    next: Option<u64>,
+}
+
+impl Measuring {
+    pub fn stir(&mut self) {
+        self.as_of = None;
+    }
+
+    pub fn of(&self, snapshot: SnapshotId) -> Option<Sizes> {
+        self.images.get(&snapshot).copied()
+    }
+
+    pub fn live(&self) -> Option<Sizes> {
+        self.live
+    }
+}
+
+impl<R> Replica<R> {
+    /// All data of the replica. Without layers it is counted in slots.
+    pub(in crate::replica) fn used_bytes(&self) -> u64 {
+        (self.images.sizes.kept_bytes).unwrap_or(u64::from(self.store.slots_used()) << 20)
+    }
+
+    pub(super) fn next_look_at_sizes(&self) -> Option<Time> {
+        let sizes = &self.images.sizes;
+        let is_due = match &sizes.pass {
+            Some(pass) => pass.so_far.is_some(),
+            None => sizes.as_of != Some(self.engine.log().committed()),
+        };
+        is_due.then_some(sizes.due)
+    }
+
+    pub(super) fn look_at_sizes(&mut self, now: Time) {
+        if self.next_look_at_sizes().is_none_or(|due| now < due) {
+            return;
+        }
+        let mut pass = self.images.sizes.pass.take().unwrap_or_else(|| {
+            let table = &self.images.table;
+            let tops = table.kept().map(|image| image.layer).chain([table.top]);
+            self.images.sizes.as_of = Some(self.engine.log().committed());
+            Pass {
+                since: now,
+                snapshots: table.kept().map(|image| image.snapshot).collect(),
+                so_far: Some(Measure::of(tops.collect())),
+                next: Some(0),
+            }
+        });
+        if let (Some(so_far), Some(block)) = (pass.so_far.take(), pass.next) {
+            let op = self.begin_image_work(ImageWork::Measure);
+            pass.next = self.store.measure(op, so_far, block);
+            self.images.sizes.pass = Some(pass);
+        }
+    }
+
+    pub(super) fn measured(&mut self, now: Time, event: StoreEvent) {
+        let sizes = &mut self.images.sizes;
+        let (Some(mut pass), StoreEvent::Measured { measure, .. }) = (sizes.pass.take(), event)
+        else {
+            return;
+        };
+        if pass.next.is_some() {
+            pass.so_far = Some(measure);
+            (sizes.pass, sizes.due) = (Some(pass), now + STEP_GAP);
+            return;
+        }
+        sizes.due = now + PAUSE_MIN.max(now.since(pass.since) * PAUSE_TIMES);
+        let mut used = 0;
+        let mut each = (measure.growth.iter().zip(&measure.exclusive)).map(|(growth, alone)| {
+            used += growth;
+            Sizes {
+                used_bytes: used.unsigned_abs() * BLOCK_BYTES,
+                exclusive_bytes: alone * BLOCK_BYTES,
+            }
+        });
+        sizes.images = pass.snapshots.into_iter().zip(&mut each).collect();
+        sizes.live = each.next();
+        sizes.kept_bytes = Some(measure.kept * BLOCK_BYTES);
+    }
+}

@@ -1,0 +1,105 @@
+//! Writing and clearing within one extent. Lower layers are left as they are.
+
+use super::block_set::BlockSet;
+use super::extent_queue::Part;
+use super::format::data_offset;
+use super::layers::Layers;
+use super::{Job, Steps, VolumeStore};
+use isthmus_engine::BlockRange;
+use isthmus_journal::{Disk, DiskOp, Done};
+use isthmus_mutation::Mutation;
+use std::io;
+
+impl VolumeStore {
+    pub(super) fn start_write<D: Disk>(
+        &mut self,
+        extent: u32,
+        part: Part,
+        expected: &dyn Fn(u64) -> Steps,
+        disk: &mut D,
+    ) {
+        let steps = Steps::of(BlockRange::new(part.first, part.count), 0);
+        let slot = match self.is_layered {
+            true => self.sparse_slot(extent, part.layers, disk),
+            false => self.slot_for_write(extent, steps, expected, disk),
+        };
+        let slot = match slot {
+            Ok(slot) => slot,
+            Err(error) => return self.fail_or_starve(extent, part, error),
+        };
+        let op = DiskOp::Write {
+            file: self.files.data,
+            offset: data_offset(slot, part.first),
+            parts: vec![self.written(extent, &part).0],
+            durable: false,
+        };
+        self.submit(Job::Write { extent, slot, part }, op);
+    }
+
+    pub(super) fn on_written(
+        &mut self,
+        extent: u32,
+        slot: u32,
+        part: Part,
+        result: io::Result<Done>,
+    ) {
+        let blocks = part.blocks();
+        let (bytes, checksums) = self.written(extent, &part);
+        let checksums = checksums.to_vec();
+        let header = self.headers.change(slot);
+        header.forget(blocks);
+        match result {
+            Ok(_) => {
+                header.present = header.present.or(blocks);
+                header.checksums[part.first as usize..][..checksums.len()]
+                    .copy_from_slice(&checksums);
+                self.checkpoints.note_written(bytes.len() as u64);
+                self.end_part(extent, part.ticket, None);
+            }
+            Err(error) => {
+                // What is there now is anyone's guess.
+                header.lost = header.lost.or(blocks);
+                self.fail_or_starve(extent, part, error);
+            }
+        }
+        self.list(extent);
+    }
+
+    pub(super) fn clear_blocks<D: Disk>(&mut self, extent: u32, part: Part, disk: &mut D) {
+        let (layer, entry) = self.target(extent, part.layers);
+        let blocks = part.blocks();
+        if self.is_whole(extent, &part) {
+            self.clear_whole(extent, part.layers);
+        } else if layer == 0 || Mutation::ClearLeavesNoWhiteout.is_on() {
+            if let Some(entry) = entry
+                && (self.headers.get(entry.slot).cover().all()).intersects(blocks)
+            {
+                self.headers.change(entry.slot).forget(blocks);
+            }
+        } else if entry.is_some() || self.visible(extent, part.layers).1.is_none() {
+            let slot = match self.sparse_slot(extent, part.layers, disk) {
+                Ok(slot) => slot,
+                Err(error) => return self.fail_or_starve(extent, part, error),
+            };
+            let header = self.headers.change(slot);
+            header.forget(blocks);
+            header.cleared = header.cleared.or(blocks);
+            if header.cleared == BlockSet::ALL && self.active[&extent].runs_one() {
+                self.clear_whole(extent, part.layers);
+            }
+        }
+        self.end_part(extent, part.ticket, None);
+    }
+
+    fn clear_whole(&mut self, extent: u32, layers: Layers) {
+        self.release_all(extent, layers);
+        self.holes.set(layers, extent..extent + 1);
+    }
+
+    /// Gives back every slot that the extent has in these layers.
+    pub(super) fn release_all(&mut self, extent: u32, layers: Layers) {
+        while let Some((layer, entry)) = { self.map.chain(extent, layers).next() } {
+            self.release(layer, extent, entry);
+        }
+    }
+}
