@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 pub struct NbdClient {
     /// The volume's name.
     pub volume: String,
+    /// The snapshot that it reads, if it has not opened the volume itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
     /// The node that serves it.
     pub node: String,
     /// The node that it is connected to, if that one forwards it.

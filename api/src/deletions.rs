@@ -19,6 +19,9 @@ pub struct DeletedVolume {
     pub deleted_ms: u64,
     /// When it is erased at the latest, in ms since 1970.
     pub kept_until_ms: u64,
+    /// Its clones. It is kept beyond that time until the last of them is erased.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clones: Vec<String>,
 }
 
 /// All deleted volumes that are kept.

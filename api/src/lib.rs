@@ -3,13 +3,14 @@
 //! Times are milliseconds of wall-clock time since 1970 (`*_ms`), for people; sizes are bytes. Whatever can be old says in
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
-//! Reading order: [`observed`], [`domains`], [`volumes`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
+//! Reading order: [`observed`], [`domains`], [`volumes`], [`snapshots`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
 //! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
 //! compare what is said with what is described.
 
 mod attachments;
 pub mod authority;
 pub mod caller;
+mod changed_blocks;
 pub mod client;
 pub mod clients;
 pub mod comparison;
@@ -29,9 +30,12 @@ pub mod links;
 pub mod nodes;
 pub mod observed;
 mod problems;
+mod progress;
 pub mod recovery;
+mod restores;
 pub mod schedules;
 pub mod size;
+pub mod snapshots;
 pub mod status;
 pub mod text;
 pub mod timestamp;
@@ -41,6 +45,7 @@ pub mod volumes;
 
 pub use attachments::{AttachVolume, Attachment, DetachVolume};
 pub use caller::CALLER_HEADER;
+pub use changed_blocks::{ChangedBlocks, ChangedRange};
 pub use client::REQUEST_ID_HEADER;
 pub use clients::{NbdClient, NbdClientList};
 pub use comparison::{ByteRange, Comparison, MendVolume};
@@ -71,8 +76,14 @@ pub use nodes::{
 };
 pub use observed::Observed;
 pub use problems::{NodeProblem, NodeProblemKind};
+pub use progress::Progress;
 pub use recovery::{
     KvdbSnapshot, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence, VolumeRecovery,
+};
+pub use restores::{RestoreBegun, RestoreEnded, RestoreVolume, Restoring};
+pub use snapshots::{
+    CloneVolume, CreateSnapshot, ImageState, ImagesRuntime, ObservedSnapshot, Reclaiming, Snapshot,
+    SnapshotCreated, SnapshotDeleted, SnapshotList, SnapshotReplica, SnapshotState, SnapshotVolume,
 };
 pub use status::{
     BadBlocks, DiskNotice, DiskNoticeKind, KvdbStatus, Resync, SiteLoss, Status, VolumeProblem,
@@ -81,6 +92,6 @@ pub use upgrade::{FinishUpgrade, Terms, Upgrade, UpgradeNode};
 pub use verdict::{Finding, Verdict, VerdictLevel};
 pub use volumes::{
     AddReplica, ChangePolicy, CreateVolume, Durability, ExpandVolume, LabelVolume, OnPeerLoss,
-    PublishVolume, Published, Relocate, Relocating, Replica, ReplicaState, ServiceState,
+    Origin, PublishVolume, Published, Relocate, Relocating, Replica, ReplicaState, ServiceState,
     UnpublishVolume, Volume, VolumeCreated, VolumeDeleted, VolumeList,
 };

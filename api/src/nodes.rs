@@ -7,6 +7,7 @@ use crate::expiry::CertificateRuntime;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;
 use crate::problems::NodeProblem;
+use crate::snapshots::ImagesRuntime;
 use crate::upgrade::Terms;
 use serde::{Deserialize, Serialize};
 
@@ -234,6 +235,8 @@ pub enum FaultKind {
     Failing,
     /// Records of it were lost. It comes back by itself, compared whole, once the in-sync set is without it.
     Lost,
+    /// It is a clone's, and its node lacks the snapshot that it was made from. It comes back by itself once that is there.
+    Origin,
 }
 
 /// Why a replica can't take part.
@@ -322,6 +325,9 @@ pub struct VolumeRuntime {
     /// The space that its data takes; left out by the first release, and where the replica can't be opened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_bytes: Option<u64>,
+    /// Its snapshots; left out where it has none, and is no clone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images: Option<ImagesRuntime>,
     /// What it waits for, or what stopped it; empty when nothing.
     #[serde(default)]
     pub reason: String,
@@ -415,8 +421,12 @@ impl NodeRuntime {
     #[must_use]
     pub fn is_disk_nearly_full(&self) -> bool {
         let room = self.store_bytes_total.zip(self.store_bytes_free);
-        room.is_some_and(|(total, free)| {
-            free < (total / 100 * Self::FREE_PERCENT_MIN).min(Self::FREE_BYTES_AMPLE)
-        })
+        room.is_some_and(|(total, free)| Self::is_nearly_full(total, free))
+    }
+
+    /// Whether a disk of this size with so many free bytes is nearly full.
+    #[must_use]
+    pub fn is_nearly_full(total: u64, free: u64) -> bool {
+        free < (total / 100 * Self::FREE_PERCENT_MIN).min(Self::FREE_BYTES_AMPLE)
     }
 }

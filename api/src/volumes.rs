@@ -4,6 +4,8 @@ use crate::attachments::Attachment;
 use crate::domains::SyncStatus;
 use crate::nodes::DiskState;
 use crate::observed::Observed;
+use crate::progress::Progress;
+use crate::restores::{RestoreEnded, Restoring};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -117,6 +119,30 @@ pub struct Volume {
     /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// The data that it refers to on one replica, without its origin's; left out while that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used_bytes: Option<u64>,
+    /// Of that, what no snapshot refers to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclusive_bytes: Option<u64>,
+    /// The data of one replica with all its snapshots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
+    /// How many snapshots it is in.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub snapshots: u32,
+    /// What it was cloned from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+    /// The restore that is under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restoring>,
+    /// How the last one ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_restore: Option<RestoreEnded>,
+    /// Set while the space of deleted snapshots is being freed: how far the slowest replica is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reclaiming: Option<Progress>,
     /// Its configuration number.
     pub epoch: String,
     /// Whether its clients are answered.
@@ -149,6 +175,17 @@ pub struct Volume {
     pub reason: String,
     /// What to do about it; empty when there is nothing.
     pub next: String,
+}
+
+/// What a clone was made from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// The original's name.
+    pub volume: String,
+    /// Whether the original was deleted, and is kept for its clones.
+    pub volume_deleted: bool,
+    /// The snapshot's name; none once it was deleted, and is kept for its clones.
+    pub snapshot: Option<String>,
 }
 
 /// A node has a volume in use.
@@ -314,11 +351,21 @@ pub struct VolumeCreated {
 }
 
 /// A volume was deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeDeleted {
     /// Its name.
     pub name: String,
     /// For how long it can be undeleted, if there is room; none if it was erased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_seconds: Option<u64>,
+    /// How many snapshots it was in. Its part of them is kept and erased with it.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub snapshots: u32,
+    /// Its clones. It is not erased before the last of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clones: Vec<String>,
+}
+
+const fn is_zero(count: &u32) -> bool {
+    *count == 0
 }

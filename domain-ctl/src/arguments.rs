@@ -6,6 +6,7 @@ mod labels;
 mod recovery;
 mod rotation;
 mod schedules;
+mod snapshots;
 mod upgrade;
 mod upkeep;
 mod volumes;
@@ -18,11 +19,12 @@ pub use labels::{Label, Requirement};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
 pub use schedules::{CreateSchedule, NamedSchedule};
+pub use snapshots::{ChangedBlocks, CreateSnapshot, DeleteSnapshot, Restore, Snapshots};
 pub use upgrade::Upgrade;
 pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{
-    Add, AddReplica, Create, Delete, DeleteVolume, Describe, Durability, Expand, Mend, Move,
-    OnPeerLoss, Publish, Remove, RemoveReplica, Set, Undelete, Unpublish, Volumes,
+    Add, AddReplica, Create, CreateVolume, Delete, DeleteVolume, Describe, Durability, Expand,
+    Mend, Move, OnPeerLoss, Publish, Remove, RemoveReplica, Set, Undelete, Unpublish, Volumes,
 };
 
 use clap::parser::ValueSource;
@@ -128,7 +130,7 @@ pub enum Format {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show cluster domains, their updates, volumes, nodes, links, events, or what fails applications over
+    /// Show cluster domains, their updates, volumes, snapshots, nodes, links, events, or what fails applications over
     Get {
         /// What to show.
         #[command(subcommand)]
@@ -146,13 +148,13 @@ pub enum Command {
         #[command(subcommand)]
         what: Deactivate,
     },
-    /// Create a volume, a credential, or a pair, policy, migration or schedule in Kubernetes
+    /// Create a volume, a snapshot, a credential, or a pair, policy, migration or schedule in Kubernetes
     Create {
         /// What to create.
         #[command(subcommand)]
         what: Create,
     },
-    /// Show everything about a volume
+    /// Show everything about a volume or a snapshot
     Describe {
         /// What to describe.
         #[command(subcommand)]
@@ -176,7 +178,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Evacuate,
     },
-    /// Delete a volume, or a policy, migration or schedule in Kubernetes
+    /// Delete a volume, a snapshot, or a policy, migration or schedule in Kubernetes
     Delete {
         /// What to delete.
         #[command(subcommand)]
@@ -187,6 +189,12 @@ pub enum Command {
         /// What to bring back.
         #[command(subcommand)]
         what: Undelete,
+    },
+    /// Put a volume back to one of its snapshots
+    Restore {
+        /// What to restore.
+        #[command(subcommand)]
+        what: Restore,
     },
     /// Set or remove a volume's labels
     Label {
@@ -400,6 +408,17 @@ pub enum Get {
         after_help = "Examples:\n  domain-ctl get volumes\n  domain-ctl get volumes vm1 vm2 -o json\n  domain-ctl get volumes --watch\n  domain-ctl get volumes -l app=shop\n  domain-ctl get volumes --deleted"
     )]
     Volumes(Volumes),
+    /// Snapshots, the oldest first
+    #[command(
+        alias = "snapshot",
+        after_help = "Examples:\n  domain-ctl get snapshots\n  domain-ctl get snapshots --volume db -o json"
+    )]
+    Snapshots(Snapshots),
+    /// The ranges of a volume that were written, zeroed or trimmed between two snapshots
+    #[command(
+        after_help = "Examples:\n  domain-ctl get changed-blocks --volume db --from monday --to tuesday\n  domain-ctl get changed-blocks --volume db --to monday -o json"
+    )]
+    ChangedBlocks(ChangedBlocks),
     /// Nodes
     #[command(alias = "node", after_help = "Example:\n  domain-ctl get nodes")]
     Nodes(Wanted),

@@ -1,6 +1,7 @@
 //! The commands, a file for each kind of thing.
 
 mod applications;
+mod changed_blocks;
 mod client_certificate;
 mod clients;
 mod context;
@@ -21,13 +22,16 @@ mod members;
 mod nodes;
 mod places;
 mod recovery;
+mod restores;
 mod rotation;
 mod schedules;
+mod snapshots;
 mod status;
 mod support;
 mod upgrade;
 mod verdict;
 mod volumes;
+mod waiting;
 
 use crate::arguments::{
     Activate, Arguments, Command, Create, Deactivate, Delete, Describe, Expand, Get, Mend, Report,
@@ -72,6 +76,8 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Get::ClusterDomains(wanted) => domains::get_domains(&client, &wanted),
             Get::Volumes(wanted) if wanted.deleted => deletions::get(&client, &wanted),
             Get::Volumes(wanted) => volumes::get(&client, &wanted),
+            Get::Snapshots(wanted) => snapshots::get(&client, &wanted),
+            Get::ChangedBlocks(wanted) => changed_blocks::get(&client, &wanted),
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
             Get::Schedules(wanted) => schedules::get(&client, &wanted),
@@ -116,26 +122,18 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
                 },
         } => domains::deactivate(&client, domain, dry_run, accept_data_loss, &change),
         Command::Create {
-            what:
-                Create::Volume {
-                    name,
-                    size,
-                    block_size,
-                    on_peer_loss,
-                    durability,
-                    preferred_domain,
-                    replicas,
-                    reason,
-                },
-        } => volumes::create(
-            &client,
-            name,
-            size,
-            &block_size,
-            (on_peer_loss, durability),
-            (preferred_domain, replicas),
-            reason,
-        ),
+            what: Create::Volume(wanted),
+        } => volumes::create(&client, wanted),
+        Command::Create {
+            what: Create::Snapshot(wanted),
+        } => snapshots::create(&client, wanted),
+        Command::Describe {
+            what: Describe::Snapshot { name },
+        } => snapshots::describe(&client, &name),
+        Command::Delete {
+            what: Delete::Snapshot(wanted),
+        } => snapshots::delete(&client, &wanted),
+        Command::Restore { what } => restores::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),
         Command::Evacuate { what } => evacuation::run(&client, &what),
@@ -212,6 +210,15 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             all: Some(folder),
         } => manual::all(&folder),
         Command::Manual { command, all: None } => manual::page(&command),
+    }
+}
+
+/// `a, b, c and 7 more`.
+fn some_of(names: &[String]) -> String {
+    const SHOWN_MAX: usize = 5;
+    match names.split_at_checked(SHOWN_MAX) {
+        Some((shown, more @ [_, ..])) => format!("{} and {} more", shown.join(", "), more.len()),
+        _ => names.join(", "),
     }
 }
 

@@ -122,7 +122,7 @@ export function expandVolume(volume) {
 export function deleteVolume({ name }) {
   return button('Delete', 'admin', 'plain', () => ask({
     title: `Delete ${name}`,
-    text: "This deletes the volume at both sites. While its data is kept, usually for a day, domain-ctl can undelete it.",
+    text: "This deletes the volume and its snapshots at both sites. While its data is kept, usually for a day, domain-ctl can undelete it.",
     fields: [{ name: 'typed', label: `Type ${name} to confirm` }],
     isConfirmed: ({ typed }) => typed.trim() === name,
     command: ({ reason }) => command(['delete', 'volume', name], { reason }),

@@ -19,7 +19,10 @@ const SERVICE = {
 };
 const TIMED = { write: 'Writes', read: 'Reads', journal: 'Journal' };
 
-export const service = (volume) => SERVICE[volume.service] ?? ['warning', spaced(volume.service)];
+export function service(volume) {
+  if (volume.restore && ['Idle', 'Opening', 'Serving'].includes(volume.service)) return ['warning', 'Restoring'];
+  return SERVICE[volume.service] ?? ['warning', spaced(volume.service)];
+}
 
 export function protection(volume) {
   if (volume.sync_status === 'InSync') return ['ok', 'in sync'];

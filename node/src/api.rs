@@ -4,7 +4,7 @@
 //! and says so. What is changed is a command for kvdb, applied once per request id.
 //!
 //! Reading order: [`access`] (the seam: all that the API needs of the cluster), [`listeners`] and [`server`] (sockets), [`guard`] (rights), [`intake`] (memory), [`routes`]
-//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`attachments`], [`members`], [`evacuation`], [`support`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
+//! (paths), [`reads`], [`changes`], [`modify`], [`places`], [`attachments`], [`members`], [`snapshots`], [`evacuation`], [`support`] (handlers), [`facts`] with [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`seen`],
 //! [`causes`], [`majority`], [`verdict`] and [`explain`] (pure: how the answers come about), [`input`] and [`errors`]; [`kubernetes`] (the domains again, for `kubectl`).
 
 pub mod access;
@@ -46,6 +46,7 @@ pub mod routes;
 mod schedules;
 mod seen;
 pub mod server;
+mod snapshots;
 mod support;
 mod survivors;
 mod upgrade;

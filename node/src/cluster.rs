@@ -1,11 +1,14 @@
 //! The cluster as this node reaches it: kvdb and its peers behind [`ClusterAccess`].
 
 pub mod errands;
+pub mod images;
 pub mod placing;
 
 use crate::api::access::Objections;
 use crate::api::access::Question;
-use crate::api::access::{ClusterAccess, Observation, Observations, Unavailable};
+use crate::api::access::{
+    ClusterAccess, ImageAnswer, ImageQuestion, Observation, Observations, Unavailable,
+};
 use crate::certificates::call::{Call, Reply};
 use crate::certificates::signing;
 use crate::diagnostics::Collector;
@@ -123,6 +126,18 @@ impl ClusterAccess for Cluster {
         self.own.kvdb.catalog()
     }
 
+    async fn awaited(
+        &self,
+        within: Duration,
+        is_so: &(dyn Fn(&Catalog) -> bool + Sync),
+    ) -> Arc<Catalog> {
+        let mut news = self.own.kvdb.watch();
+        let waiting = async { while !is_so(&news.newest()) && news.changed().await.is_ok() {} };
+        // The caller sees whether it is so.
+        let _ = tokio::time::timeout(within, waiting).await;
+        self.local()
+    }
+
     fn kvdb(&self) -> KvdbView {
         self.own.kvdb_view()
     }
@@ -206,6 +221,10 @@ impl ClusterAccess for Cluster {
 
     async fn objections(&self, nodes: BTreeSet<NodeId>, question: Question) -> Objections {
         placing::ask(&self.own, nodes, question).await
+    }
+
+    async fn about_images(&self, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
+        images::ask(&self.own, node, question).await
     }
 
     async fn errand(&self, nodes: Vec<NodeId>, errand: Errand) -> BTreeMap<NodeId, Outcome> {

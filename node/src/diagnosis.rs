@@ -124,6 +124,17 @@ pub fn space(node: &str, free_bytes: u64) -> Option<NodeProblem> {
     })
 }
 
+/// The room that is left on a file system is kept for writes.
+pub fn nearly_full(node: &str, total_bytes: u64, free_bytes: u64) -> Option<NodeProblem> {
+    isthmus_api::NodeRuntime::is_nearly_full(total_bytes, free_bytes).then(|| {
+        let free = isthmus_api::size::format(free_bytes);
+        let reason =
+            format!("its disk is nearly full ({free} free), and the rest is kept for writes");
+        let next = format!("delete snapshots, or make room on the disk of {node}");
+        problem(node, Kind::Space, reason, next)
+    })
+}
+
 /// A process may not write its journals to their ends.
 pub fn file_size(node: &str, limit: u64, needed: u64) -> NodeProblem {
     let reason =

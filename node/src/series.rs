@@ -84,6 +84,10 @@ series! {
     OLDEST = Gauge "isthmus_volume_oldest_request_seconds" VOLUME, "Age of the oldest client request in flight.";
     CLIENTS = Gauge "isthmus_volume_clients" VOLUME, "Clients attached here.";
     USED = Gauge "isthmus_volume_used_bytes" VOLUME, "Bytes of the extents (1 MiB each) that hold data here. Sparsely written ones take less disk space.";
+    SNAPSHOTS = Gauge "isthmus_volume_snapshots" VOLUME, "Snapshots that this replica holds, including deleted ones that clones keep.";
+    SNAPSHOT_BYTES = Gauge "isthmus_volume_snapshot_bytes" VOLUME, "Data here that only the volume's snapshots refer to. Measured in the background.";
+    RECLAIM_LEFT = Gauge "isthmus_volume_reclaim_left_bytes" VOLUME, "Data of deleted snapshots that is still to be freed or merged.";
+    RESTORE_LEFT = Gauge "isthmus_volume_restore_left_bytes" VOLUME, "Primary only: data that a restore has yet to write back; 0 without one.";
     FROZEN_TOTAL = FractionalCounter "isthmus_volume_frozen_seconds_total" VOLUME, "Total time that I/O has been frozen on this node. Sampled ten times a second.";
     FROZEN = Gauge "isthmus_volume_frozen_seconds" VOLUME, "Duration of the current I/O freeze; 0 if not frozen.";
     UNPROTECTED = Gauge "isthmus_volume_unprotected_seconds" VOLUME, "How long a domain that holds replicas has had none in the in-sync set, according to this node's kvdb; 0 if each has one.";

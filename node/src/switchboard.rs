@@ -1,7 +1,7 @@
 //! Who gets what peers send.
 
 use crate::certificates::signing;
-use crate::cluster::{errands, placing};
+use crate::cluster::{errands, images, placing};
 use crate::diagnostics::Collector;
 use crate::own_state::OwnState;
 use crate::sampling;
@@ -15,8 +15,8 @@ use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::SERVICE_LATENCIES;
 use isthmusd_data_path::peers::{
     SERVICE_CATALOG, SERVICE_CERTIFICATES, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS,
-    SERVICE_FOUNDING, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME,
-    SERVICE_VISITORS,
+    SERVICE_FOUNDING, SERVICE_IMAGES, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE,
+    SERVICE_RUNTIME, SERVICE_VISITORS,
 };
 use isthmusd_data_path::serve::DataPath;
 use std::net::SocketAddr;
@@ -105,6 +105,7 @@ impl Handler for Switchboard {
                 SERVICE_VISITORS => errands::answer(own, &request).await.unwrap_or_default(),
                 SERVICE_DIAGNOSTICS => diagnostics.answer().await,
                 SERVICE_CERTIFICATES => signing::answer(&own.keeper, peer, &request).await,
+                SERVICE_IMAGES => images::answer(&own, &request).await.unwrap_or_default(),
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }

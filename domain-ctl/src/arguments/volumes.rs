@@ -10,35 +10,16 @@ use std::time::Duration;
 /// What to create.
 #[derive(Debug, Subcommand)]
 pub enum Create {
-    /// A thin volume with a replica in each data domain
+    /// A thin volume with a replica in each data domain: empty, or a clone of a snapshot
     #[command(
-        after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2"
+        after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2\n  domain-ctl create volume db-test --from-snapshot monday"
     )]
-    Volume {
-        /// 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit
-        name: String,
-        /// Its size, e.g. 10GiB, 512MiB or plain bytes
-        #[arg(long, value_parser = size::parse)]
-        size: u64,
-        /// Its logical block size in bytes
-        #[arg(long, default_value = "512", value_parser = ["512", "4096"])]
-        block_size: String,
-        /// What happens when a replica is lost
-        #[arg(long, value_enum, default_value_t)]
-        on_peer_loss: OnPeerLoss,
-        /// What an acknowledged write survives
-        #[arg(long, value_enum, default_value_t)]
-        durability: Durability,
-        /// The domain that keeps serving if only the link between the sites fails
-        #[arg(long, value_name = "DOMAIN")]
-        preferred_domain: Option<String>,
-        /// Replicas in each data domain, each on a node of its own
-        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3), value_name = "1..3")]
-        replicas: u8,
-        /// Reason to record in the audit trail
-        #[arg(long, value_name = "TEXT", default_value = "")]
-        reason: String,
-    },
+    Volume(CreateVolume),
+    /// A snapshot of one volume, or of several at one point in time
+    #[command(
+        after_help = "Examples:\n  domain-ctl create snapshot monday --volume vm1\n  domain-ctl create snapshot before-upgrade --volume db --volume db-wal\n  domain-ctl create snapshot shop-1 -l app=shop"
+    )]
+    Snapshot(super::CreateSnapshot),
     /// A token for the admin API over HTTPS; prints it once
     Token(super::CreateToken),
     /// A client certificate, for NBD over TLS or the admin API
@@ -48,6 +29,40 @@ pub enum Create {
     /// What Kubernetes holds.
     #[command(flatten)]
     Applications(Box<super::applications::Create>),
+}
+
+/// A new volume.
+#[derive(Debug, Args)]
+pub struct CreateVolume {
+    /// 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit
+    pub name: String,
+    /// Its size, e.g. 10GiB, 512MiB or plain bytes; a clone has the snapshot's, or more
+    #[arg(long, value_parser = size::parse, required_unless_present = "from_snapshot")]
+    pub size: Option<u64>,
+    /// Begin with this snapshot's content, and with the nodes and settings of its volume
+    #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["block_size", "replicas"])]
+    pub from_snapshot: Option<String>,
+    /// Which of the snapshot's volumes, if it has several
+    #[arg(long, value_name = "NAME", requires = "from_snapshot")]
+    pub volume: Option<String>,
+    /// Its logical block size in bytes
+    #[arg(long, default_value = "512", value_parser = ["512", "4096"])]
+    pub block_size: String,
+    /// What happens when a replica is lost [default: degrade]
+    #[arg(long, value_enum)]
+    pub on_peer_loss: Option<OnPeerLoss>,
+    /// What an acknowledged write survives [default: acknowledged]
+    #[arg(long, value_enum)]
+    pub durability: Option<Durability>,
+    /// The domain that keeps serving if only the link between the sites fails
+    #[arg(long, value_name = "DOMAIN")]
+    pub preferred_domain: Option<String>,
+    /// Replicas in each data domain, each on a node of its own
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3), value_name = "1..3")]
+    pub replicas: u8,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
 }
 
 /// What to describe.
@@ -70,6 +85,15 @@ pub enum Describe {
     )]
     Volume {
         /// The volume's name
+        name: String,
+    },
+    /// A snapshot: its volumes, which replicas hold it, and where to read it
+    #[command(
+        alias = "snapshots",
+        after_help = "Example:\n  domain-ctl describe snapshot monday"
+    )]
+    Snapshot {
+        /// The snapshot's name
         name: String,
     },
 }
@@ -155,6 +179,11 @@ pub enum Delete {
         after_help = "Examples:\n  domain-ctl delete volume vm1\n  domain-ctl delete volume vm1 --keep 7d\n  domain-ctl delete volume vm1 --now"
     )]
     Volume(DeleteVolume),
+    /// A snapshot, for good; its space is freed in the background
+    #[command(
+        after_help = "Examples:\n  domain-ctl delete snapshot monday\n  domain-ctl delete snapshot monday --wait"
+    )]
+    Snapshot(super::DeleteSnapshot),
     /// What Kubernetes holds.
     #[command(flatten)]
     Applications(super::applications::Delete),

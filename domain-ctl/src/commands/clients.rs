@@ -33,7 +33,10 @@ pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
 
 fn row(client: &NbdClient) -> Vec<String> {
     vec![
-        client.volume.clone(),
+        match &client.snapshot {
+            Some(snapshot) => format!("{}@{snapshot}", client.volume),
+            None => client.volume.clone(),
+        },
         client.node.clone(),
         client.via.as_deref().unwrap_or("-").to_owned(),
         client.address.clone(),

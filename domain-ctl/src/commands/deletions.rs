@@ -4,6 +4,7 @@ use crate::arguments::{DeleteVolume, Undelete, Volumes};
 use crate::client::{Client, segment, with_reason};
 use crate::commands::labels;
 use crate::commands::listing::Kind;
+use crate::commands::some_of;
 use crate::failure::Failure;
 use crate::{output, timestamp};
 use isthmus_api::client::Method;
@@ -23,7 +24,10 @@ const DELETED: Kind<DeletedVolume> = Kind {
             volume.id.to_string(),
             size::format(volume.bytes),
             timestamp::rfc822(volume.deleted_ms),
-            timestamp::rfc822(volume.kept_until_ms),
+            match volume.clones.as_slice() {
+                [] => timestamp::rfc822(volume.kept_until_ms),
+                clones => format!("its clones are erased: {}", some_of(clones)),
+            },
         ]
     },
     missing: |name| {
@@ -81,6 +85,23 @@ pub fn delete(client: &Client, wanted: &DeleteVolume) -> Result<(), Failure> {
         output::complain(&format!(
             "note: its data is kept for {}, unless the space is needed; `domain-ctl undelete volume {name}` brings it back",
             timestamp::age(seconds.saturating_mul(1000), 0)
+        ));
+    }
+    if gone.snapshots > 0 {
+        let fate = match gone.kept_seconds {
+            Some(_) => "are kept as long as it is, and can still be cloned",
+            None if gone.clones.is_empty() => "were erased with it",
+            None => "were erased, except those that clones need",
+        };
+        output::complain(&format!(
+            "note: its snapshots ({}) {fate}; the other volumes of a group keep their parts",
+            gone.snapshots
+        ));
+    }
+    if !gone.clones.is_empty() {
+        output::complain(&format!(
+            "note: its clones keep working, and its space is freed when the last of them is erased: {}",
+            some_of(&gone.clones)
         ));
     }
     Ok(())

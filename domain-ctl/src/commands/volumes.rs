@@ -1,33 +1,48 @@
 //! Volumes: listing, making, changing, describing.
 
-use crate::arguments::{Durability, OnPeerLoss, Volumes};
+use crate::arguments::{self, Durability, OnPeerLoss, Volumes};
 use crate::client::{Client, segment};
-use crate::commands::labels;
 use crate::commands::listing::Kind;
+use crate::commands::{labels, snapshots};
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
 use isthmus_api::client::Method;
 use isthmus_api::size;
 use isthmus_api::{
-    ApiError, ChangePolicy, CreateVolume, ExpandVolume, MendVolume, Replica, ReplicaState, Volume,
-    VolumeCreated, VolumeList,
+    ApiError, ChangePolicy, CloneVolume, CreateVolume, ExpandVolume, MendVolume, Replica,
+    ReplicaState, ServiceState, Volume, VolumeCreated, VolumeList,
 };
 
 const VOLUMES: Kind<Volume> = Kind {
     headers: &[
-        "NAME", "SIZE", "STATE", "SYNC", "PRIMARY", "IN-SYNC", "CREATED",
+        "NAME",
+        "SIZE",
+        "STATE",
+        "SYNC",
+        "PRIMARY",
+        "IN-SYNC",
+        "CREATED",
+        "USED",
+        "EXCLUSIVE",
+        "SNAPSHOTS",
     ],
     name: |volume| &volume.name,
-    row: |volume, _| {
+    row: |volume, now_ms| {
         vec![
             volume.name.clone(),
             size::format(volume.bytes),
-            format!("{:?}", volume.service),
+            service(volume),
             volume.sync_status.as_str().to_owned(),
             volume.primary.clone().unwrap_or_else(|| "-".to_owned()),
             volume.in_sync.join(", "),
             timestamp::rfc822(volume.created_ms),
+            snapshots::measured(volume.used_bytes, now_ms),
+            snapshots::measured(volume.exclusive_bytes, now_ms),
+            match volume.reclaiming {
+                Some(progress) => format!("{} (freeing: {progress})", volume.snapshots),
+                None => volume.snapshots.to_string(),
+            },
         ]
     },
     missing: |name| Failure::Refused(ApiError::new(format!("volume {name} not found"))),
@@ -57,27 +72,42 @@ pub fn get(
     })
 }
 
-/// `create volume NAME --size …`.
-pub fn create(
-    client: &Client,
-    name: String,
-    bytes: u64,
-    block_size: &str,
-    (on_peer_loss, durability): (OnPeerLoss, Durability),
-    (preferred_domain, replicas_per_domain): (Option<String>, u8),
-    reason: String,
-) -> Result<(), Failure> {
-    let wanted = CreateVolume {
-        name,
-        bytes,
-        block_bytes: if block_size == "512" { 512 } else { 4096 },
-        on_peer_loss: on_peer_loss.wire(),
-        durability: durability.wire(),
-        preferred_domain,
-        replicas_per_domain,
-        reason,
+/// `create volume NAME --size … | --from-snapshot …`.
+pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Failure> {
+    let on_peer_loss = wanted.on_peer_loss.map(OnPeerLoss::wire);
+    let durability = wanted.durability.map(Durability::wire);
+    let made: VolumeCreated = match wanted.from_snapshot {
+        Some(from_snapshot) => {
+            let clone = CloneVolume {
+                name: wanted.name,
+                from_snapshot,
+                from_volume: wanted.volume,
+                bytes: wanted.size,
+                on_peer_loss,
+                durability,
+                preferred_domain: wanted.preferred_domain,
+                reason: wanted.reason,
+            };
+            client.change(Method::POST, "/v1/volumes", Some(&clone))?
+        }
+        None => {
+            let empty = CreateVolume {
+                name: wanted.name,
+                bytes: wanted.size.unwrap_or_default(),
+                block_bytes: if wanted.block_size == "512" {
+                    512
+                } else {
+                    4096
+                },
+                on_peer_loss: on_peer_loss.unwrap_or_default(),
+                durability: durability.unwrap_or_default(),
+                preferred_domain: wanted.preferred_domain,
+                replicas_per_domain: wanted.replicas,
+                reason: wanted.reason,
+            };
+            client.change(Method::POST, "/v1/volumes", Some(&empty))?
+        }
     };
-    let made: VolumeCreated = client.change(Method::POST, "/v1/volumes", Some(&wanted))?;
     output::print(&made, |made| {
         format!("Volume {} created successfully\n", made.name)
     })
@@ -137,7 +167,22 @@ pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
     let volume: Described = client.get(&format!("/v1/volumes/{}", segment(name)))?;
     output::print(&volume, |described| {
         text(&described.volume, described.observed.at_ms)
-    })
+    })?;
+    if volume.snapshots > 0 && output::format() == arguments::Format::Table {
+        output::say(&snapshots::of_volume(client, name)?);
+    }
+    Ok(())
+}
+
+fn service(volume: &Volume) -> String {
+    match volume.service {
+        ServiceState::Idle | ServiceState::Opening | ServiceState::Serving
+            if volume.restore.is_some() =>
+        {
+            "Restoring".to_owned()
+        }
+        service => format!("{service:?}"),
+    }
 }
 
 /// A volume and how far what is said about it can be trusted.
@@ -184,7 +229,7 @@ fn text(volume: &Volume, now_ms: u64) -> String {
                 .clone()
                 .unwrap_or_else(|| "-".to_owned()),
         ),
-        ("State", format!("{:?}", volume.service)),
+        ("State", service(volume)),
         ("Sync", volume.sync_status.as_str().to_owned()),
         ("Epoch", volume.epoch.clone()),
         (
@@ -205,6 +250,7 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             },
         ),
     ];
+    lines.extend(snapshots::volume_lines(volume, now_ms));
     if !volume.labels.is_empty() {
         lines.push(("Labels", labels::text(&volume.labels)));
     }

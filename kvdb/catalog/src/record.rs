@@ -32,7 +32,9 @@ pub use replica::{Committed, Holding, Holdings, Mark};
 pub use schedule::{
     Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
 };
-pub use snapshot::{Cut, Origin, Restore, SnapshotMember, SnapshotRecord, SnapshotState};
+pub use snapshot::{
+    Cut, Origin, Restore, RestoreEnd, SnapshotMember, SnapshotRecord, SnapshotState,
+};
 pub use snapshots::Snapshots;
 pub use volume::{
     Deletion, Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,

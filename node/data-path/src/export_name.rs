@@ -1,14 +1,15 @@
 //! What an export's name says: which volume, and how its client uses it. It is `VOLUME`, `VOLUME?shared` where the client knows that others use the
-//! volume at the same time, or `VOLUME?attachment=ID` for the device of `isthmusd attach`. No volume's name has a `?`.
+//! volume at the same time, or `VOLUME?attachment=ID` for the device of `isthmusd attach`. No volume's name has a `?` or an `@`:
+//! `VOLUME@SNAPSHOT` is a snapshot.
 
-use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, VolumeRecord};
+use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, DomainState, VolumeRecord};
 use isthmus_engine::BLOCK_BYTES;
-use isthmus_engine::VolumeId;
+use isthmus_engine::{NodeId, VolumeId};
 use isthmus_nbd::ExportEntry;
 use isthmus_nbd::ExportInfo;
 use isthmus_nbd::{Refusal, RefusalKind};
 
-const SHARED: &str = "shared";
+pub const SHARED: &str = "shared";
 const ATTACHMENT: &str = "attachment=";
 
 /// How a client uses a volume.
@@ -24,7 +25,13 @@ pub enum Manner {
 
 /// The name of the volume that an export's name means.
 pub fn volume_of(export: &str) -> &str {
-    export.split_once('?').map_or(export, |(volume, _)| volume)
+    export.split(['?', '@']).next().unwrap_or(export)
+}
+
+/// The name of the snapshot that an export's name means, if it means one.
+pub fn snapshot_of(export: &str) -> Option<&str> {
+    let name = export.split_once('?').map_or(export, |(name, _)| name);
+    name.split_once('@').map(|(_, snapshot)| snapshot)
 }
 
 /// Whether an export's name says that others use the volume, too.
@@ -96,6 +103,23 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
             (None, None) => Manner::Alone,
         },
     })
+}
+
+/// Whether this node may serve or forward anything (I8).
+///
+/// # Errors
+/// Why it may not.
+pub fn check_gate(catalog: &Catalog, me: NodeId) -> Result<(), String> {
+    let record = catalog.nodes.get(&me);
+    let domain = record.and_then(|record| catalog.domains.get(&record.domain));
+    match domain {
+        Some(domain) if domain.state == DomainState::Active => Ok(()),
+        Some(domain) => Err(format!(
+            "cluster domain {} is {:?} and serves nothing; run `domain-ctl activate clusterdomain {}` to activate it",
+            domain.name, domain.state, domain.name
+        )),
+        None => Err("this node has not joined the cluster yet".to_owned()),
+    }
 }
 
 /// The volumes as they are listed.

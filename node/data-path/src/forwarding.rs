@@ -17,7 +17,7 @@
 //!
 //! * A client's end is where it came: the primary asks there whether it lives, before it takes what an earlier client may have sent (decision 31).
 //!
-//! Modules in reading order: `places` (where to ask), `exports` (the volumes that are forwarded), `diskless` (the data path of a node without a store), `clients` (who is forwarded), `watching` (whether a forwarded client lives). The primary's side is `replicas::taking`.
+//! Modules in reading order: `places` (where to ask), `exports` (the volumes that are forwarded, and their snapshots), `diskless` (the data path of a node without a store), `clients` (who is forwarded), `watching` (whether a forwarded client lives). The primary's side is `replicas::taking`.
 
 mod clients;
 mod diskless;

@@ -11,6 +11,7 @@ pub mod data_thread;
 pub mod detour;
 mod export_name;
 pub mod forwarding;
+mod image_name;
 pub mod pages;
 pub mod peers;
 pub mod process;
@@ -18,4 +19,4 @@ pub mod random;
 pub mod replicas;
 pub mod serve;
 
-pub use export_name::{is_attachment, is_shared, volume_of};
+pub use export_name::{is_attachment, is_shared, snapshot_of, volume_of};

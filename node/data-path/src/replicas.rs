@@ -1,12 +1,13 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` and `proposals` (kvdb), `exports` (NBD), `taking` (forwarded clients), `freezes` and `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `taking` (forwarded clients), `freezes` and `report` (what it says about itself).
 
 mod attachments;
 mod exports;
 mod freezes;
 mod host_loop;
+mod images;
 mod inputs;
 mod outputs;
 mod proposals;
@@ -26,11 +27,12 @@ use anyhow::Context;
 use bytes::Bytes;
 use exports::NodeExports;
 use host_loop::HostLoop;
+use images::Images;
 use inputs::{Input, Inputs};
 use isthmus_config::Config;
 use isthmus_disk::FileDisk;
-use isthmus_engine::{NodeId, Settings, VolumeId};
-use isthmus_host::{Host, Identity, ScrubPace};
+use isthmus_engine::{NodeId, Settings, SnapshotId, VolumeId};
+use isthmus_host::{Host, Identity, ImageRequest, ImageStatus, Outcome, ScrubPace};
 use isthmus_journal::Shape;
 use isthmus_kvdb::Detour;
 use isthmus_nbd::{Address, Limits, Server};
@@ -168,6 +170,13 @@ impl Replicas {
         let living = data.spawn(host_loop.live(completions, alarms.clone()));
         let forwarded = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
         let (clients, catalogs) = (forwarded.clients(), forwarded.catalogs());
+        let images = Images {
+            me: life.node,
+            kvdb: kvdb.clone(),
+            detour: detour.clone(),
+            inputs: inputs.clone(),
+            catalogs: catalogs.clone(),
+        };
         let (host, forwarding) = (inputs.clone(), Arc::clone(&forwarded));
         detour::follow(kvdb, detour, life, move |catalog| {
             host.send(Input::Catalog(Arc::clone(&catalog)));
@@ -176,7 +185,13 @@ impl Replicas {
         let server = match config.listen.nbd {
             None => None,
             Some(address) => {
-                let exports = NodeExports::new(kvdb.clone(), life.node, inputs.clone(), forwarded);
+                let exports = NodeExports::new(
+                    kvdb.clone(),
+                    life.node,
+                    inputs.clone(),
+                    forwarded,
+                    images.clone(),
+                );
                 let exports = Arc::new(exports);
                 let limits = Limits {
                     connections: CLIENTS_MAX,
@@ -192,7 +207,14 @@ impl Replicas {
         };
         let taker = server.as_ref().map(|server| {
             let (kvdb, inputs) = (kvdb.clone(), inputs.clone());
-            Taker::new(life.node, kvdb, inputs, server.adopter(), outlet.clone())
+            Taker::new(
+                life.node,
+                kvdb,
+                inputs,
+                server.adopter(),
+                outlet.clone(),
+                images,
+            )
         });
         Ok(Replicas {
             inputs,
@@ -258,6 +280,21 @@ impl DataPath for Replicas {
             answer,
         });
         Box::pin(async move { answered.await.unwrap_or_default() })
+    }
+
+    fn images(&self, volumes: Vec<VolumeId>) -> BoxFuture<'_, Vec<(VolumeId, ImageStatus)>> {
+        let (answer, answered) = oneshot::channel();
+        self.inputs.send(Input::Images(volumes, answer));
+        Box::pin(async move { answered.await.unwrap_or_default() })
+    }
+
+    fn ask_image(
+        &self,
+        volume: VolumeId,
+        snapshot: SnapshotId,
+        request: ImageRequest,
+    ) -> BoxFuture<'_, Outcome> {
+        Box::pin(images::ask(&self.inputs, volume, snapshot, request))
     }
 
     fn stop(&self) -> BoxFuture<'_, ()> {

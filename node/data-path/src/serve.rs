@@ -4,8 +4,8 @@ use crate::pages::Span;
 use bytes::Bytes;
 use isthmus_api::VolumeRuntime;
 use isthmus_catalog::Catalog;
-use isthmus_engine::{NodeId, VolumeId};
-use isthmus_host::VolumeFigures;
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_host::{ClientError, ImageRequest, ImageStatus, Outcome, VolumeFigures};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::Entrance;
 use isthmus_transport::{Lane, SessionId, Tunnel};
@@ -79,6 +79,21 @@ pub trait DataPath: Send + Sync + 'static {
     fn figures(&self, _after: Option<VolumeId>, _count: usize) -> BoxFuture<'_, FiguresPage> {
         Box::pin(async { FiguresPage::default() })
     }
+    /// The snapshots that its replicas of these volumes hold.
+    fn images(&self, _volumes: Vec<VolumeId>) -> BoxFuture<'_, Vec<(VolumeId, ImageStatus)>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    /// Asks a replica about one of them.
+    fn ask_image(
+        &self,
+        _volume: VolumeId,
+        _snapshot: SnapshotId,
+        _request: ImageRequest,
+    ) -> BoxFuture<'_, Outcome> {
+        Box::pin(async { Outcome::Failed(ClientError::NoReplica) })
+    }
+
     /// Ends it: primaries release their volumes where they can, clients are told, the journal is left in order.
     fn stop(&self) -> BoxFuture<'_, ()>;
 }

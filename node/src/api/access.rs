@@ -4,11 +4,11 @@ use crate::certificates::call::{Call, Reply};
 use crate::generation::Change;
 use crate::reports::{process, report};
 use crate::visitors::errand::{Errand, Outcome};
-use isthmus_api::{Diagnostics, LatencySeries, NodeProblem};
+use isthmus_api::{ChangedRange, Diagnostics, LatencySeries, NodeProblem};
 use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
 use isthmus_control::Reports;
-use isthmus_engine::{NodeId, VolumeId};
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_transport::Obstacle;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
@@ -98,6 +98,13 @@ pub trait ClusterAccess: Send + Sync + 'static {
     /// The catalog as this node has applied it; may be old.
     fn local(&self) -> Arc<Catalog>;
 
+    /// The catalog as this node has applied it, once it `is_so` or the time is over.
+    fn awaited(
+        &self,
+        within: Duration,
+        is_so: &(dyn Fn(&Catalog) -> bool + Sync),
+    ) -> impl Future<Output = Arc<Catalog>> + Send;
+
     /// kvdb as this node sees it.
     fn kvdb(&self) -> KvdbView;
 
@@ -110,6 +117,13 @@ pub trait ClusterAccess: Send + Sync + 'static {
         nodes: BTreeSet<NodeId>,
         question: Question,
     ) -> impl Future<Output = Objections> + Send;
+
+    /// Asks a node about the snapshots that it holds; none if it does not answer.
+    fn about_images(
+        &self,
+        node: NodeId,
+        question: ImageQuestion,
+    ) -> impl Future<Output = Option<ImageAnswer>> + Send;
 
     /// Has a node do something about certificates.
     fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;
@@ -173,7 +187,61 @@ pub enum Question {
     Room,
     /// Whether the replica of this volume was made, if the node is to hold one.
     Made(VolumeId),
+    /// Whether its disk has room for what a snapshot will keep.
+    Space,
 }
 
 /// What stands against it at each node that has answered.
 pub type Objections = BTreeMap<NodeId, Vec<NodeProblem>>;
+
+/// What a node is asked about snapshots.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ImageQuestion {
+    /// Which images its replicas of these volumes hold.
+    Held(Vec<VolumeId>),
+    /// One page of what differs between two of them.
+    Changes {
+        /// Of which volume.
+        volume: VolumeId,
+        /// The newer one.
+        to: SnapshotId,
+        /// The older one; none for all data.
+        from: Option<SnapshotId>,
+        /// Where the page begins, in bytes.
+        offset: u64,
+    },
+}
+
+impl ImageQuestion {
+    /// Images that one question should be about at most: less than 1 MB of answer.
+    pub const IMAGES_MAX: usize = 8192;
+}
+
+/// What it answers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ImageAnswer {
+    /// The images.
+    Held(Vec<HeldImage>),
+    /// The page.
+    Changes {
+        /// What differs.
+        ranges: Vec<ChangedRange>,
+        /// Where the next page begins; none behind the last.
+        next: Option<u64>,
+    },
+    /// Why it can't say.
+    Unable(String),
+}
+
+/// One replica's part of a snapshot.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct HeldImage {
+    /// Of which volume.
+    pub volume: VolumeId,
+    /// Of which snapshot.
+    pub snapshot: SnapshotId,
+    /// Whether all of it is there.
+    pub is_whole: bool,
+    /// Its used and its exclusive bytes, once they are measured.
+    pub sizes: Option<(u64, u64)>,
+}

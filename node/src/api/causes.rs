@@ -110,6 +110,7 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
     let said = facts.with_names(node, fault.map_or(&runtime.reason, |fault| &fault.reason));
     let (why, next) = match (fault.map(|fault| fault.kind), shortage) {
         (Some(FaultKind::Lost), _) => (said, String::new()),
+        (Some(FaultKind::Origin), _) => (said, origin_cure(facts, volume)),
         (_, Some(shortage)) => (shortage.reason, shortage.next),
         (Some(FaultKind::Full), None) => (said, format!("free up space on the disk of {name}")),
         (Some(FaultKind::Failing), None) => (
@@ -119,6 +120,18 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
         (None, None) => (said, format!("check the log of {name}")),
     };
     Some((format!("{name} can't use its replica: {why}"), next))
+}
+
+/// A clone's replica can do nothing until its node has the original's snapshot.
+fn origin_cure(facts: &Facts, clone: VolumeId) -> String {
+    let origin = facts.catalog.volumes.get(&clone).and_then(|it| it.origin);
+    match origin.and_then(|it| facts.catalog.volumes.get(&it.volume)) {
+        Some(original) => format!(
+            "bring its original in sync there: domain-ctl explain volume {}",
+            original.name
+        ),
+        None => "wait until its deleted original has resynced there".to_owned(),
+    }
 }
 
 fn first_of(facts: &Facts, node: NodeId, kinds: &[Kind]) -> Option<NodeProblem> {

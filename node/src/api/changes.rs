@@ -149,7 +149,7 @@ pub(super) async fn begin_deactivation<A: ClusterAccess>(
                         "these volumes would be left without a reachable in-sync replica: {}; \
                          bring another replica in sync first, or accept the loss with \
                          --accept-data-loss",
-                        names(&facts.catalog, &plan.lost)
+                        names(&facts.whole_catalog, &plan.lost)
                     )
                 } else {
                     let stops = plan.stops_kvdb.as_ref().map(ToString::to_string);
@@ -180,7 +180,7 @@ pub(super) async fn begin_deactivation<A: ClusterAccess>(
         && !change.accept_data_loss
         && earlier(&facts.catalog, id).is_none()
     {
-        return Err(facts.catalog.would_lose(domain, plan)?.into());
+        return Err(facts.whole_catalog.would_lose(domain, plan)?.into());
     }
     let newest = planned.as_ref().map(|plan| newest(&facts, plan));
     let newest = newest.unwrap_or_default();
@@ -281,7 +281,7 @@ fn names(catalog: &Catalog, volumes: &[VolumeId]) -> String {
 }
 
 fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
-    let catalog = &facts.catalog;
+    let catalog = &facts.whole_catalog;
     let is_data = facts
         .domain_named(name)
         .is_some_and(|(_, domain)| domain.role == DomainRole::Data);
@@ -306,6 +306,14 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
         if !volumes.is_empty() {
             steps.push(format!("volumes {}: {words}", names(catalog, volumes)));
         }
+    }
+    let mut with_snapshots = plan.lost.clone();
+    with_snapshots.retain(|volume| catalog.snapshots.of(*volume).next().is_some());
+    if !with_snapshots.is_empty() {
+        steps.push(format!(
+            "volumes {}: snapshots that only {name} has are lost, too (domain-ctl get snapshots)",
+            names(catalog, &with_snapshots)
+        ));
     }
     let mut kept: BTreeMap<NodeId, Vec<VolumeId>> = BTreeMap::new();
     for (volume, node) in newest(facts, plan) {
@@ -334,45 +342,29 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
     steps
 }
 
-/// POST /v1/volumes
-pub async fn create_volume<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
+/// Creates an empty volume.
+pub(super) async fn create_volume<A: ClusterAccess>(
+    api: &Api<A>,
+    headers: &HeaderMap,
+    bytes: &[u8],
 ) -> Result<(StatusCode, Json<VolumeCreated>), HttpError> {
-    let id = api.request_id(&headers)?;
-    let wanted: CreateVolume = input::body(&headers, &bytes)?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
+    let id = api.request_id(headers)?;
+    let wanted: CreateVolume = input::body(headers, bytes)?;
+    let cause = operator(headers, input::reason(&wanted.reason)?);
     check(&wanted)?;
     let preferred_domain = match &wanted.preferred_domain {
         None => None,
         Some(name) => {
             let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-            let domain = catalog
-                .domains
-                .iter()
-                .find(|(_, record)| record.name == *name && record.role == DomainRole::Data);
-            let unknown = || {
-                HttpError::field(
-                    "preferred_domain",
-                    format!("'{name}' is not a data domain of this cluster"),
-                )
-            };
-            Some(*domain.ok_or_else(unknown)?.0)
+            Some(preferred_domain(&catalog, name)?)
         }
     };
     let policy = VolumePolicy {
-        on_peer_loss: match wanted.on_peer_loss {
-            isthmus_api::OnPeerLoss::Degrade => OnPeerLoss::Degrade,
-            isthmus_api::OnPeerLoss::Suspend => OnPeerLoss::Suspend,
-        },
-        durability: match wanted.durability {
-            isthmus_api::Durability::Acknowledged => Durability::Acknowledged,
-            isthmus_api::Durability::Flush => Durability::Flush,
-        },
+        on_peer_loss: on_peer_loss(wanted.on_peer_loss),
+        durability: durability(wanted.durability),
         preferred_domain,
     };
-    check_links(&api, id, &wanted).await?;
+    check_links(api, id, &wanted).await?;
     let answering = room::for_volume(api.cluster.as_ref(), id, &wanted).await?;
     let command = Command::Volume(VolumeCommand::Create {
         name: wanted.name.clone(),
@@ -381,15 +373,8 @@ pub async fn create_volume<A: ClusterAccess>(
         policy,
         replicas_per_domain: wanted.replicas_per_domain,
     });
-    let Answer::Volume(volume) = propose(&api, id, cause, command).await? else {
-        let error = isthmus_api::ApiError::new(format!(
-            "the request id of volume {} was used for something else",
-            wanted.name
-        ));
-        return Err(HttpError {
-            status: StatusCode::CONFLICT,
-            error: error.next("retry with a new request id"),
-        });
+    let Answer::Volume(volume) = propose(api, id, cause, command).await? else {
+        return Err(id_used(&wanted.name));
     };
     room::until_made(api.cluster.as_ref(), &wanted.name, volume, answering).await?;
     Ok((
@@ -399,6 +384,35 @@ pub async fn create_volume<A: ClusterAccess>(
             id: volume.0,
         }),
     ))
+}
+
+/// The command for a new volume was answered as an earlier request with its id.
+pub(super) fn id_used(name: &str) -> HttpError {
+    let error = format!("the request id of volume {name} was used for something else");
+    HttpError::conflict(isthmus_api::ApiError::new(error).next("retry with a new request id"))
+}
+
+pub(super) fn preferred_domain(catalog: &Catalog, name: &str) -> Result<DomainId, HttpError> {
+    let mut domains = catalog.domains.iter();
+    let found = domains.find(|(_, record)| record.name == name && record.role == DomainRole::Data);
+    found.map(|(id, _)| *id).ok_or_else(|| {
+        let problem = format!("'{name}' is not a data domain of this cluster");
+        HttpError::field("preferred_domain", problem)
+    })
+}
+
+pub(super) fn on_peer_loss(wanted: isthmus_api::OnPeerLoss) -> OnPeerLoss {
+    match wanted {
+        isthmus_api::OnPeerLoss::Degrade => OnPeerLoss::Degrade,
+        isthmus_api::OnPeerLoss::Suspend => OnPeerLoss::Suspend,
+    }
+}
+
+pub(super) fn durability(wanted: isthmus_api::Durability) -> Durability {
+    match wanted {
+        isthmus_api::Durability::Acknowledged => Durability::Acknowledged,
+        isthmus_api::Durability::Flush => Durability::Flush,
+    }
 }
 
 /// Whether the links to where its replicas would be are good enough for a new volume. Not asked by the command itself: what links are like is
@@ -425,17 +439,7 @@ async fn check_links<A: ClusterAccess>(
 }
 
 fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
-    let name = wanted.name.as_bytes();
-    let plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-    let well_formed = name.first().is_some_and(plain)
-        && name.len() <= Catalog::NAME_BYTES_MAX
-        && name.iter().all(|byte| plain(byte) || b"._-".contains(byte));
-    if !well_formed {
-        return Err(HttpError::field(
-            "name",
-            "use 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit",
-        ));
-    }
+    input::name(&wanted.name)?;
     if wanted.bytes == 0
         || !wanted.bytes.is_multiple_of(4096)
         || wanted.bytes > Catalog::VOLUME_BYTES_MAX

@@ -7,6 +7,7 @@ use crate::api::facts::Facts;
 use crate::api::input::{self, Why};
 use crate::api::reads;
 use crate::api::routes::Api;
+use crate::api::snapshots::names;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -21,9 +22,13 @@ use isthmus_engine::{Epoch, VolumeId};
 use isthmusd_data_path::clock::now_ms;
 use serde::Deserialize;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// A year, as for `deletion.keep_hours`.
 const KEEP_SECONDS_MAX: u64 = 365 * 86_400;
+const SETTLES_WITHIN: Duration = Duration::from_secs(1);
+const LOOK_PERIOD: Duration = Duration::from_millis(10);
 
 /// How a volume is deleted.
 #[derive(Default, Deserialize)]
@@ -55,12 +60,12 @@ pub async fn delete<A: ClusterAccess>(
         return match earlier(&catalog, id) {
             Some(Answer::Done) => Ok(Json(VolumeDeleted {
                 name,
-                kept_seconds: None,
+                ..VolumeDeleted::default()
             })),
             _ => Err(HttpError::not_found(format!("volume {name} not found"))),
         };
     };
-    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
+    let facts = settled(api.cluster.as_ref(), volume, &name).await;
     let idle = idle_epoch(&facts, volume);
     let usual = (catalog.level > Level::FIRST).then(|| api.cluster.keep_deleted().as_secs());
     let kept_seconds = manner.keep_seconds.or(usual).filter(|seconds| *seconds > 0);
@@ -73,7 +78,7 @@ pub async fn delete<A: ClusterAccess>(
         },
     };
     propose(&api, id, cause, Command::Volume(command)).await?;
-    Ok(Json(VolumeDeleted { name, kept_seconds }))
+    Ok(Json(gone(&catalog, volume, name, kept_seconds)))
 }
 
 /// GET /v1/deletedvolumes
@@ -93,6 +98,7 @@ pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<Dele
             labels: record.labels.clone(),
             deleted_ms: deletion.at_ms,
             kept_until_ms: deletion.until_ms,
+            clones: names::clones(&catalog, id, None),
         })
     });
     Json(DeletedVolumeList {
@@ -146,10 +152,37 @@ pub async fn erase<A: ClusterAccess>(
         volumes: [volume].into(),
     };
     propose(&api, id, cause, Command::Volume(command)).await?;
-    Ok(Json(VolumeDeleted {
+    Ok(Json(gone(&catalog, volume, name, None)))
+}
+
+fn gone(
+    catalog: &Catalog,
+    volume: VolumeId,
+    name: String,
+    kept_seconds: Option<u64>,
+) -> VolumeDeleted {
+    VolumeDeleted {
         name,
-        kept_seconds: None,
-    }))
+        kept_seconds,
+        snapshots: names::count(catalog, volume),
+        clones: names::clones(catalog, volume, None),
+    }
+}
+
+/// The facts, once a primary without clients has opened the volume or let go of it: an idle volume gets one for each snapshot.
+async fn settled(cluster: &impl ClusterAccess, volume: VolumeId, name: &str) -> Facts {
+    let begun = Instant::now();
+    loop {
+        let facts = reads::facts_of_volume(cluster, name).await;
+        let primary = facts.catalog.volumes.get(&volume).and_then(|it| it.primary);
+        let said = primary.and_then(|it| facts.runtime(it.node, volume));
+        let is_passing =
+            said.is_some_and(|it| it.clients == 0) && idle_epoch(&facts, volume).is_none();
+        if !is_passing || begun.elapsed() >= SETTLES_WITHIN {
+            return facts;
+        }
+        sleep(LOOK_PERIOD).await;
+    }
 }
 
 /// A deleted volume and its name. An earlier try of the same request may have erased it, or brought it back.

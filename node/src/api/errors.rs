@@ -25,6 +25,14 @@ impl HttpError {
         }
     }
 
+    /// 409: a rule of the cluster, or its state, is against it.
+    pub fn conflict(error: ApiError) -> HttpError {
+        HttpError {
+            status: StatusCode::CONFLICT,
+            error,
+        }
+    }
+
     /// 404.
     pub fn not_found(error: impl Into<String>) -> HttpError {
         HttpError {
@@ -59,9 +67,10 @@ impl From<Unavailable> for HttpError {
 impl From<Refusal> for HttpError {
     fn from(refusal: Refusal) -> HttpError {
         let status = match refusal {
-            Refusal::UnknownNode(_) | Refusal::UnknownDomain(_) | Refusal::UnknownVolume(_) => {
-                StatusCode::NOT_FOUND
-            }
+            Refusal::UnknownNode(_)
+            | Refusal::UnknownDomain(_)
+            | Refusal::UnknownVolume(_)
+            | Refusal::UnknownSnapshot(_) => StatusCode::NOT_FOUND,
             Refusal::Invalid(_) => StatusCode::BAD_REQUEST,
             Refusal::NotFormed => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::CONFLICT,

@@ -6,8 +6,10 @@
 //!                      └─────┘ its target failed, and another node takes it
 //! ```
 //!
-//! The old replica goes only in a commit that finds its successor in the in-sync set. Modules: [`targets`], [`plan`] (both pure).
+//! The old replica goes only in a commit that finds its successor in the in-sync set. A clone reads its origin on the same node, so it
+//! follows it there once that is in sync, and leaves the old node before it. Modules: [`targets`], [`families`], [`plan`] (all pure).
 
+mod families;
 mod plan;
 mod targets;
 
@@ -58,7 +60,7 @@ pub async fn evacuate<A: ClusterAccess>(
         let status = StatusCode::CONFLICT;
         return Err(HttpError { status, error });
     }
-    let facts = settled(api.cluster.as_ref()).await;
+    let facts = families::facts(settled(api.cluster.as_ref()).await);
     if !facts.confirmed {
         return Err(Unavailable("it has just lost its leader".to_owned()).into());
     }
@@ -131,6 +133,10 @@ async fn take<A: ClusterAccess>(
             commit(removal(target, stays)).await?;
             commit(replacement(other)).await?;
             Ok(MoveState::Copying)
+        }
+        Step::Withdraw { target, stays } => {
+            commit(removal(target, stays)).await?;
+            Ok(MoveState::Waiting)
         }
         Step::HandOver { to, has_clients } => {
             commit(Command::Volume(VolumeCommand::Relocate { volume, to })).await?;

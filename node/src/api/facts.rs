@@ -13,8 +13,10 @@ use std::sync::Arc;
 
 /// What an answer is made from: all pure functions of the API take this.
 pub struct Facts {
-    /// The catalog.
+    /// The catalog, without the deleted volumes: they are in no list, and warn nobody.
     pub catalog: Arc<Catalog>,
+    /// The same with them.
+    pub whole_catalog: Arc<Catalog>,
     /// Whether a majority confirmed the catalog just now.
     pub confirmed: bool,
     /// What the nodes say.
@@ -28,6 +30,15 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// The same, with deleted volumes treated as any others.
+    #[must_use]
+    pub fn with_deleted(self) -> Facts {
+        Facts {
+            catalog: Arc::clone(&self.whole_catalog),
+            ..self
+        }
+    }
+
     /// How far an answer made from this can be trusted.
     pub fn observed(&self) -> Observed {
         Observed {
@@ -153,7 +164,7 @@ impl Facts {
     /// See [`Catalog::plan_deactivation`].
     pub fn plan_deactivation(&self, domain: DomainId) -> Result<DeactivationPlan, Refusal> {
         let can_serve = |node, volume| self.can_serve(node, volume);
-        (self.catalog).plan_deactivation(domain, &self.answering(), can_serve)
+        (self.whole_catalog).plan_deactivation(domain, &self.answering(), can_serve)
     }
 
     /// When a node was last heard, in ms since 1970.

@@ -6,7 +6,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::http::{HeaderMap, StatusCode, header};
 use isthmus_api::caller::cleaned;
 use isthmus_api::{ApiError, CALLER_HEADER, KvdbSnapshot, REQUEST_ID_HEADER};
-use isthmus_catalog::RequestId;
+use isthmus_catalog::{Catalog, RequestId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -117,12 +117,31 @@ pub fn reason_asked(query: Result<Query<Why>, QueryRejection>) -> Result<String,
     reason(&why.reason)
 }
 
+/// Checks the name of a new volume or snapshot.
+///
+/// # Errors
+/// 400 when it can't be one.
+pub fn name(name: &str) -> Result<(), HttpError> {
+    let name = name.as_bytes();
+    let plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let well_formed = name.first().is_some_and(plain)
+        && name.len() <= Catalog::NAME_BYTES_MAX
+        && name.iter().all(|byte| plain(byte) || b"._-".contains(byte));
+    if !well_formed {
+        return Err(HttpError::field(
+            "name",
+            "use 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit",
+        ));
+    }
+    Ok(())
+}
+
 /// Text for the audit trail.
 ///
 /// # Errors
 /// 400 when it is too long.
 pub fn reason(text: &str) -> Result<String, HttpError> {
-    const REASON_BYTES_MAX: usize = isthmus_catalog::Catalog::TEXT_BYTES_MAX;
+    const REASON_BYTES_MAX: usize = Catalog::TEXT_BYTES_MAX;
     if text.len() > REASON_BYTES_MAX {
         return Err(HttpError::field(
             "reason",

@@ -10,6 +10,7 @@ use crate::api::modify::{Asked, asked, shown};
 use crate::api::places::node_named;
 use crate::api::reads::{self, ObservedVolume};
 use crate::api::routes::Api;
+use crate::api::snapshots::origins;
 use crate::api::{input, links, room};
 use axum::Json;
 use axum::body::Bytes;
@@ -46,6 +47,7 @@ pub async fn add_replica<A: ClusterAccess>(
         room::for_replica(api.cluster.as_ref(), &name, node).await?;
     }
     let command = Command::Replica(ReplicaCommand::Add { volume, node });
+    origins::add_deleted(&api, &catalog, (volume, node), &cause).await?;
     propose(&api, id, cause, command).await?;
     shown(&api, &name).await
 }
@@ -65,7 +67,8 @@ pub async fn remove_replica<A: ClusterAccess>(
     let facts = reads::facts(api.cluster.as_ref()).await;
     let reports = reports(&facts.catalog, &facts.observations);
     let command = removal(&facts.catalog, &reports, volume, node);
-    propose(&api, id, cause, command).await?;
+    propose(&api, id, cause.clone(), command).await?;
+    origins::remove_deleted(&api, &facts.with_deleted(), (volume, node), &cause).await;
     shown(&api, &name).await
 }
 

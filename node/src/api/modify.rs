@@ -1,7 +1,7 @@
 //! Handlers that change what a volume is: its size, its policy, its labels.
 
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{find, operator, propose};
+use crate::api::changes::{durability, find, on_peer_loss, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
 use crate::api::input;
@@ -12,7 +12,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use isthmus_api::{ChangePolicy, ExpandVolume, LabelVolume};
-use isthmus_catalog::{Catalog, Command, Durability, OnPeerLoss, RequestId, VolumeCommand};
+use isthmus_catalog::{Catalog, Command, RequestId, VolumeCommand};
 use isthmus_engine::VolumeId;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -54,14 +54,8 @@ pub async fn policy<A: ClusterAccess>(
     };
     let command = Command::Volume(VolumeCommand::ChangePolicy {
         volume,
-        on_peer_loss: wanted.on_peer_loss.map(|wanted| match wanted {
-            isthmus_api::OnPeerLoss::Degrade => OnPeerLoss::Degrade,
-            isthmus_api::OnPeerLoss::Suspend => OnPeerLoss::Suspend,
-        }),
-        durability: wanted.durability.map(|wanted| match wanted {
-            isthmus_api::Durability::Acknowledged => Durability::Acknowledged,
-            isthmus_api::Durability::Flush => Durability::Flush,
-        }),
+        on_peer_loss: wanted.on_peer_loss.map(on_peer_loss),
+        durability: wanted.durability.map(durability),
         preferred_domain,
     });
     let cause = operator(&headers, input::reason(&wanted.reason)?);

@@ -50,7 +50,7 @@ async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
         Ok(catalog) => (catalog, true),
         Err(_) => (cluster.local(), false),
     };
-    // Deleted volumes are in no list, and warn nobody.
+    let whole_catalog = Arc::clone(&catalog);
     let has_deleted = catalog.volumes.deleted().len() > 0;
     let catalog = match has_deleted {
         false => catalog,
@@ -58,6 +58,7 @@ async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
     };
     Facts {
         catalog,
+        whole_catalog,
         confirmed,
         observations,
         kvdb: cluster.kvdb(),

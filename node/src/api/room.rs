@@ -9,7 +9,7 @@ use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
 use axum::http::StatusCode;
 use isthmus_api::{ApiError, CreateVolume};
-use isthmus_catalog::{DomainRole, DomainState, RequestId};
+use isthmus_catalog::{Catalog, DomainRole, DomainState, RequestId, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
 
@@ -53,6 +53,34 @@ pub async fn for_replica(
 ) -> Result<(), HttpError> {
     let objections = cluster.objections([node].into(), Question::Room).await;
     heed(objections, format!("no replica was added to volume {name}"))
+}
+
+/// Refuses a clone if a node of its original is at a limit. Gives the nodes that have answered.
+pub async fn for_clone(
+    cluster: &impl ClusterAccess,
+    catalog: &Catalog,
+    original: &VolumeRecord,
+    name: &str,
+) -> Result<BTreeSet<NodeId>, HttpError> {
+    let nodes = original.replicas.iter().copied();
+    let nodes = nodes.filter(|node| catalog.in_active_domain(*node));
+    let objections = cluster.objections(nodes.collect(), Question::Room).await;
+    let answering = objections.keys().copied().collect();
+    heed(objections, format!("volume {name} was not created"))?;
+    Ok(answering)
+}
+
+/// Refuses a snapshot if a disk under one of its volumes is nearly full: every later write would need new space there.
+pub async fn for_snapshot(
+    cluster: &impl ClusterAccess,
+    catalog: &Catalog,
+    volumes: &BTreeSet<VolumeId>,
+    error: String,
+) -> Result<(), HttpError> {
+    let records = volumes.iter().filter_map(|id| catalog.volumes.get(id));
+    let nodes = records.flat_map(|record| &record.replicas).copied();
+    let nodes: BTreeSet<NodeId> = nodes.filter(|it| catalog.in_active_domain(*it)).collect();
+    heed(cluster.objections(nodes, Question::Space).await, error)
 }
 
 /// Waits for these nodes to make their replicas of a new volume, and fails if one can't.

@@ -4,6 +4,7 @@ use crate::api::access::ClusterAccess;
 use crate::api::console::siblings::{self, Siblings};
 use crate::api::errors::HttpError;
 use crate::api::guard::{self, Audience, Entrance, Guard};
+use crate::api::snapshots::{changed_blocks, clones, deleting, listing, restores, taking};
 use crate::api::{
     attachments, changes, clients, credentials, deletions, differences, evacuation, input, intake,
     login, members, modify, places, reads, recovery, rotation, support, upgrade,
@@ -85,7 +86,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         )
         .route(
             "/v1/volumes",
-            get(reads::volume_list::<A>).post(changes::create_volume::<A>),
+            get(reads::volume_list::<A>).post(clones::create_volume::<A>),
         )
         .route(
             "/v1/volumes/{name}",
@@ -106,6 +107,19 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .route(
             "/v1/deletedvolumes/{id}/undelete",
             post(deletions::undelete::<A>),
+        )
+        .route(
+            "/v1/snapshots",
+            get(listing::list::<A>).post(taking::create::<A>),
+        )
+        .route(
+            "/v1/snapshots/{name}",
+            delete(deleting::delete::<A>).get(listing::one::<A>),
+        )
+        .route("/v1/volumes/{name}/restore", post(restores::restore::<A>))
+        .route(
+            "/v1/volumes/{name}/changed-blocks",
+            get(changed_blocks::page::<A>),
         )
         .route("/v1/volumes/{name}/mend", post(differences::mend::<A>))
         .route("/v1/volumes/{name}/policy", post(modify::policy::<A>))

@@ -9,10 +9,14 @@ mod judging;
 mod kubernetes;
 mod links;
 mod recovering;
+mod snapshots;
 
 use crate::api::access::Objections;
 use crate::api::access::Question;
-use crate::api::access::{ClusterAccess, Observation, Observations, SHOWN_WITHIN, Unavailable};
+use crate::api::access::{
+    ClusterAccess, HeldImage, ImageAnswer, ImageQuestion, Observation, Observations, SHOWN_WITHIN,
+    Unavailable,
+};
 use crate::api::guard::{Audience, Entrance};
 use crate::api::routes::{self, OPENAPI};
 use crate::api::server::Connection;
@@ -34,7 +38,7 @@ use isthmus_catalog::{
 use isthmus_engine::{DomainId, Incarnation, NodeId, ReplicaId, VolumeId};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tower::ServiceExt;
@@ -49,6 +53,10 @@ pub struct Memory {
     /// What this node was told to change to.
     change: Mutex<Option<Change>>,
     link_action: Mutex<LinkAction>,
+    /// What each node holds of snapshots.
+    images: Mutex<BTreeMap<NodeId, Vec<HeldImage>>>,
+    /// What each node has against new replicas and snapshots.
+    objections: Mutex<Objections>,
 }
 
 pub const NODES: [(u32, &str, &str); 3] = [
@@ -169,6 +177,8 @@ impl Memory {
             behind: Mutex::new(None),
             change: Mutex::new(None),
             link_action: Mutex::default(),
+            images: Mutex::default(),
+            objections: Mutex::default(),
         })
     }
 
@@ -239,8 +249,20 @@ impl ClusterAccess for Memory {
         runtime(1)
     }
 
-    async fn objections(&self, _: BTreeSet<NodeId>, _: Question) -> Objections {
-        Objections::new()
+    async fn objections(&self, nodes: BTreeSet<NodeId>, _: Question) -> Objections {
+        let mut objections = self.objections.lock().clone();
+        objections.retain(|node, _| nodes.contains(node));
+        objections
+    }
+
+    async fn awaited(&self, _: Duration, _: &(dyn Fn(&Catalog) -> bool + Sync)) -> Arc<Catalog> {
+        self.local()
+    }
+
+    async fn about_images(&self, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
+        self.observations.lock()[&node].said()?;
+        let held = self.images.lock().get(&node).cloned().unwrap_or_default();
+        Some(snapshots::answer(node, held, question))
     }
 
     async fn diagnostics(&self, node: NodeId) -> Result<isthmus_api::Diagnostics, String> {
@@ -668,6 +690,7 @@ fn idle(volume: VolumeId) -> VolumeRuntime {
         absent: Vec::new(),
         moved_bytes: 0,
         used_bytes: None,
+        images: None,
         reason: String::new(),
         frozen_since_ms: None,
         grants: Vec::new(),

@@ -1,6 +1,7 @@
 //! Volumes as the API shows them.
 
 use crate::api::facts::Facts;
+use crate::api::snapshots::{names, of_volume};
 use crate::api::{causes, differences, majority, replicas};
 use isthmus_api::{
     Attachment, Durability, OnPeerLoss, Published, Relocating, Replica, ServiceState, SyncStatus,
@@ -40,6 +41,17 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
     let (difference, answer) = differences::problem(facts, id, record);
     let (reason, next) = (joined(reason, difference), joined(next, answer));
     let (sync_reason, sync_next) = lack(facts, id, record, sync_status, &replicas);
+    let (sizes, restore) = (
+        of_volume::sizes(facts, id, record),
+        of_volume::restore(facts, id, record),
+    );
+    let restoring = restore.as_ref().map_or_else(String::new, |it| {
+        format!(
+            "it is being restored to snapshot {}, and takes no clients until that is done",
+            it.snapshot
+        )
+    });
+    let reason = joined(restoring, reason);
     let places = places(facts, id, record);
     Volume {
         name: record.name.clone(),
@@ -60,6 +72,14 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             .preferred_domain
             .map(|domain| facts.domain_name(domain)),
         labels: record.labels.clone(),
+        used_bytes: sizes.used,
+        exclusive_bytes: sizes.exclusive,
+        stored_bytes: sizes.stored,
+        snapshots: names::count(&facts.whole_catalog, id),
+        origin: of_volume::origin(facts, record),
+        restore,
+        last_restore: of_volume::last_restore(record),
+        reclaiming: of_volume::reclaiming(facts, id, record),
         epoch: record.epoch.to_string(),
         service,
         sync_status,
@@ -322,7 +342,7 @@ pub fn over_tls(facts: &Facts, node: NodeId, record: &VolumeRecord) -> Option<St
 /// Where a client may open the volume now: at the node that forwards if it is published to one, else at its primary, or while there is none at
 /// any in-sync replica that has kept all that it held.
 pub fn places(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<(NodeId, String)> {
-    if facts.catalog.is_unproven(id) {
+    if facts.catalog.is_unproven(id) || record.restore.is_some() {
         return Vec::new();
     }
     let published = facts.catalog.published(id);

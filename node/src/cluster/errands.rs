@@ -7,7 +7,7 @@ use isthmus_api::{CreateCredential, NbdClient, SignCertificate};
 use isthmus_engine::NodeId;
 use isthmus_transport::Authority;
 use isthmusd_data_path::peers::SERVICE_VISITORS;
-use isthmusd_data_path::{is_shared, volume_of};
+use isthmusd_data_path::{is_shared, snapshot_of, volume_of};
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 use std::collections::BTreeMap;
@@ -63,6 +63,7 @@ fn clients(own: &OwnState, volume: Option<&str>) -> Vec<NbdClient> {
     all.filter(|it| volume.is_none_or(|name| name == volume_of(&it.export)))
         .map(|it| NbdClient {
             volume: volume_of(&it.export).to_owned(),
+            snapshot: snapshot_of(&it.export).map(str::to_owned),
             shared: is_shared(&it.export),
             via: it.upstream.is_some().then(|| own.name.clone()),
             node: it.upstream.unwrap_or_else(|| own.name.clone()),

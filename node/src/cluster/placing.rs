@@ -19,6 +19,8 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 const ROOM_WITHIN: Duration = Duration::from_secs(1);
+/// A node that is silent holds a snapshot up for no longer.
+const SPACE_WITHIN: Duration = Duration::from_millis(300);
 const MADE_WITHIN: Duration = Duration::from_secs(3);
 /// Between two looks at a replica that is being made.
 const LOOK_PAUSE: Duration = Duration::from_millis(2);
@@ -58,6 +60,7 @@ fn within(question: Question) -> Duration {
     match question {
         Question::Room => ROOM_WITHIN,
         Question::Made(_) => MADE_WITHIN,
+        Question::Space => SPACE_WITHIN,
     }
 }
 
@@ -65,6 +68,9 @@ async fn objections(own: Arc<OwnState>, question: Question) -> Option<Vec<NodePr
     let finding = async {
         match question {
             Question::Room => spawn_blocking(move || shortages(&own)).await.ok(),
+            Question::Space => spawn_blocking(move || Vec::from_iter(fullness(&own)))
+                .await
+                .ok(),
             Question::Made(volume) => Some(Vec::from_iter(unmade(&own, volume).await)),
         }
     };
@@ -76,6 +82,15 @@ fn shortages(own: &OwnState) -> Vec<NodeProblem> {
     // A disk that has stopped answering gets no more threads to hold.
     let space = own.space.now().and_then(|_| space::ask(&own.data_dir).ok());
     own.needs.shortages(space)
+}
+
+fn fullness(own: &OwnState) -> Option<NodeProblem> {
+    let space = own
+        .space
+        .now()
+        .and_then(|_| space::ask(&own.data_dir).ok())?;
+    diagnosis::space(&own.name, space.free_bytes)
+        .or_else(|| diagnosis::nearly_full(&own.name, space.total_bytes, space.free_bytes))
 }
 
 /// Returns once the replica is there, or has failed.

@@ -65,6 +65,14 @@ pub struct Row {
     pub clients: u64,
     /// Bytes that it takes.
     pub used_bytes: u64,
+    /// Snapshots that it holds.
+    pub snapshots: u64,
+    /// Bytes that only they refer to.
+    pub snapshot_bytes: u64,
+    /// Bytes of deleted ones that are still to be freed or merged.
+    pub reclaim_left_bytes: u64,
+    /// Bytes that a restore has yet to write back.
+    pub restore_left_bytes: u64,
     /// For how long its set has lacked a domain.
     pub unprotected: Duration,
     /// What would be lost with this site; none from who is not primary.
@@ -100,6 +108,10 @@ impl Row {
         self.frozen_for = self.frozen_for.max(other.frozen_for);
         self.clients += other.clients;
         self.used_bytes += other.used_bytes;
+        self.snapshots += other.snapshots;
+        self.snapshot_bytes += other.snapshot_bytes;
+        self.reclaim_left_bytes += other.reclaim_left_bytes;
+        self.restore_left_bytes += other.restore_left_bytes;
         self.unprotected = self.unprotected.max(other.unprotected);
         if let Some(bytes) = other.at_risk_bytes {
             *self.at_risk_bytes.get_or_insert(0) += bytes;
@@ -254,6 +266,11 @@ fn row(catalog: &Catalog, measured: VolumeFigures, now_ms: u64) -> Row {
         frozen_for: measured.frozen_for,
         clients: status.clients as u64,
         used_bytes: status.used_bytes,
+        snapshots: status.images.held.len() as u64,
+        snapshot_bytes: (status.images.live.as_ref())
+            .map_or(0, |live| status.used_bytes.saturating_sub(live.used_bytes)),
+        reclaim_left_bytes: status.images.merging.map_or(0, |it| it.left_bytes),
+        restore_left_bytes: status.images.restoring.map_or(0, |it| it.left_bytes),
         unprotected: Duration::from_millis(since.map_or(0, |since| now_ms.saturating_sub(since))),
         at_risk_bytes: is_primary.then(|| at_risk.unwrap_or(0)),
         dirty,

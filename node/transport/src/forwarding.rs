@@ -5,7 +5,7 @@
 //! ```text
 //!   client's node ── Client (not where one of them is of the first version) ──► primary
 //!   client's node ── Holds (only for an attachment, which needs level 2) ──► primary
-//!   client's node ── Attach ──► primary
+//!   client's node ── Attach, or Image (which needs level 2, and goes to any replica) ──► primary
 //!   client's node ◄── Attached, or Refused (and the end) ── primary
 //!   client's node ── Begin ──► primary
 //!   client's node ◄── NBD requests and replies ──► primary
@@ -18,7 +18,7 @@
 //! All integers are little-endian. Every decoder takes any bytes and gives a value or the reason for a refusal.
 
 use crate::wire::Violation;
-use isthmus_engine::{Epoch, VolumeId};
+use isthmus_engine::{Epoch, SnapshotId, VolumeId};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -62,6 +62,13 @@ pub enum Message {
         volume: VolumeId,
         /// The volume's epoch, as the client's node knows it.
         epoch: Epoch,
+    },
+    /// A client wants to read a snapshot.
+    Image {
+        /// Of which volume.
+        volume: VolumeId,
+        /// Which.
+        snapshot: SnapshotId,
     },
     /// It has opened it, at a primary.
     Attached {
@@ -116,6 +123,7 @@ impl Message {
             Message::Begin { .. } => 4,
             Message::Client { .. } => 5,
             Message::Holds { .. } => 6,
+            Message::Image { .. } => 7,
         }
     }
 
@@ -127,6 +135,10 @@ impl Message {
             Message::Attach { volume, epoch } => {
                 bytes.extend(volume.0.to_le_bytes());
                 put_epoch(&mut bytes, *epoch);
+            }
+            Message::Image { volume, snapshot } => {
+                bytes.extend(volume.0.to_le_bytes());
+                bytes.extend(snapshot.0.to_le_bytes());
             }
             Message::Holds { revision, since_ms } => {
                 bytes.extend(revision.to_le_bytes());
@@ -223,6 +235,10 @@ impl Message {
                 revision: u64_at(content, 0),
                 since_ms: u64_at(content, 8),
             }),
+            (7, 16) => Ok(Message::Image {
+                volume: VolumeId(u64_at(content, 0)),
+                snapshot: SnapshotId(u64_at(content, 8)),
+            }),
             _ => Err(Violation::Header),
         }
     }
@@ -308,6 +324,10 @@ mod tests {
             kind,
             reason: "é".repeat(9),
         }));
+        samples.push(Message::Image {
+            volume: VolumeId(3),
+            snapshot: SnapshotId(9),
+        });
         samples.push(Message::Holds {
             revision: 7,
             since_ms: u64::MAX,

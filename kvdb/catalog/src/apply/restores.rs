@@ -2,7 +2,7 @@
 
 use super::{Outcome, cut};
 use crate::answer::{Answer, Refusal};
-use crate::record::{Catalog, Restore, VolumeRecord};
+use crate::record::{Catalog, Restore, RestoreEnd, VolumeRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
 
 impl Catalog {
@@ -52,10 +52,11 @@ impl Catalog {
         // A device that came back would have cached what is no longer there.
         volume.attachments.clear();
         volume.published = None;
+        let last_ms = (volume.last_restore.as_ref()).map_or(0, |it| it.restore.since_ms);
         volume.restore = Some(Restore {
             to,
             before,
-            since_ms: at_ms,
+            since_ms: at_ms.max(last_ms.saturating_add(1)),
         });
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -88,7 +89,10 @@ impl Catalog {
             ),
             (Some(why), false) => return Ok(self.fail_snapshot(restore.before, why)),
         };
-        self.volume_mut(id)?.restore = None;
+        let failure = failure.map(|why| {
+            format!("it may be half done (snapshot {before} has what the volume held): {why}")
+        });
+        self.volume_mut(id)?.end_restore(failure.as_deref());
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -104,7 +108,9 @@ impl Catalog {
             what.push_str(&self.volume_names(&restoring).join(", "));
         }
         for id in restoring {
-            self.volumes.edit(id, |volume| volume.restore = None);
+            let why = "a generation was forced; it may be half done";
+            self.volumes
+                .edit(id, |volume| volume.end_restore(Some(why)));
         }
     }
 
@@ -131,5 +137,15 @@ impl Catalog {
     pub fn snapshot_name(&self, id: SnapshotId) -> String {
         let record = self.snapshots.get(&id).filter(|it| !it.is_deleted);
         record.map_or_else(|| id.to_string(), |it| it.name.clone())
+    }
+}
+
+impl VolumeRecord {
+    /// Keeps how the restore ended, for whoever waits for it.
+    pub(super) fn end_restore(&mut self, failure: Option<&str>) {
+        if let Some(restore) = self.restore.take() {
+            let failure = failure.map(cut);
+            self.last_restore = Some(RestoreEnd { restore, failure });
+        }
     }
 }

@@ -208,7 +208,10 @@ impl Catalog {
             let Some(volume) = self.volumes.get_mut(&member) else {
                 continue;
             };
-            if volume.restore.take_if(|it| it.before == id).is_some() {
+            if volume.restore.is_some_and(|it| it.before == id) {
+                let failure =
+                    format!("nothing was changed, because the snapshot before it failed: {why}");
+                volume.end_restore(Some(&failure));
                 what.push_str(&format!(", so volume {} is not restored", volume.name));
             }
         }

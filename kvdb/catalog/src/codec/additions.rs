@@ -3,8 +3,8 @@
 use super::released::column;
 use crate::level::Level;
 use crate::record::{
-    Access, Attachment, Catalog, Deletion, Holdings, LockId, Mark, Origin, Restore, Rollback,
-    ScheduleRecord, SnapshotRecord,
+    Access, Attachment, Catalog, Deletion, Holdings, LockId, Mark, Origin, Restore, RestoreEnd,
+    Rollback, ScheduleRecord, SnapshotRecord,
 };
 use isthmus_engine::{Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,7 @@ pub(super) struct Additions {
     origins: BTreeMap<VolumeId, Origin>,
     restores: BTreeMap<VolumeId, Restore>,
     schedules: BTreeMap<String, ScheduleRecord>,
+    last_restores: BTreeMap<VolumeId, RestoreEnd>,
 }
 
 impl Additions {
@@ -75,6 +76,7 @@ impl Additions {
             next_snapshot: catalog.next_snapshot,
             origins: column(volumes, |it| it.origin),
             restores: column(volumes, |it| it.restore),
+            last_restores: column(volumes, |it| it.last_restore.clone()),
             schedules: catalog.schedules.clone().into_iter().collect(),
         }
     }
@@ -109,6 +111,7 @@ impl Additions {
             volume.deletion = self.deletions.remove(id);
             volume.origin = self.origins.remove(id);
             volume.restore = self.restores.remove(id);
+            volume.last_restore = self.last_restores.remove(id);
             (*id, volume)
         });
         catalog.volumes = volumes.collect();

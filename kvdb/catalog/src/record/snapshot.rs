@@ -76,6 +76,15 @@ pub struct Restore {
     pub since_ms: u64,
 }
 
+/// A restore that is over.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreEnd {
+    /// What it was. Its snapshots may be gone.
+    pub restore: Restore,
+    /// Why it failed, and what the volume holds now; none if it succeeded.
+    pub failure: Option<String>,
+}
+
 impl SnapshotRecord {
     /// Whether it is neither ready nor failed yet.
     #[must_use]

@@ -2,7 +2,7 @@
 
 use super::attachment::Attachment;
 use super::replica::{Holdings, Mark};
-use super::snapshot::{Origin, Restore};
+use super::snapshot::{Origin, Restore, RestoreEnd};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +77,8 @@ pub struct VolumeRecord {
     pub origin: Option<Origin>,
     /// Set while it is being put back to a snapshot.
     pub restore: Option<Restore>,
+    /// How the last of these ended.
+    pub last_restore: Option<RestoreEnd>,
 }
 
 /// When a volume was deleted, and until when it is kept, in ms of wall-clock time since 1970.

@@ -1,9 +1,11 @@
 //! The volumes of which a node holds no replica as its exports.
 
+mod images;
+
 use super::clients::{Clients, Place};
 use super::places::{Places, places};
 use crate::peers::Outlet;
-use isthmus_catalog::{AttachmentId, Catalog, DomainState, VolumeRecord};
+use isthmus_catalog::{AttachmentId, Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_nbd::{
     Agreement, BoxFuture, Connection, Elsewhere, Errno, Export, ExportEntry, ExportInfo, Exports,
@@ -20,7 +22,7 @@ use tokio::time::timeout;
 
 use crate::export_name::entries;
 use crate::export_name::info;
-use crate::export_name::{self, Found, Manner};
+use crate::export_name::{self, Found, Manner, check_gate, snapshot_of};
 
 /// How often a client is forwarded anew because the two nodes did not know of the same epoch, or the other one went away meanwhile.
 const TRIES_MAX: usize = 40;
@@ -115,9 +117,11 @@ impl ForwardedExports {
         comer: &Comer,
     ) -> Result<(NodeId, ExportInfo, Tunnel), NotThere> {
         let Places { first, others } = places(catalog, volume, self.me);
+        let epoch = record.epoch;
+        let (asked, info) = (Message::Attach { volume, epoch }, info(record));
         let mut not_there = None;
         for place in first.into_iter().chain(others) {
-            match self.ask(place, (volume, record), comer).await {
+            match self.ask(place, &asked, &info, comer).await {
                 Ok((info, tunnel)) => return Ok((place, info, tunnel)),
                 Err(NotThere::Unreached(why)) => {
                     let reason = format!("{} is unreachable: {why}", catalog.node_name(place));
@@ -135,7 +139,8 @@ impl ForwardedExports {
     async fn ask(
         &self,
         place: NodeId,
-        (volume, record): (VolumeId, &VolumeRecord),
+        asked: &Message,
+        info: &ExportInfo,
         comer: &Comer,
     ) -> Result<(ExportInfo, Tunnel), NotThere> {
         let unreached = |error: std::io::Error| NotThere::Unreached(error.to_string());
@@ -155,8 +160,6 @@ impl ForwardedExports {
             let holds = Message::Holds { revision, since_ms };
             holds.write(&mut tunnel).await.map_err(unreached)?;
         }
-        let epoch = record.epoch;
-        let asked = Message::Attach { volume, epoch };
         asked.write(&mut tunnel).await.map_err(unreached)?;
         let answer = timeout(ANSWER_WITHIN, Message::read(&mut tunnel)).await;
         let answer = answer.map_err(|_| NotThere::Told("timed out".to_owned()))?;
@@ -166,11 +169,11 @@ impl ForwardedExports {
                 bytes,
                 block_bytes,
             } => {
-                tracing::debug!(%volume, %epoch, %place, "forwarding a client");
+                tracing::debug!(?asked, %epoch, %place, "forwarding a client");
                 let info = ExportInfo {
                     bytes,
                     block_bytes_min: block_bytes,
-                    ..info(record)
+                    ..info.clone()
                 };
                 is_sound(&info)
                     .then_some((info, tunnel))
@@ -184,6 +187,7 @@ impl ForwardedExports {
             Message::Client { .. }
             | Message::Holds { .. }
             | Message::Attach { .. }
+            | Message::Image { .. }
             | Message::Begin { .. } => Err(NotThere::Told("invalid response".to_owned())),
         }
     }
@@ -213,23 +217,6 @@ fn find<'a>(catalog: &'a Catalog, me: NodeId, name: &str) -> Result<Found<'a>, R
     Ok(found)
 }
 
-/// Whether this node may forward anything (I8).
-///
-/// # Errors
-/// Why it may not.
-fn check_gate(catalog: &Catalog, me: NodeId) -> Result<(), String> {
-    let record = catalog.nodes.get(&me);
-    let domain = record.and_then(|record| catalog.domains.get(&record.domain));
-    match domain {
-        Some(domain) if domain.state == DomainState::Active => Ok(()),
-        Some(domain) => Err(format!(
-            "cluster domain {} is {:?} and serves nothing; run `domain-ctl activate clusterdomain {}` to activate it",
-            domain.name, domain.state, domain.name
-        )),
-        None => Err("this node has not joined the cluster yet".to_owned()),
-    }
-}
-
 impl Exports for ForwardedExports {
     fn list(&self) -> Vec<ExportEntry> {
         entries(&self.newest())
@@ -237,6 +224,9 @@ impl Exports for ForwardedExports {
 
     fn info<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<ExportInfo, Refusal>> {
         Box::pin(async move {
+            if snapshot_of(name).is_some() {
+                return self.find_image(name).await.map(|image| image.info);
+            }
             let catalog = self.newest();
             export_name::find(&catalog, name).map(|found| info(found.record))
         })
@@ -248,6 +238,9 @@ impl Exports for ForwardedExports {
         client: Connection,
     ) -> BoxFuture<'a, Result<Arc<dyn Export>, Refusal>> {
         Box::pin(async move {
+            if snapshot_of(name).is_some() {
+                return self.open_image(name, client).await;
+            }
             let mut news = self.catalogs.subscribe();
             let mut tries = 0;
             let mut comer = self.comer(client)?;

@@ -1,11 +1,14 @@
 //! Volumes as NBD exports: the export's name is the volume's.
 
+use super::images::Images;
 use super::inputs::{Attached, Input, Inputs, Served, Ticket};
 use crate::export_name;
 use crate::export_name::Manner;
 use crate::export_name::entries;
 use crate::export_name::info;
+use crate::export_name::snapshot_of;
 use crate::forwarding::ForwardedExports;
+use crate::image_name;
 use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_kvdb::Kvdb;
@@ -23,6 +26,7 @@ pub struct NodeExports {
     node: NodeId,
     inputs: Inputs,
     forwarded: Arc<ForwardedExports>,
+    images: Images,
 }
 
 /// A volume that was asked for by name.
@@ -41,12 +45,14 @@ impl NodeExports {
         node: NodeId,
         inputs: Inputs,
         forwarded: Arc<ForwardedExports>,
+        images: Images,
     ) -> NodeExports {
         NodeExports {
             kvdb,
             node,
             inputs,
             forwarded,
+            images,
         }
     }
 
@@ -85,7 +91,13 @@ impl Exports for NodeExports {
     }
 
     fn info<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<ExportInfo, Refusal>> {
-        Box::pin(async move { self.find(name).map(|found| found.info) })
+        Box::pin(async move {
+            if snapshot_of(name).is_some() {
+                let catalog = self.images.catalog().await;
+                return image_name::find(&catalog, name).map(|image| image.info);
+            }
+            self.find(name).map(|found| found.info)
+        })
     }
 
     fn open<'a>(
@@ -94,6 +106,14 @@ impl Exports for NodeExports {
         client: Connection,
     ) -> BoxFuture<'a, Result<Arc<dyn Export>, Refusal>> {
         Box::pin(async move {
+            if snapshot_of(name).is_some() {
+                let catalog = self.images.catalog().await;
+                let image = image_name::find(&catalog, name)?;
+                if !image.holders.contains(&self.node) {
+                    return self.forwarded.open(name, client).await;
+                }
+                return self.images.open(&catalog, image, self.node, client).await;
+            }
             let Found {
                 volume,
                 info,

@@ -223,6 +223,18 @@ impl HostLoop {
                 request,
                 ticket,
             } => self.host.submit(now, volume, ticket, request, outputs),
+            Input::Image {
+                volume,
+                snapshot,
+                request,
+                ticket,
+            } => self
+                .host
+                .ask_image(now, volume, snapshot, ticket, request, outputs),
+            // Whoever asked may have gone.
+            Input::Images(volumes, answer) => {
+                drop(answer.send(report::images(&self.host, &volumes, now)))
+            }
             Input::SessionUp { peer, session } => {
                 self.sessions.insert(peer, session);
                 self.host.on_session_up(now, peer, outputs);

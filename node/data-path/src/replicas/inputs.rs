@@ -6,8 +6,8 @@ use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
-use isthmus_engine::{Epoch, NodeId, Time, VolumeId};
-use isthmus_host::{ClientError, ClientRequest, Outcome};
+use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
+use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome};
 use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
 use isthmus_transport::{Lane, SessionId};
 use std::collections::BTreeSet;
@@ -67,6 +67,15 @@ pub enum Input {
         request: ClientRequest,
         ticket: Ticket,
     },
+    /// Somebody reads a snapshot.
+    Image {
+        volume: VolumeId,
+        snapshot: SnapshotId,
+        request: ImageRequest,
+        ticket: Ticket,
+    },
+    /// Which snapshots do the replicas of these volumes hold?
+    Images(Vec<VolumeId>, oneshot::Sender<Vec<(VolumeId, ImageStatus)>>),
     /// What is known of these volumes?
     Report(Span, oneshot::Sender<DataPathState>),
     /// Some volumes in figures.
@@ -190,6 +199,8 @@ pub enum Ticket {
         answer: oneshot::Sender<Attachment>,
     },
     Plain(Reply),
+    /// The node itself has asked.
+    Own(oneshot::Sender<Outcome>),
     /// A block status: the host's runs begin at a block, so many bytes before what the client asked for.
     Status {
         reply: Reply,
@@ -201,6 +212,8 @@ pub enum Ticket {
 /// Answers an NBD client.
 pub fn answer(ticket: Ticket, outcome: Outcome) {
     match (ticket, outcome) {
+        // Whoever asked may have gone.
+        (Ticket::Own(answer), outcome) => drop(answer.send(outcome)),
         (Ticket::Plain(reply), Outcome::Done) => reply.done(),
         (Ticket::Plain(reply), Outcome::Data(parts)) => reply.data_parts(parts),
         (Ticket::Plain(reply) | Ticket::Status { reply, .. }, Outcome::Failed(error)) => {

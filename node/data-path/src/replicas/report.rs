@@ -6,13 +6,13 @@ use crate::clock::now_ms;
 use crate::pages::Span;
 use crate::serve::DataPathState;
 use isthmus_api::{
-    ByteRange, Comparison, DiskState, FaultKind, Grant, Overwritten, ReplicaFault, ReplicaProgress,
-    SlowReplica, VolumeRole, VolumeRuntime,
+    ByteRange, Comparison, DiskState, FaultKind, Grant, ImagesRuntime, Overwritten, Progress,
+    ReplicaFault, ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
 };
 use isthmus_catalog::Catalog;
 use isthmus_disk::FileDisk;
-use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time};
-use isthmus_host::{Host, VolumeStatus};
+use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time, VolumeId};
+use isthmus_host::{CopyProgress, Host, ImageStatus, VolumeStatus};
 use std::time::Duration;
 
 /// The state of some volumes, having acted on the catalog up to `revision`.
@@ -44,6 +44,7 @@ pub fn state(
         absent: Vec::new(),
         moved_bytes: 0,
         used_bytes: None,
+        images: None,
         reason: reason.clone(),
         frozen_since_ms: None,
         grants: Vec::new(),
@@ -56,6 +57,20 @@ pub fn state(
         freezes: freezes.list(),
         volumes,
     }
+}
+
+/// The snapshots that the replicas of these volumes hold.
+pub fn images(
+    host: &Host<FileDisk, Ticket>,
+    volumes: &[VolumeId],
+    now: Time,
+) -> Vec<(VolumeId, ImageStatus)> {
+    let replicas = volumes.iter().filter_map(|it| host.replicas().get(it));
+    let each = replicas.flat_map(|replica| {
+        let VolumeStatus { volume, images, .. } = replica.status(now);
+        images.held.into_iter().map(move |image| (volume, image))
+    });
+    each.collect()
 }
 
 fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime {
@@ -92,6 +107,7 @@ fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime
         absent: absent(status, now),
         moved_bytes: status.moved_bytes,
         used_bytes: Some(status.used_bytes),
+        images: summary(status, catalog),
         reason,
         frozen_since_ms: status
             .frozen_for
@@ -107,6 +123,25 @@ fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime
             .collect(),
         disk: disk(status, now),
     }
+}
+
+fn summary(status: &VolumeStatus, catalog: &Catalog) -> Option<ImagesRuntime> {
+    let images = &status.images;
+    let progress = |it: CopyProgress| Progress {
+        done_bytes: it.total_bytes.saturating_sub(it.left_bytes),
+        total_bytes: it.total_bytes,
+        bytes_per_second: it.bytes_per_second,
+        seconds_left: it.left_bytes.checked_div(it.bytes_per_second),
+    };
+    let summary = ImagesRuntime {
+        held: u32::try_from(images.held.len()).unwrap_or(u32::MAX),
+        used_bytes: images.live.as_ref().map(|it| it.used_bytes),
+        exclusive_bytes: images.live.as_ref().map(|it| it.exclusive_bytes),
+        reclaiming: images.merging.map(progress),
+        restoring: images.restoring.map(progress),
+    };
+    let is_clone = (catalog.volumes.get(&status.volume)).is_some_and(|it| it.origin.is_some());
+    (is_clone || summary != ImagesRuntime::default()).then_some(summary)
 }
 
 fn ms(duration: Duration) -> u64 {
@@ -138,7 +173,8 @@ fn disk(status: &VolumeStatus, now: Time) -> DiskState {
             kind: match fault.kind {
                 isthmus_host::FaultKind::Full => FaultKind::Full,
                 isthmus_host::FaultKind::Failing => FaultKind::Failing,
-                isthmus_host::FaultKind::Lost | isthmus_host::FaultKind::Origin => FaultKind::Lost,
+                isthmus_host::FaultKind::Lost => FaultKind::Lost,
+                isthmus_host::FaultKind::Origin => FaultKind::Origin,
             },
             reason: fault.reason.clone(),
             since_ms: at(fault.since),

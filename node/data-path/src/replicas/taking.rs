@@ -4,6 +4,7 @@ use crate::export_name::{Manner, info};
 use crate::forwarding::ForwardedEnd;
 use crate::peers::Outlet;
 use crate::replicas::exports::VolumeExport;
+use crate::replicas::images::Images;
 use crate::replicas::inputs::{AttachError, Forwarded, Input, Inputs, Served};
 use isthmus_catalog::AttachmentId;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
@@ -39,6 +40,7 @@ struct Way {
     kvdb: Kvdb,
     inputs: Inputs,
     outlet: Outlet,
+    images: Images,
 }
 
 /// What is refused, and how.
@@ -46,12 +48,20 @@ type Refused = (RefusedKind, String);
 
 impl Taker {
     /// Takes them at `me` for the host behind `inputs` and the server of `adopter`, and asks after them by `outlet`.
-    pub fn new(me: NodeId, kvdb: Kvdb, inputs: Inputs, adopter: Adopter, outlet: Outlet) -> Taker {
+    pub fn new(
+        me: NodeId,
+        kvdb: Kvdb,
+        inputs: Inputs,
+        adopter: Adopter,
+        outlet: Outlet,
+        images: Images,
+    ) -> Taker {
         let way = Way {
             me,
             kvdb,
             inputs,
             outlet,
+            images,
         };
         Taker { way, adopter }
     }
@@ -102,14 +112,22 @@ async fn adopted(
         manner = Manner::Attachment(AttachmentId { revision, since_ms });
         message = said(&mut tunnel).await?;
     }
-    let Message::Attach { volume, epoch } = message else {
-        return Err(out_of_turn());
+    let (volume, epoch, snapshot) = match message {
+        Message::Attach { volume, epoch } => (volume, epoch, None),
+        Message::Image { volume, snapshot } => (volume, Epoch::ZERO, Some(snapshot)),
+        _ => return Err(out_of_turn()),
     };
     let forwarded = Forwarded { by: peer, epoch };
     let attaching = async {
-        match no_room {
-            Some(reason) => Err((RefusedKind::Told, reason)),
-            None => attach(way, volume, (forwarded, manner), client).await,
+        match (no_room, snapshot) {
+            (Some(reason), _) => Err((RefusedKind::Told, reason)),
+            (None, None) => attach(way, volume, (forwarded, manner), client).await,
+            (None, Some(snapshot)) => {
+                let opened = way.images.open_for(peer, volume, snapshot, client).await;
+                opened
+                    .map(|export| (export, epoch))
+                    .map_err(|refusal| (RefusedKind::Told, refusal.message))
+            }
         }
     };
     let attached = tokio::select! {
@@ -141,7 +159,7 @@ async fn adopted(
     };
     Ok(Some(Adopted {
         stream: tunnel,
-        export: Arc::new(export),
+        export,
         agreement: Agreement {
             structured,
             allocation,
@@ -166,7 +184,7 @@ async fn attach(
     volume: VolumeId,
     (forwarded, manner): (Forwarded, Manner),
     client: Connection,
-) -> Result<(VolumeExport, Epoch), Refused> {
+) -> Result<(Arc<dyn Export>, Epoch), Refused> {
     let (answer, answered) = oneshot::channel();
     way.inputs.send(Input::Attach {
         volume,
@@ -213,7 +231,8 @@ async fn attach(
         bytes,
         ..known.unwrap_or_else(|| unknown(bytes))
     };
-    Ok((VolumeExport::forwarded(info, attached, client), epoch))
+    let export = VolumeExport::forwarded(info, attached, client);
+    Ok((Arc::new(export), epoch))
 }
 
 /// The node of a living client that came to neither of these nodes: beside it, one that believes to be alone is not let in. Whose machine has a client already may

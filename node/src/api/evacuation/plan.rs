@@ -1,11 +1,13 @@
 //! Where each replica of a node goes, how far it is, and what to commit next.
 
+use super::families::{self, Lead};
 use super::targets::{Targets, bytes_of};
 use crate::api::facts::Facts;
 use crate::api::{causes, differences, replicas};
-use isthmus_api::{LinkState, MoveState, ReplicaMove, ReplicaState};
+use isthmus_api::{FaultKind, LinkState, MoveState, ReplicaMove, ReplicaState};
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeMap;
 
 /// Moves under way at once. They share the targets' pace of resync, so more would only make each take longer.
 pub const UNDER_WAY_MAX: usize = 8;
@@ -24,6 +26,13 @@ pub enum Step {
         /// The other node. A later request might choose the failed one again.
         other: NodeId,
     },
+    /// Remove a clone's successor, so that its origin can leave that node.
+    Withdraw {
+        /// Its node.
+        target: NodeId,
+        /// An in-sync replica of the same site, if one can serve.
+        stays: Option<NodeId>,
+    },
     /// Move the primary to the successor, then finish.
     HandOver {
         /// Its node.
@@ -40,9 +49,10 @@ pub struct Planned {
     pub volume: VolumeId,
     pub shown: ReplicaMove,
     pub step: Option<Step>,
+    lead: Lead,
 }
 
-/// The moves of all replicas on `old`, the largest first: those are the hardest to place.
+/// The moves of all replicas on `old`, the largest families first: those are the hardest to place. A clone comes after its origin.
 pub fn moves(facts: &Facts, old: NodeId) -> Vec<Planned> {
     let held = facts.catalog.volumes.iter();
     let held = held.filter(|(_, record)| record.replicas.contains(&old));
@@ -55,10 +65,29 @@ pub fn moves(facts: &Facts, old: NodeId) -> Vec<Planned> {
             bytes: bytes_of(facts, *id, record),
         })
         .collect();
-    cases.sort_by_key(|case| std::cmp::Reverse(case.bytes));
+    let root = |case: &Case<'_>| families::root(&facts.catalog, case.id);
+    let mut family_bytes: BTreeMap<VolumeId, u64> = BTreeMap::new();
+    for case in &cases {
+        let sum = family_bytes.entry(root(case)).or_default();
+        *sum = sum.saturating_add(case.bytes);
+    }
+    cases.sort_by_cached_key(|case| (std::cmp::Reverse(family_bytes[&root(case)]), root(case)));
     let mut targets = Targets::of(facts, old);
-    let mut moves: Vec<Planned> = cases.iter().map(|case| case.plan(&mut targets)).collect();
-    let under_way = cases.iter().filter(|case| case.successor().is_some());
+    let (mut moves, mut leads) = (Vec::<Planned>::new(), BTreeMap::new());
+    for case in &cases {
+        let planned = match case.record.origin.and_then(|it| leads.get(&it.volume)) {
+            Some(lead) => case.follow(*lead),
+            None => case.plan(&mut targets, family_bytes[&root(case)]),
+        };
+        leads.insert(case.id, planned.lead);
+        moves.push(planned);
+    }
+
+    // An origin that only waits for its clones must not take their turns.
+    let under_way = cases.iter().zip(&moves).filter(|(case, planned)| {
+        let is_waiting = matches!(planned.lead, Lead::At(_)) && case.has_clones_on(old);
+        case.successor().is_some() && !is_waiting
+    });
     let may_begin = match moves.iter().any(|it| it.shown.state == MoveState::Blocked) {
         true => 0,
         false => UNDER_WAY_MAX.saturating_sub(under_way.count()),
@@ -84,29 +113,77 @@ struct Case<'a> {
 }
 
 impl Case<'_> {
-    fn plan(&self, targets: &mut Targets<'_>) -> Planned {
+    /// For a volume that is no clone. Its target must have room for `family_bytes`.
+    fn plan(&self, targets: &mut Targets<'_>, family_bytes: u64) -> Planned {
         if let Some((reason, next)) = self.obstacle() {
             return self.blocked(reason, next);
         }
         let Some(new) = self.successor() else {
-            return match targets.take(self.record, self.bytes) {
+            return match targets.take(self.record, family_bytes) {
                 Ok(new) => self.at(MoveState::Waiting, Some(new), Some(Step::Begin(new))),
                 Err(reason) => self.blocked(reason, self.without_target()),
             };
         };
         if !self.facts.can_serve(new, self.id) {
-            return self.failing(new, targets);
+            return self.failing(new, targets, family_bytes);
         }
+        self.under_way(new)
+    }
+
+    /// For a clone, which goes where its origin does.
+    fn follow(&self, lead: Lead) -> Planned {
+        if let Some((reason, next)) = self.obstacle() {
+            return self.blocked(reason, next);
+        }
+        match (self.successor(), lead) {
+            (None, Lead::Nowhere | Lead::Back) => self.at(MoveState::Waiting, None, None),
+            (None, Lead::Towards(new) | Lead::At(new)) if self.record.replicas.contains(&new) => {
+                let name = self.facts.node_name(new);
+                let reason =
+                    format!("its origin moves to {name}, which has a replica of it already");
+                self.blocked(reason, self.without_target())
+            }
+            (None, Lead::Towards(new)) => self.at(MoveState::Waiting, Some(new), None),
+            (None, Lead::At(new)) => self.at(MoveState::Waiting, Some(new), Some(Step::Begin(new))),
+            (Some(target), Lead::Back) => {
+                let stays = self.mate(target);
+                self.retreat(target, None, Step::Withdraw { target, stays })
+            }
+            (Some(new), Lead::Nowhere | Lead::Towards(_)) => self.copying(new),
+            (Some(new), Lead::At(_)) => {
+                let fault = self
+                    .facts
+                    .runtime(new, self.id)
+                    .and_then(|it| it.disk.fault.as_ref());
+                match causes::of_replica(self.facts, new, self.id) {
+                    // That passes as soon as the clone finds its origin.
+                    Some(_) if fault.is_some_and(|it| it.kind == FaultKind::Origin) => {
+                        self.copying(new)
+                    }
+                    Some((reason, next)) => self.blocked(reason, next),
+                    None => self.under_way(new),
+                }
+            }
+        }
+    }
+
+    fn under_way(&self, new: NodeId) -> Planned {
         if !self.is_sound(new) {
             return self.copying(new);
         }
+        let has_clones = self.has_clones_on(self.old);
         let step = match (self.record.primary, self.record.relocation) {
+            _ if has_clones => None,
             (_, Some(relocation)) if !is_served_by(self.record, relocation.to) => None,
             (Some(primary), _) if primary.node == self.old => self.handover(new),
             (Some(_) | None, _) => Some(Step::Finish(new)),
         };
         let mut planned = self.at(MoveState::Switching, Some(new), step);
         planned.shown.copied_bytes = self.bytes;
+        planned.lead = Lead::At(new);
+        if has_clones {
+            planned.shown.reason = "its clones leave first".to_owned();
+        }
         planned
     }
 
@@ -168,7 +245,7 @@ impl Case<'_> {
     }
 
     /// The successor does not answer, or can't use its replica. The old replica stays, whatever comes of it.
-    fn failing(&self, new: NodeId, targets: &mut Targets<'_>) -> Planned {
+    fn failing(&self, new: NodeId, targets: &mut Targets<'_>, family_bytes: u64) -> Planned {
         let (facts, name) = (self.facts, self.facts.node_name(new));
         let (reason, next) = causes::of_replica(facts, new, self.id).unwrap_or_else(|| {
             let next = causes::cure_or_start(facts, new);
@@ -182,7 +259,13 @@ impl Case<'_> {
         let mut links = own.iter().flat_map(|said| &said.links);
         let has_failed = facts.answers(new)
             || links.any(|link| link.peer == new.0 && link.state == LinkState::Down);
-        match targets.take(self.record, self.bytes) {
+        // A clone that has left the old node needs its origin on this one.
+        let staying = families::clones_on(&facts.catalog, self.id, self.old);
+        let arrived = families::clones_on(&facts.catalog, self.id, new);
+        if has_failed && arrived.iter().any(|clone| !staying.contains(clone)) {
+            return self.blocked(reason, next);
+        }
+        match targets.take(self.record, family_bytes) {
             Ok(other) if has_failed => {
                 let stays = self.mate(new);
                 let step = Step::Abandon {
@@ -190,11 +273,24 @@ impl Case<'_> {
                     stays,
                     other,
                 };
-                self.at(MoveState::Waiting, Some(other), Some(step))
+                self.retreat(new, Some(other), step)
             }
             Ok(_) => self.copying(new),
             Err(_) => self.blocked(reason, next),
         }
+    }
+
+    /// Leaves a target that has failed, after its clones.
+    fn retreat(&self, target: NodeId, to: Option<NodeId>, step: Step) -> Planned {
+        let step = (!self.has_clones_on(target)).then_some(step);
+        Planned {
+            lead: Lead::Back,
+            ..self.at(MoveState::Waiting, to, step)
+        }
+    }
+
+    fn has_clones_on(&self, node: NodeId) -> bool {
+        !families::clones_on(&self.facts.catalog, self.id, node).is_empty()
     }
 
     fn copying(&self, new: NodeId) -> Planned {
@@ -259,6 +355,7 @@ impl Case<'_> {
             volume: self.id,
             shown,
             step,
+            lead: to.map_or(Lead::Nowhere, Lead::Towards),
         }
     }
 }

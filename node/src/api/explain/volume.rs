@@ -23,6 +23,21 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     };
     let mut remedies = story.service_remedies();
     remedies.extend(story.sync_remedies());
+    remedies.extend(shown.restore.iter().flat_map(|restore| {
+        [
+            remedy(
+                format!("domain-ctl get volumes {} --watch", shown.name),
+                "shows when the restore ends; it goes on by itself, also after a failover",
+            ),
+            remedy(
+                format!(
+                    "domain-ctl restore volume {} --snapshot {}",
+                    shown.name, restore.before
+                ),
+                "goes back to what it held before instead",
+            ),
+        ]
+    }));
     remedies.extend(differences::remedies(facts, id, record));
     let mut said = BTreeSet::new();
     remedies.retain(|remedy| said.insert(remedy.command.clone()));
@@ -55,6 +70,8 @@ impl Story<'_> {
                 self.facts.now_ms.saturating_sub(since_ms) / 1000
             )
         }));
+        facts.extend(self.restore());
+        facts.extend(shown.origin.as_ref().map(|origin| format!("it is a clone of volume {}: each replica reads what it has not written from that volume's snapshot on the same node", origin.volume)));
         facts.extend(self.grants());
         facts.extend(rollbacks::lines(
             self.facts,
@@ -83,6 +100,20 @@ impl Story<'_> {
             ));
         }
         facts
+    }
+
+    fn restore(&self) -> Option<String> {
+        let Some(restore) = &self.shown.restore else {
+            let failure = self.shown.last_restore.as_ref()?.failure.as_ref()?;
+            return Some(format!("its last restore failed: {failure}"));
+        };
+        let progress = restore
+            .progress
+            .map_or_else(String::new, |it| format!(" ({it})"));
+        Some(format!(
+            "it is being restored to snapshot {}{progress}; snapshot {} keeps what it held before",
+            restore.snapshot, restore.before
+        ))
     }
 
     /// Since when its I/O waits, as its primary says.
@@ -135,6 +166,9 @@ impl Story<'_> {
     fn rule(&self) -> String {
         let suspend = self.shown.on_peer_loss == OnPeerLoss::Suspend;
         match self.shown.service {
+            ServiceState::Idle | ServiceState::Serving if self.shown.restore.is_some() => {
+                "a volume takes no clients during a restore: they would see a mixture of two points in time".to_owned()
+            }
             ServiceState::Idle => {
                 "a replica becomes primary when a client opens the volume (NBD GO) at its node, and only if it is in sync".to_owned()
             }
@@ -332,9 +366,10 @@ impl Story<'_> {
                     "it resyncs automatically: only what changed is copied",
                 ));
             } else if let Some(fault) = &replica.disk.fault {
-                remedies.push(remedy(
-                    format!("check the disk of {}", replica.node),
-                    match fault.kind {
+                let cure = causes::of_replica(self.facts, *node, self.id)
+                    .filter(|_| fault.kind == FaultKind::Origin);
+                remedies.push(remedy( cure.map_or_else(|| format!("check the disk of {}", replica.node), |(_, next)| next), match fault.kind {
+FaultKind::Origin => "its replica resyncs once its node has the snapshot that it was cloned from",
                         FaultKind::Full => "its replica resyncs automatically once there is space",
                         FaultKind::Failing => {
                             "its replica resyncs once its node restarts with \

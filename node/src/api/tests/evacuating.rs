@@ -60,3 +60,99 @@ async fn without_room_for_all_nothing_begins() {
     );
     assert_eq!(memory.catalog.lock().revision, before);
 }
+
+/// Takes steps until the node is empty, with a stand-in for each resync. Gives `+NAME` and `-NAME` for each replica that came and went.
+async fn evacuate(memory: &Arc<Memory>, fail_first_target: bool) -> Vec<String> {
+    let (mut story, mut has_failed) = (Vec::new(), !fail_first_target);
+    for _ in 0..40 {
+        let before = memory.local();
+        let moves = step(memory).await.moves;
+        if moves.is_empty() {
+            return story;
+        }
+        let mut catalog = memory.catalog.lock();
+        for (id, record) in &catalog.clone().volumes {
+            let had = &before.volumes[id].replicas;
+            let said = |sign: char, node: &NodeId| format!("{sign}{}@{}", record.name, node.0);
+            story.extend(had.difference(&record.replicas).map(|it| said('-', it)));
+            story.extend(record.replicas.difference(had).map(|it| said('+', it)));
+            let Some(node) = record.successors.get(&NodeId(1)).copied() else {
+                continue;
+            };
+            let mut observations = memory.observations.lock();
+            let said = observations.get_mut(&node).unwrap().runtime.as_mut();
+            let replicas = &mut said.unwrap().volumes;
+            if !has_failed && record.origin.is_some() {
+                has_failed = true;
+                replicas[0].role = VolumeRole::Stopped;
+            } else if !had.contains(&node) {
+                replicas.push(idle(*id));
+                replicas.sort_by_key(|it| it.volume);
+                let mut record = record.clone();
+                let incarnation = Incarnation(u64::from(node.0));
+                for set in [&mut record.in_sync, &mut record.opened_set] {
+                    set.insert(ReplicaId { node, incarnation });
+                }
+                catalog.volumes.insert(*id, record);
+            }
+        }
+    }
+    panic!("it does not end: {story:?}\n{:#?}", step(memory).await);
+}
+
+/// vm1 is deleted, and has the clone `child`.
+async fn with_deleted_origin() -> Arc<Memory> {
+    let memory = with_room([2000 * MIB, 2000 * MIB]).await;
+    snapshots::take(&memory, "s", &["vm1"]).await;
+    let clone = json!({"name": "child", "from_snapshot": "s"});
+    assert_eq!(
+        post(&memory, "/v1/volumes", &id(50), clone).await.0,
+        StatusCode::CREATED
+    );
+    assert_eq!(
+        snapshots::delete(&memory, "/v1/volumes/vm1?keep_seconds=0")
+            .await
+            .1["clones"],
+        json!(["child"])
+    );
+    memory
+}
+
+#[tokio::test]
+async fn a_deleted_origin_moves_to_its_clones_target_first_and_leaves_last() {
+    let mut story = evacuate(&with_deleted_origin().await, false).await;
+    story.retain(|it| it.contains("vm1@") || it.contains("child"));
+    assert_eq!(story, ["+vm1@4", "+child@4", "-child@1", "-vm1@1"]);
+}
+
+#[tokio::test]
+async fn a_clone_leaves_a_failed_target_before_its_origin_does() {
+    let mut story = evacuate(&with_deleted_origin().await, true).await;
+    story.retain(|it| it.contains("vm1@") || it.contains("child"));
+    assert_eq!(
+        story,
+        [
+            "+vm1@4", "+child@4", "-child@4", "-vm1@4", "+vm1@5", "+child@5", "-child@1", "-vm1@1"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_deleted_origin_follows_the_replicas_of_its_clone() {
+    let memory = with_deleted_origin().await;
+    let holders = || memory.local().volumes[&VolumeId(1)].replicas.len();
+    let add = async |node| {
+        post(
+            &memory,
+            "/v1/volumes/child/replicas",
+            &id(60),
+            json!({"node": node}),
+        )
+        .await
+        .0
+    };
+    assert_eq!((add("w1").await, holders()), (StatusCode::BAD_REQUEST, 2));
+    assert_eq!((add("a2").await, holders()), (StatusCode::OK, 3));
+    let removed = snapshots::delete(&memory, "/v1/volumes/child/replicas/a2").await;
+    assert_eq!((removed.0, holders()), (StatusCode::OK, 2));
+}

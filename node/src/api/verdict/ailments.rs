@@ -30,6 +30,7 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
             shown,
         };
         service.add(shown, case.service().or_else(|| case.out_of_space()));
+        service.add(shown, case.restore());
         safety.add(shown, case.difference());
         for (replica, node) in shown.replicas.iter().zip(&record.replicas) {
             safety.add(shown, case.bad_blocks(replica, *node));
@@ -160,6 +161,16 @@ impl Case<'_> {
             let text = "[has|have] run out of space, writes that need more fail";
             let next = format!("make room on the disk of {}", facts.node_name(primary));
             Ailment::new(Down, text, next).at(primary, since_ms)
+        })
+    }
+
+    fn restore(&self) -> Option<Ailment> {
+        let restore = self.shown.restore.as_ref()?;
+        let text = "[is|are] being restored, and [takes|take] no clients";
+        let next = format!("wait: domain-ctl describe volume {}", self.shown.name);
+        Some(Ailment {
+            since_ms: Some(restore.since_ms),
+            ..Ailment::new(Warning, text, next)
         })
     }
 

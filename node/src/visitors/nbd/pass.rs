@@ -7,7 +7,7 @@ use isthmus_api::text::visible;
 use isthmus_nbd::{
     BoxFuture, Connection, Export, ExportEntry, ExportInfo, Exports, Refusal, RefusalKind,
 };
-use isthmusd_data_path::{is_attachment, volume_of};
+use isthmusd_data_path::{is_attachment, snapshot_of, volume_of};
 use std::sync::Arc;
 
 /// Of one connection, for as long as that lasts.
@@ -79,6 +79,7 @@ impl Exports for Pass {
             let catalog = self.judge.catalog();
             // A member knows the addresses, and is in a hurry to try the next.
             if !self.standing.is_member
+                && snapshot_of(name).is_none()
                 && let Some(hint) = self.signpost.hint(&catalog, volume_of(name)).await
             {
                 refusal.message += &hint;

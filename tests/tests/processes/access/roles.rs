@@ -5,7 +5,9 @@ use serde_json::Value;
 
 const RANKS: [&str; 4] = ["anyone", "viewer", "operator", "admin"];
 /// Whatever the description says, these need an admin.
-const FOR_ADMINS: [&str; 11] = [
+const FOR_ADMINS: [&str; 13] = [
+    "DELETE /v1/snapshots",
+    "/restore",
     "DELETE /v1/deletedvolumes",
     "DELETE /v1/volumes/{name}$",
     "DELETE /v1/nodes",

@@ -1,0 +1,99 @@
+//! What may be done with snapshots.
+
+use super::labels::{Requirement, requirement};
+use super::{Wanted, duration};
+use clap::{Args, Subcommand};
+use std::time::Duration;
+
+/// A new snapshot.
+#[derive(Debug, Args)]
+pub struct CreateSnapshot {
+    /// 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit
+    pub name: String,
+    /// A volume; repeat it for one point in time over several
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_delimiter = ',',
+        required_unless_present = "selector"
+    )]
+    pub volume: Vec<String>,
+    /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY
+    #[arg(short = 'l', long, value_delimiter = ',', value_parser = requirement, conflicts_with = "volume")]
+    pub selector: Vec<Requirement>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// Which snapshots to show.
+#[derive(Debug, Args)]
+pub struct Snapshots {
+    /// By name.
+    #[command(flatten)]
+    pub wanted: Wanted,
+    /// Only those of this volume
+    #[arg(long, value_name = "NAME")]
+    pub volume: Option<String>,
+}
+
+/// How a snapshot is deleted.
+#[derive(Debug, Args)]
+pub struct DeleteSnapshot {
+    /// The snapshot's name
+    pub name: String,
+    /// Wait until the nodes that answer have freed its space; exit code 1 if it takes longer than --timeout
+    #[arg(short, long)]
+    pub wait: bool,
+    /// How long --wait waits without progress, e.g. 60s or 5m
+    #[arg(long, value_parser = duration, default_value = "5m")]
+    pub timeout: Duration,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// What to restore.
+#[derive(Debug, Subcommand)]
+pub enum Restore {
+    /// A volume, in place; what it holds now is kept as a new snapshot
+    #[command(
+        after_help = "Examples:\n  domain-ctl restore volume db --snapshot monday\n  domain-ctl restore volume db --snapshot monday --force\nThe volume takes no clients until it is done. If you interrupt the command, the restore goes on."
+    )]
+    Volume {
+        /// The volume's name
+        name: String,
+        /// The snapshot to go back to
+        #[arg(long, value_name = "NAME")]
+        snapshot: String,
+        /// Disconnect its clients, and end its attachments and its publication
+        #[arg(long)]
+        force: bool,
+        /// Return once it has begun
+        #[arg(long)]
+        no_wait: bool,
+        /// Wait until it is done, which is the default
+        #[arg(short, long, hide = true, conflicts_with = "no_wait")]
+        wait: bool,
+        /// How long to wait without progress, e.g. 60s or 5m
+        #[arg(long, value_parser = duration, default_value = "5m")]
+        timeout: Duration,
+        /// Reason to record in the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
+}
+
+/// Which difference to show.
+#[derive(Debug, Args)]
+pub struct ChangedBlocks {
+    /// The volume's name
+    #[arg(long, value_name = "NAME")]
+    pub volume: String,
+    /// The newer snapshot
+    #[arg(long, value_name = "SNAPSHOT")]
+    pub to: String,
+    /// The older snapshot; without it, all data of the newer one is listed
+    #[arg(long, value_name = "SNAPSHOT")]
+    pub from: Option<String>,
+}

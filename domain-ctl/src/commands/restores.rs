@@ -1,0 +1,99 @@
+//! `restore volume`: begins a restore, and follows it to its end.
+
+use super::waiting::{self, Look};
+use crate::arguments::Restore;
+use crate::client::{Client, segment};
+use crate::failure::Failure;
+use crate::output;
+use isthmus_api::client::Method;
+use isthmus_api::{ApiError, Observed, RestoreBegun, RestoreEnded, RestoreVolume, Restoring};
+use serde::Deserialize;
+use std::time::Duration;
+
+/// What a volume says of its restores.
+#[derive(Deserialize)]
+struct Restores {
+    restore: Option<Restoring>,
+    last_restore: Option<RestoreEnded>,
+    observed: Observed,
+}
+
+/// `restore volume NAME --snapshot NAME`.
+pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
+    let Restore::Volume {
+        name,
+        snapshot,
+        force,
+        no_wait,
+        wait: _,
+        timeout,
+        reason,
+    } = what;
+    let path = format!("/v1/volumes/{}", segment(&name));
+    let wanted = RestoreVolume {
+        snapshot,
+        force,
+        reason,
+    };
+    let begun: RestoreBegun =
+        client.change(Method::POST, &format!("{path}/restore"), Some(&wanted))?;
+    let RestoreBegun {
+        volume,
+        snapshot,
+        before,
+        ..
+    } = &begun;
+    output::tell(&format!(
+        "Keeping the present content of {volume} as snapshot {before}\n"
+    ));
+    if no_wait {
+        return output::print(&begun, |_| {
+            format!(
+                "Volume {volume} is being restored to snapshot {snapshot}; for progress: domain-ctl describe volume {volume}\n"
+            )
+        });
+    }
+    follow(client, &path, &begun, timeout)?;
+    output::print(&begun, |_| {
+        format!("Volume {volume} restored to snapshot {snapshot} successfully\n")
+    })
+}
+
+fn follow(
+    client: &Client,
+    path: &str,
+    begun: &RestoreBegun,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let RestoreBegun {
+        volume, snapshot, ..
+    } = begun;
+    let end = waiting::follow("Restoring", timeout, || {
+        let now: Restores = match client.get(path) {
+            Err(Failure::Refused(error)) if error.error == format!("volume {volume} not found") => {
+                return Ok(Look::Over(Some("it was deleted meanwhile".to_owned())));
+            }
+            answer => answer?,
+        };
+        Ok(match (now.restore, now.last_restore) {
+            (_, Some(last)) if last.since_ms == begun.since_ms => Look::Over(last.failure),
+            (Some(restore), _) if restore.since_ms == begun.since_ms => {
+                Look::UnderWay(restore.progress)
+            }
+            // This node may not have heard of it.
+            _ if !now.observed.confirmed => Look::UnderWay(None),
+            _ => Look::Over(Some("another restore has taken its place".to_owned())),
+        })
+    })?;
+    let error = match end {
+        Some(None) => return Ok(()),
+        Some(Some(why)) => ApiError::new(format!(
+            "volume {volume} was not restored to snapshot {snapshot}"
+        ))
+        .because(why),
+        None => ApiError::new(format!("the restore of volume {volume} makes no progress"))
+            .because("it has not ended, and goes on by itself when it can"),
+    };
+    let next = format!("see domain-ctl explain volume {volume}");
+    Err(Failure::Refused(error.next(next)))
+}

@@ -1,0 +1,170 @@
+//! Snapshots: taking, listing, describing, deleting. Their texts are in `text`.
+
+mod text;
+
+pub use text::{measured, volume_lines};
+
+use super::waiting::{self, Look};
+use super::{labels, some_of};
+use crate::arguments::{self, DeleteSnapshot, Snapshots};
+use crate::client::{Client, segment, with_reason};
+use crate::failure::Failure;
+use crate::output;
+use isthmus_api::client::Method;
+use isthmus_api::{
+    ApiError, CreateSnapshot, ObservedSnapshot, Progress, SnapshotCreated, SnapshotDeleted,
+    SnapshotList, SnapshotState, VolumeList,
+};
+use std::time::Duration;
+use text::SNAPSHOTS;
+
+const PATH: &str = "/v1/snapshots";
+/// The cluster gives up on a snapshot well before that, if it has a leader.
+const TAKEN_WITHIN: Duration = Duration::from_secs(45);
+
+/// `create snapshot NAME --volume NAME… | -l SELECTOR`.
+pub fn create(client: &Client, wanted: arguments::CreateSnapshot) -> Result<(), Failure> {
+    let volumes = match wanted.selector.as_slice() {
+        [] => wanted.volume,
+        selector => selected(client, selector)?,
+    };
+    let wanted = CreateSnapshot {
+        name: wanted.name,
+        volumes,
+        reason: wanted.reason,
+    };
+    let mut made: SnapshotCreated = client.change(Method::POST, PATH, Some(&wanted))?;
+    if made.state != SnapshotState::Ready {
+        made.id = until_ready(client, &wanted.name)?;
+        made.state = SnapshotState::Ready;
+    }
+    output::print(&made, |made| {
+        format!("Snapshot {} created successfully\n", made.name)
+    })
+}
+
+fn selected(client: &Client, selector: &[arguments::Requirement]) -> Result<Vec<String>, Failure> {
+    let mut list: VolumeList = client.get("/v1/volumes")?;
+    // An old list may lack a volume of the group.
+    if !list.observed.confirmed {
+        let error = ApiError::new("the cluster can't say now which volumes have these labels");
+        return Err(Failure::Refused(error.next("see domain-ctl status")));
+    }
+    list.items
+        .retain(|it| labels::selects(selector, &it.labels));
+    if list.items.is_empty() {
+        let error = ApiError::new("no volume has these labels");
+        return Err(Failure::Refused(
+            error.next("see domain-ctl label volume --help"),
+        ));
+    }
+    Ok(list.items.into_iter().map(|it| it.name).collect())
+}
+
+/// Gives its id.
+fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
+    let path = format!("{PATH}/{}", segment(name));
+    let untaken = ApiError::new(format!("snapshot {name} was not taken"));
+    let mut is_said = false;
+    let end = waiting::follow("Taking", TAKEN_WITHIN, || {
+        let ObservedSnapshot { snapshot, observed } = match client.get(&path) {
+            Err(Failure::Refused(error)) if error.error == format!("snapshot {name} not found") => {
+                return Ok(Look::Over(Err(untaken
+                    .clone()
+                    .because("it was deleted meanwhile"))));
+            }
+            answer => answer?,
+        };
+        Ok(match snapshot.state {
+            _ if !observed.confirmed => Look::UnderWay(None),
+            SnapshotState::Ready => Look::Over(Ok(snapshot.id)),
+            SnapshotState::Failed => {
+                let error = untaken.clone().because(snapshot.reason);
+                Look::Over(Err(error.next("see domain-ctl status, then try again")))
+            }
+            SnapshotState::Taking => {
+                if !std::mem::replace(&mut is_said, true) {
+                    output::complain(&format!("note: {}", snapshot.reason));
+                }
+                Look::UnderWay(None)
+            }
+        })
+    })?;
+    let late = || {
+        let error = ApiError::new(format!("snapshot {name} is still not ready"));
+        Err(error.next(format!("see domain-ctl describe snapshot {name}")))
+    };
+    end.unwrap_or_else(late).map_err(Failure::Refused)
+}
+
+/// `get snapshots [NAME] [--volume NAME] [--watch]`.
+pub fn get(client: &Client, Snapshots { wanted, volume }: &Snapshots) -> Result<(), Failure> {
+    let (path, names) = (list_path(volume.as_deref()), &wanted.selection.names);
+    if wanted.watch {
+        let parts = |list: SnapshotList| (list.items, list.observed.at_ms);
+        return SNAPSHOTS.follow(client, &path, names, parts);
+    }
+    let mut list: SnapshotList = client.get(&path)?;
+    SNAPSHOTS.select(&mut list.items, names)?;
+    output::print(&list, |list| {
+        SNAPSHOTS.table(&list.items, list.observed.at_ms) + &text::reclaiming(&list.reclaiming)
+    })
+}
+
+/// `describe snapshot NAME`.
+pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
+    let found: ObservedSnapshot = client.get(&format!("{PATH}/{}", segment(name)))?;
+    output::print(&found, text::description)
+}
+
+/// The end of `describe volume`: its snapshots.
+pub fn of_volume(client: &Client, name: &str) -> Result<String, Failure> {
+    Ok(text::of_volume(&client.get(&list_path(Some(name)))?, name))
+}
+
+/// `delete snapshot NAME [--wait]`.
+pub fn delete(client: &Client, wanted: &DeleteSnapshot) -> Result<(), Failure> {
+    let path = with_reason(format!("{PATH}/{}", segment(&wanted.name)), &wanted.reason);
+    let gone: SnapshotDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
+    output::print(&gone, |gone| {
+        format!("Snapshot {} deleted successfully\n", gone.name)
+    })?;
+    if !gone.clones.is_empty() {
+        output::complain(&format!(
+            "note: clones need its data, so that space is freed when the last of them is erased: {}",
+            some_of(&gone.clones)
+        ));
+    }
+    if wanted.wait && !gone.volumes.is_empty() {
+        until_freed(client, &gone, wanted.timeout)?;
+        output::tell("Its space is free\n");
+    }
+    Ok(())
+}
+
+fn until_freed(client: &Client, gone: &SnapshotDeleted, timeout: Duration) -> Result<(), Failure> {
+    let end = waiting::follow("Freeing space", timeout, || {
+        let list: SnapshotList = client.get(PATH)?;
+        let ours = (list.reclaiming.iter()).filter(|it| gone.volumes.contains(&it.volume));
+        let slowest = ours.map(|it| it.progress).max_by_key(Progress::left_bytes);
+        Ok(match slowest {
+            None if list.observed.confirmed => Look::Over(()),
+            slowest => Look::UnderWay(slowest.filter(|it| it.total_bytes > 0)),
+        })
+    })?;
+    end.ok_or_else(|| {
+        let error = ApiError::new(format!(
+            "the space of snapshot {} is not free yet",
+            gone.name
+        ));
+        let error = error.because("freeing it makes no progress");
+        Failure::Refused(error.next("see domain-ctl get snapshots, and domain-ctl status"))
+    })
+}
+
+fn list_path(volume: Option<&str>) -> String {
+    volume.map_or_else(
+        || PATH.to_owned(),
+        |name| format!("{PATH}?volume={}", segment(name)),
+    )
+}

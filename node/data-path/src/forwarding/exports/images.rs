@@ -1,0 +1,68 @@
+//! The reader of a snapshot is forwarded to any replica that has it, one of this site first.
+
+use super::{ForwardedExport, ForwardedExports, NotThere};
+use crate::export_name::check_gate;
+use crate::image_name::{self, Image};
+use isthmus_nbd::{Connection, Export, Refusal, RefusalKind};
+use isthmus_transport::forwarding::Message;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long an unknown name is waited for: the snapshot may have been taken just now, at another node.
+const HEARD_WITHIN: Duration = Duration::from_secs(1);
+
+impl ForwardedExports {
+    pub(super) async fn find_image(&self, name: &str) -> Result<Image, Refusal> {
+        let mut news = self.catalogs.subscribe();
+        let known = news.wait_for(|catalog| image_name::find(catalog, name).is_ok());
+        // If no news come, it is refused by what is known.
+        let _ = timeout(HEARD_WITHIN, known).await.is_ok();
+        image_name::find(&self.newest(), name)
+    }
+
+    pub(super) async fn open_image(
+        &self,
+        name: &str,
+        client: Connection,
+    ) -> Result<Arc<dyn Export>, Refusal> {
+        let policy = |message| Refusal {
+            kind: RefusalKind::Policy,
+            message,
+        };
+        let mut image = self.find_image(name).await?;
+        // From here on it is sent away with the others when the domain is deactivated.
+        let comer = self.comer(client)?;
+        let catalog = self.newest();
+        check_gate(&catalog, self.me).map_err(policy)?;
+        let site = catalog.domain_of(self.me);
+        (image.holders).sort_by_key(|node| catalog.domain_of(*node) != site);
+        let asked = Message::Image {
+            volume: image.volume,
+            snapshot: image.snapshot,
+        };
+        let mut reasons = Vec::new();
+        for place in image.holders {
+            let node = catalog.node_name(place);
+            match self.ask(place, &asked, &image.info, &comer).await {
+                Ok((info, tunnel)) => {
+                    return Ok(Arc::new(ForwardedExport {
+                        info,
+                        primary: node,
+                        tunnel: Mutex::new(Some(tunnel)),
+                        _place: comer.place,
+                    }));
+                }
+                Err(NotThere::Told(why) | NotThere::OtherEpoch(why) | NotThere::Unreached(why)) => {
+                    reasons.push(format!("{node}: {why}"));
+                }
+            }
+        }
+        Err(policy(format!(
+            "{} can't be read at any node that holds the volume ({})",
+            image.name,
+            reasons.join("; ")
+        )))
+    }
+}

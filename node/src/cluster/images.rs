@@ -1,0 +1,102 @@
+//! Asks a node about the snapshots that its replicas hold, and answers. This is apart from what a node says about itself, so that fences
+//! and status take no longer with many snapshots.
+
+use crate::api::access::{HeldImage, ImageAnswer, ImageQuestion};
+use crate::own_state::OwnState;
+use bytes::Bytes;
+use isthmus_api::ChangedRange;
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_host::{ImageRequest, Outcome};
+use isthmusd_data_path::peers::SERVICE_IMAGES;
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+
+const HELD_WITHIN: Duration = Duration::from_secs(1);
+const CHANGES_WITHIN: Duration = Duration::from_secs(3);
+/// A page of changes ends after this time, or with so many ranges: about 500 KB.
+const PAGE_TIME: Duration = Duration::from_millis(500);
+const PAGE_RANGES: usize = 10_000;
+
+/// Asks a node, which may be this one.
+pub async fn ask(own: &OwnState, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
+    if node == own.store.node {
+        return run(own, question).await;
+    }
+    let request = serde_json::to_vec(&question).ok()?.into();
+    let answer = (own.outlet).call(node, SERVICE_IMAGES, request, within(&question));
+    serde_json::from_slice(&answer.await.ok()?).ok()
+}
+
+/// Answers a peer; none where the question makes no sense, or the answer is not known in time.
+pub async fn answer(own: &OwnState, request: &[u8]) -> Option<Bytes> {
+    let answer = run(own, serde_json::from_slice(request).ok()?).await?;
+    serde_json::to_vec(&answer).ok().map(Bytes::from)
+}
+
+fn within(question: &ImageQuestion) -> Duration {
+    match question {
+        ImageQuestion::Held(_) => HELD_WITHIN,
+        ImageQuestion::Changes { .. } => CHANGES_WITHIN,
+    }
+}
+
+async fn run(own: &OwnState, question: ImageQuestion) -> Option<ImageAnswer> {
+    let limit = within(&question);
+    let answering = async {
+        match question {
+            ImageQuestion::Held(volumes) if volumes.len() > ImageQuestion::IMAGES_MAX => None,
+            ImageQuestion::Held(volumes) => Some(held(own, volumes).await),
+            ImageQuestion::Changes {
+                volume,
+                to,
+                from,
+                offset,
+            } => Some(changes(own, volume, (from, to), offset).await),
+        }
+    };
+    timeout(limit, answering).await.ok()?
+}
+
+async fn held(own: &OwnState, volumes: Vec<VolumeId>) -> ImageAnswer {
+    let images = own.data_path.images(volumes).await.into_iter();
+    let images = images.map(|(volume, image)| HeldImage {
+        volume,
+        snapshot: image.snapshot,
+        is_whole: image.is_whole,
+        sizes: image.sizes.map(|it| (it.used_bytes, it.exclusive_bytes)),
+    });
+    ImageAnswer::Held(images.collect())
+}
+
+async fn changes(
+    own: &OwnState,
+    volume: VolumeId,
+    (since, to): (Option<SnapshotId>, SnapshotId),
+    mut offset: u64,
+) -> ImageAnswer {
+    let (begun, mut ranges) = (Instant::now(), Vec::new());
+    loop {
+        let request = ImageRequest::Changes { since, offset };
+        let (changes, next) = match own.data_path.ask_image(volume, to, request).await {
+            Outcome::Changes { changes, next } => (changes, next),
+            Outcome::Failed(error) => return ImageAnswer::Unable(error.to_string()),
+            _ => return ImageAnswer::Unable("unexpected response from the host".to_owned()),
+        };
+        for change in changes {
+            if ranges.len() == PAGE_RANGES {
+                let next = Some(change.offset);
+                return ImageAnswer::Changes { ranges, next };
+            }
+            let range = ChangedRange {
+                offset: change.offset,
+                length: change.length,
+                zero: change.is_zero,
+            };
+            range.append_to(&mut ranges);
+        }
+        match next {
+            Some(next) if begun.elapsed() < PAGE_TIME => offset = next,
+            next => return ImageAnswer::Changes { ranges, next },
+        }
+    }
+}
