@@ -92,12 +92,12 @@ impl Durable {
                     self.history.cut(*to);
                 }
             }
-            Change::Rebase { history, end, .. } => {
+            Change::Rebase { history, end, .. } | Change::Fallback { history, end } => {
                 self.tail.clear();
                 self.history = history.clone();
                 self.history.cut(*end);
                 self.committed = *end;
-                self.whole = false;
+                self.whole = matches!(change, Change::Fallback { .. });
             }
             Change::Whole => self.whole = true,
         }

@@ -53,6 +53,13 @@ pub enum Change {
     },
     /// Everything is copied, and durable: the replica is whole again.
     Whole,
+    /// By an operator's word, a replica that copies goes back to the whole log that it had before. Since level 2.
+    Fallback {
+        /// That log's history.
+        history: History,
+        /// Its last record.
+        end: Seq,
+    },
 }
 
 /// Why a client's operation failed, or can't be served here.
@@ -107,6 +114,13 @@ pub enum Effect {
         token: Token,
         /// The record.
         entry: Entry,
+    },
+    /// A rebase follows. If the host wants to keep the log that ends with it, it does so now: see [`Change::Fallback`].
+    LogEnds {
+        /// Its history.
+        history: Box<History>,
+        /// Its last record, committed or not.
+        end: Seq,
     },
     /// Journal a change. The host says `on_persisted(token)` when it is durable.
     Persist {

@@ -37,6 +37,10 @@ pub enum Event {
         acknowledged: u64,
         in_doubt: u64,
     },
+    /// The disk is full: what it held before the resync goes.
+    OlderCopyGivenUp,
+    /// By an operator's word it goes on from what it held before the resync.
+    FellBack { lacks_bytes: u64 },
     /// The first comparison after a resync is over.
     Compared { differing_bytes: u64 },
     /// Blocks differ from those of other members, and nothing says who is right.
@@ -102,6 +106,8 @@ impl Event {
             Event::SetChanged { protected, .. } => !protected,
             Event::Frozen { .. }
             | Event::Overwritten { .. }
+            | Event::OlderCopyGivenUp
+            | Event::FellBack { .. }
             | Event::Different { .. }
             | Event::DifferentFromSource { .. }
             | Event::BadBlocks { .. }

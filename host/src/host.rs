@@ -75,6 +75,7 @@ pub struct Host<D: Disk, R> {
     disk: D,
     journal: Journal,
     journal_reserve: u64,
+    keeps_older_copies: bool,
     unsettled: VecDeque<(Lsn, VolumeId)>,
     unwritten: VecDeque<(Lsn, VolumeId)>,
     replicas: BTreeMap<VolumeId, Replica<R>>,
@@ -119,6 +120,7 @@ macro_rules! context {
             outputs: $outputs,
             catalog: &$host.catalog,
             journal_reserve: $host.journal_reserve,
+            keeps_older_copies: $host.keeps_older_copies,
             pace: &mut $host.pace,
             questions: &mut $host.questions,
             turns: &mut $host.turns,
@@ -193,6 +195,11 @@ impl<D: Disk, R> Host<D, R> {
         for replica in self.replicas.values_mut() {
             replica.on_slow_peers(context!(self, now, outputs), slow);
         }
+    }
+
+    /// Whether a returning replica keeps what it held until its resync is over. Not until this is said.
+    pub fn set_keeps_older_copies(&mut self, keeps: bool) {
+        self.keeps_older_copies = keeps;
     }
 
     /// These peers, and no others, have much of a resync on its way to them: no more is read for them until this changes.

@@ -27,6 +27,6 @@ pub use output::{
 };
 pub use proposal::command_of;
 pub use status::{
-    CopyProgress, FaultKind, ImageStatus, ImagesStatus, Overwritten, ReplicaFault, Sizes,
-    VolumeStatus,
+    CopyProgress, FaultKind, ImageStatus, ImagesStatus, OlderCopy, Overwritten, ReplicaFault,
+    Sizes, VolumeStatus,
 };

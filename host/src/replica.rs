@@ -68,6 +68,8 @@ pub struct Context<'a, R> {
     pub catalog: &'a Arc<Catalog>,
     /// Free journal bytes below which client writes wait.
     pub journal_reserve: u64,
+    /// Whether a returning replica keeps what it held.
+    pub(crate) keeps_older_copies: bool,
     /// How fast questions of resyncs are answered.
     pub(crate) pace: &'a mut Pace,
     /// The numbers of questions to other nodes.
@@ -359,6 +361,7 @@ impl<R> Replica<R> {
         {
             self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
         }
+        self.fall_back_if_named(context);
         self.measure_view(&view);
         self.tell_of_set(context, &view);
         // What is kept of absent replicas is for their return; those that were removed do not come back to it.

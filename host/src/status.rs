@@ -1,8 +1,8 @@
 //! What a host knows of a volume, for people and programs.
 
 use isthmus_engine::{
-    BlockRange, Epoch, Grant, NodeId, ReplicaId, Seq, SlowReplica, SnapshotId, Standing, Time,
-    VolumeId,
+    BlockRange, Epoch, Grant, NodeId, Position, ReplicaId, Seq, SlowReplica, SnapshotId, Standing,
+    Time, VolumeId,
 };
 use std::time::Duration;
 
@@ -101,6 +101,20 @@ pub struct ImageStatus {
     pub sizes: Option<Sizes>,
 }
 
+/// What a replica held before its resync began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OlderCopy {
+    /// It can go on from that, if the loss is accepted.
+    Kept {
+        /// The last record in it.
+        last: Position,
+        /// At most so much differs from the volume, as far as this replica has heard.
+        lacks_bytes: u64,
+    },
+    /// The disk could not hold both.
+    GivenUp,
+}
+
 /// A replica's images.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImagesStatus {
@@ -112,6 +126,8 @@ pub struct ImagesStatus {
     pub merging: Option<CopyProgress>,
     /// Only on a primary: how far a restore has come through the volume.
     pub restoring: Option<CopyProgress>,
+    /// Only while it is not whole.
+    pub older_copy: Option<OlderCopy>,
 }
 
 /// One volume's replica on this node.

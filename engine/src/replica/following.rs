@@ -109,6 +109,10 @@ impl Replica {
             },
             dirty,
         };
+        if self.whole && self.log.end() > Seq::ZERO {
+            let (history, end) = (Box::new(self.log.history().clone()), self.log.end());
+            effects.push(Effect::LogEnds { history, end });
+        }
         let token = self.persist(change, effects);
         effects.push(Effect::Cut { to: Seq::ZERO });
         self.log.rebase(history, start);
@@ -237,6 +241,19 @@ impl Replica {
             Some(token),
             effects,
         );
+    }
+
+    /// An operator has made this replica the set while it copied, and the host has kept what it held before, up to `end`.
+    ///
+    /// # Panics
+    /// When it is whole.
+    pub fn fall_back(&mut self, history: History, end: Seq, effects: &mut Effects) {
+        assert!(!self.whole, "a whole replica goes on as it is");
+        self.leave_primary(effects);
+        self.log.rebase(history.clone(), end);
+        self.whole = true;
+        effects.push(Effect::Cut { to: Seq::ZERO });
+        self.persist(Change::Fallback { history, end }, effects);
     }
 
     /// Commits what the primary says is committed, as far as it is durable here.

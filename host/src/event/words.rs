@@ -27,6 +27,10 @@ impl Event {
                 "OVERWRITTEN: {acknowledged} writes that this site had acknowledged alone, and {in_doubt} that it may have, never reached the primary on {}: they are replaced with the primary's data",
                 name(primary)
             ),
+            Event::OlderCopyGivenUp => "the disk is full, so the copy from before the resync is dropped: until the resync is over, this replica can't serve, not even with --accept-data-loss".into(),
+            Event::FellBack { lacks_bytes } => format!(
+                "LOSS: as an operator requested, this replica goes on from the copy that it held before its resync, which lacks up to {lacks_bytes} bytes"
+            ),
             Event::Compared { differing_bytes } => format!(
                 "compared with the other replicas after its resync: {differing_bytes} bytes differ now"
             ),

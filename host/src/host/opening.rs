@@ -82,6 +82,7 @@ impl<D: Disk, R> Host<D, R> {
             disk,
             journal,
             journal_reserve,
+            keeps_older_copies: false,
             unsettled: VecDeque::new(),
             unwritten: VecDeque::new(),
             replicas,

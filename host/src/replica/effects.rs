@@ -15,6 +15,11 @@ impl<R> Replica<R> {
     fn carry_out_one(&mut self, context: &mut Context<'_, R>, effect: Effect) {
         match effect {
             Effect::Append { token, entry } => self.journal_record(context, token, entry),
+            Effect::LogEnds { history, end } => {
+                if self.wants_fallback(context) {
+                    self.images.keep_log(*history, end);
+                }
+            }
             Effect::Persist { token, change } => self.journal_change(context, token, change),
             Effect::Send { to, message, after } => self.send(context, to, message, after),
             Effect::Apply { through } => self.apply(through),

@@ -12,9 +12,10 @@
 //! * Outside the to-do map, every image is right.
 //!
 //! Modules in reading order: `table` (which layers are whose), `following` (the catalog), `cutting`, `reading`, `origin` (of a clone),
-//! `restoring`, `rebasing` (what a joiner lacks), `merging`, `sizes`, `repair` (of bad blocks).
+//! `restoring`, `rebasing` (what a joiner lacks), `fallback` (what it held before), `merging`, `sizes`, `repair` (of bad blocks).
 
 mod cutting;
+mod fallback;
 mod following;
 mod merging;
 mod origin;
@@ -32,7 +33,7 @@ pub(super) use table::{Step, Table};
 
 use super::{Context, Replica};
 use crate::status::{ImageStatus, ImagesStatus};
-use isthmus_engine::Time;
+use isthmus_engine::{History, Seq, Time};
 
 /// A replica's images, and what is under way with them.
 #[derive(Debug)]
@@ -44,6 +45,9 @@ pub(super) struct Images<R> {
     is_news: bool,
     /// The catalog wants a cut or a restore, for which there has to be a primary.
     needs_primary: bool,
+    /// The log that a rebase is about to end, if it is to be kept.
+    ending: Option<(History, Seq)>,
+    has_given_fallback_up: bool,
     cutting: cutting::Cutting,
     readers: reading::Readers<R>,
     origin: origin::Questions,
@@ -60,6 +64,8 @@ impl<R> Images<R> {
             is_unseen: true,
             is_news: true,
             needs_primary: false,
+            ending: None,
+            has_given_fallback_up: false,
             cutting: cutting::Cutting::default(),
             readers: reading::Readers::new(),
             origin: origin::Questions::default(),
@@ -72,6 +78,10 @@ impl<R> Images<R> {
 
     pub fn table(&self) -> &Table {
         &self.table
+    }
+
+    pub fn keep_log(&mut self, history: History, end: Seq) {
+        self.ending = Some((history, end));
     }
 
     pub fn needs_primary(&self) -> bool {
@@ -121,6 +131,7 @@ impl<R> Replica<R> {
         ImagesStatus {
             held: held.collect(),
             live: self.images.sizes.live(),
+            older_copy: self.older_copy(),
             merging: self.merging_progress(),
             restoring: self.images.restoring.progress(self.bytes),
         }

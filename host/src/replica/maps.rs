@@ -212,6 +212,8 @@ impl Maps {
                 self.absent.clear();
             }
             Change::Whole => self.todo = None,
+            // Maps of others tell of the history that is given up.
+            Change::Fallback { .. } => *self = Maps::new(self.blocks),
         }
     }
 
@@ -268,6 +270,10 @@ impl<R> Replica<R> {
             // The primary's, from its next request for a grant on.
             self.digest = None;
             self.grow_to(dirty.as_deref().and_then(RegionMap::blocks_of).unwrap_or(0));
+        }
+        if let Change::Fallback { history, end } = change {
+            self.digest = None;
+            self.fall_back(history, *end);
         }
         if *change == Change::Whole {
             self.judge_images_with_the_replica();

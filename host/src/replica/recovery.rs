@@ -270,11 +270,23 @@ impl<R> Recovering<R> {
         let (journalled, used) =
             decode_value::<JournalledChange>(TAG_CHANGE, bytes).map_err(|error| error.0)?;
         self.replica.grow_to(blocks_spoken_of(&journalled.change)?);
+        let table = self.table_in(&bytes[used..])?;
         if let Change::Rebase { committed, .. } = &journalled.change
             && !Mutation::DropCommittedAtRebase.is_on()
         {
             // What was committed by then was in the extents, and so is on no map; a loss of power may have taken it from there.
-            self.replay_committed(*committed)?;
+            // An older copy that this rebase has made holds what was in doubt, too.
+            let kept = table
+                .as_ref()
+                .and_then(Table::fallback_image)
+                .filter(|_| self.durable.whole);
+            self.replay_committed(kept.map_or(*committed, |image| image.cut.seq))?;
+        }
+        if matches!(journalled.change, Change::Fallback { .. }) {
+            if self.replica.images.table().fallback_image().is_none() {
+                return Err("the replica went back to a copy that it does not have".into());
+            }
+            self.replica.window.cut(Seq::ZERO);
         }
         let replica = &mut self.replica;
         self.durable.replay_change(&journalled.change);
@@ -286,12 +298,7 @@ impl<R> Recovering<R> {
                     replica.grow_to(RegionMap::blocks_of(map).unwrap_or(0));
                 }
                 replica.maps.replay_rebase(journalled.todo.as_deref())?;
-                if used < bytes.len() {
-                    let (table, _) = decode_value::<Table>(TAG_IMAGES, &bytes[used..])
-                        .map_err(|error| error.0)?;
-                    if !table.is_sound(BLOCKS_MAX) || table.origin != replica.origin() {
-                        return Err("a log was taken over whose images make no sense".into());
-                    }
+                if let Some(table) = table {
                     replica.grow_to(table.blocks());
                     replica.change_images(|ours| *ours = table);
                 }
@@ -305,6 +312,18 @@ impl<R> Recovering<R> {
             }
         }
         Ok(())
+    }
+
+    /// The table of images behind a rebase, if there is one.
+    fn table_in(&self, rest: &[u8]) -> Result<Option<Table>, String> {
+        if rest.first() != Some(&TAG_IMAGES) {
+            return Ok(None);
+        }
+        let (table, _) = decode_value::<Table>(TAG_IMAGES, rest).map_err(|error| error.0)?;
+        match table.is_sound(BLOCKS_MAX) && table.origin == self.replica.origin() {
+            true => Ok(Some(table)),
+            false => Err("a log was taken over whose images make no sense".into()),
+        }
     }
 
     /// The journal is at its end: the replica is what it was.
@@ -375,7 +394,10 @@ fn blocks_spoken_of(change: &Change) -> Result<u64, String> {
             }
             doubtful
         }
-        Change::Rewind { .. } | Change::Whole => return Ok(0),
+        Change::Fallback { history, .. } if !history.is_sound() => {
+            return Err("the replica went back to a log whose epochs go back".into());
+        }
+        Change::Rewind { .. } | Change::Whole | Change::Fallback { .. } => return Ok(0),
     };
     match doubtful.iter().find(|range| !range.fits(BLOCKS_MAX)) {
         Some(range) => Err(format!("a change speaks of {range:?}, outside any volume")),

@@ -10,6 +10,7 @@ mod closed;
 mod comparison;
 mod digests;
 mod diverging;
+mod fallback;
 mod faults;
 mod figures;
 mod growth;

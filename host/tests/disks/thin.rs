@@ -113,6 +113,7 @@ fn nothing_is_skipped_for_a_trim_that_the_joiner_does_not_hold() {
     dot(&mut world, [20], 2);
     world.questions_stand_still = true;
     world.start(1);
+    world.host(1).set_keeps_older_copies(false);
     world.run_until("it joins", |world| world.status(1, 1).copying.is_some());
     world.run_for(Duration::from_millis(20));
     world.records_take = Duration::from_millis(300);
@@ -218,6 +219,8 @@ fn a_resync_reserves_what_was_filled_without_sending_it() {
     world.finish(filling).unwrap();
     world.start(1);
     serve_at_the_second(&mut world);
+    // Until the older copy is gone.
+    world.run_for(Duration::from_secs(10));
     let status = world.status(1, 1);
     assert_eq!(status.used_bytes, 20 * MIB);
     assert!(status.moved_bytes < MIB, "{}", status.moved_bytes);

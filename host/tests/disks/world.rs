@@ -214,6 +214,7 @@ impl World {
         let settings = self.settings[index];
         let mut host = Host::open(disk, identity, settings, shape, Time(self.now)).unwrap();
         host.set_scrub(node.scrub);
+        host.set_keeps_older_copies(true);
         self.nodes[index].host = Some(host);
         let ReplicaId { node, incarnation } = me(index);
         // The one before ended by a loss of power.

@@ -18,6 +18,8 @@ pub struct DeactivationPlan {
     /// Of these, the nodes whose replicas could make up the set from then on, where there are several: they may have left the old one at
     /// different times.
     pub left: BTreeMap<VolumeId, BTreeSet<NodeId>>,
+    /// Of those without any such replica, the nodes whose replicas were being copied over. One that has kept an older copy can be named as the newest.
+    pub half_copied: BTreeMap<VolumeId, BTreeSet<NodeId>>,
     /// Deleted volumes that would be lost, with their deleted clones. They hold nothing up, and are erased. One that a live clone needs
     /// counts as live.
     pub erased: Vec<VolumeId>,
@@ -42,7 +44,9 @@ impl DeactivationPlan {
             let (_, node) = known.max_by_key(|(last, node)| (*last, std::cmp::Reverse(*node)))?;
             Some((*volume, node))
         };
-        self.left.iter().filter_map(newest).collect()
+        (self.left.iter().chain(&self.half_copied))
+            .filter_map(newest)
+            .collect()
     }
 }
 
@@ -113,6 +117,11 @@ impl Catalog {
             if is_lost {
                 plan.lost.push(*id);
                 let left = self.survivors(volume, answering, domain);
+                let half = self.half_copied(volume, answering, domain);
+                if left.is_empty() && !half.is_empty() {
+                    plan.half_copied
+                        .insert(*id, half.iter().map(|replica| replica.node).collect());
+                }
                 if left.len() > 1 {
                     let left = left.iter().map(|replica| replica.node);
                     plan.left.insert(*id, left.collect());

@@ -151,6 +151,7 @@ impl Replicas {
         .await?
         .with_context(|| format!("can't open the replicas in {}", config.data_dir.display()))?;
         host.set_scrub(scrub);
+        host.set_keeps_older_copies(true);
         let peers = config
             .members
             .iter()

@@ -57,15 +57,10 @@ impl VolumeStore {
         disk: &mut D,
     ) -> io::Result<u32> {
         let (layer, entry) = self.target(extent, layers);
-        let slot = match entry {
-            Some(entry) => entry.slot,
-            None => self.allocate_sparse(layer, extent, disk)?,
-        };
-        if self.reserved.wanted_whole.remove(&extent) {
-            // If it fails, the write may still fit, and tells if not.
-            let _ = disk.reserve(self.files.data, u64::from(slot) * SLOT_BYTES, SLOT_BYTES);
+        match entry {
+            Some(entry) => Ok(entry.slot),
+            None => self.allocate_sparse(layer, extent, disk),
         }
-        Ok(slot)
     }
 
     fn allocate_sparse<D: Disk>(

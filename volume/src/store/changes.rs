@@ -1,10 +1,12 @@
 //! Writing and clearing within one extent. Lower layers are left as they are.
 
 use super::block_set::BlockSet;
-use super::extent_queue::Part;
+use super::extent_map::extent_of;
+use super::extent_queue::{Part, PartKind};
 use super::format::data_offset;
 use super::layers::Layers;
-use super::{Job, Steps, VolumeStore};
+use super::requests::Work;
+use super::{Job, Steps, StoreOp, VolumeStore};
 use isthmus_engine::BlockRange;
 use isthmus_journal::{Disk, DiskOp, Done};
 use isthmus_mutation::Mutation;
@@ -94,6 +96,28 @@ impl VolumeStore {
     fn clear_whole(&mut self, extent: u32, layers: Layers) {
         self.release_all(extent, layers);
         self.holes.set(layers, extent..extent + 1);
+    }
+
+    /// Takes all that these layers say away, so that lower ones show again.
+    pub fn discard(&mut self, op: StoreOp, layers: Layers) {
+        let all = BlockRange::new(0, self.spec.blocks);
+        let extents: Vec<u32> = self.extents_in_use(layers, all).collect();
+        let mut at = 0;
+        for extent in extents
+            .iter()
+            .copied()
+            .chain([extent_of(all.end() - 1) + 1])
+        {
+            self.holes.remove(layers, at..extent);
+            at = extent + 1;
+        }
+        self.begin(op, all, Work::Clear, (PartKind::Discard, layers), extents);
+    }
+
+    pub(super) fn discard_extent(&mut self, extent: u32, part: Part) {
+        self.release_all(extent, part.layers);
+        self.holes.remove(part.layers, extent..extent + 1);
+        self.end_part(extent, part.ticket, None);
     }
 
     /// Gives back every slot that the extent has in these layers.

@@ -16,6 +16,7 @@ pub(super) enum PartKind {
     Measure,
     Write,
     Clear,
+    Discard,
     Merge,
 }
 
@@ -23,7 +24,7 @@ impl PartKind {
     fn changes(self) -> bool {
         match self {
             PartKind::Read | PartKind::Status | PartKind::Measure => false,
-            PartKind::Write | PartKind::Clear | PartKind::Merge => true,
+            PartKind::Write | PartKind::Clear | PartKind::Discard | PartKind::Merge => true,
         }
     }
 }
@@ -49,7 +50,7 @@ impl Part {
     fn claim(&self) -> BlockSet {
         match self.kind {
             // The volume may grow under it.
-            PartKind::Merge => BlockSet::ALL,
+            PartKind::Merge | PartKind::Discard => BlockSet::ALL,
             // It needs no order.
             PartKind::Measure => BlockSet::EMPTY,
             _ => self.blocks(),

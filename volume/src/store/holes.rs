@@ -52,21 +52,20 @@ impl Holes {
 
     /// These extents have a hole in the lowest of the layers, and in no other of them.
     pub(super) fn set(&mut self, layers: Layers, extents: Range<u32>) {
-        if extents.is_empty() {
-            return;
-        }
-        let range = BlockRange::new(
-            u64::from(extents.start) * GRANULE_BLOCKS,
-            extents.len() as u64 * GRANULE_BLOCKS,
-        );
-        if self.has_any(layers.upper()) {
-            (self.0.range_mut(layers.upper().numbers())).for_each(|(_, map)| map.clear(range));
-            self.0.retain(|_, map| !map.is_empty());
-        }
-        if layers.low > 0 {
+        self.remove(layers.upper(), extents.clone());
+        if layers.low > 0 && !extents.is_empty() {
             let map = self.0.entry(layers.low);
             map.or_insert_with(|| RegionMap::new(MAP_BLOCKS))
-                .mark(range);
+                .mark(granules(extents));
+        }
+    }
+
+    /// These extents have a hole in none of the layers.
+    pub(super) fn remove(&mut self, layers: Layers, extents: Range<u32>) {
+        if self.has_any(layers) && !extents.is_empty() {
+            let range = granules(extents);
+            (self.0.range_mut(layers.numbers())).for_each(|(_, map)| map.clear(range));
+            self.0.retain(|_, map| !map.is_empty());
         }
     }
 
@@ -102,4 +101,11 @@ impl Holes {
     pub(super) fn memory_bytes(&self) -> usize {
         self.0.values().map(RegionMap::memory_bytes).sum()
     }
+}
+
+fn granules(extents: Range<u32>) -> BlockRange {
+    BlockRange::new(
+        u64::from(extents.start) * GRANULE_BLOCKS,
+        extents.len() as u64 * GRANULE_BLOCKS,
+    )
 }

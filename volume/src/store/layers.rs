@@ -131,6 +131,19 @@ impl VolumeStore {
         found.flatten().min()
     }
 
+    /// Whether the extent is a hole in this layer, and in all above it, whatever is under way.
+    #[must_use]
+    pub fn is_hole_from(&self, layer: u32, extent: u32) -> bool {
+        self.holes
+            .chain(extent, Layers::new(layer, layer))
+            .next()
+            .is_some()
+            && self
+                .extents_within(Layers::new(layer, u32::MAX), extent, extent)
+                .next()
+                .is_none()
+    }
+
     /// The slots of an extent that no hole of these layers hides, the highest first; and that hole's layer.
     pub(super) fn visible(
         &self,

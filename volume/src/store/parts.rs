@@ -72,6 +72,7 @@ impl VolumeStore {
             PartKind::Measure => self.measure_extent(extent, part),
             PartKind::Write => self.start_write(extent, part, expected, disk),
             PartKind::Clear => self.clear_blocks(extent, part, disk),
+            PartKind::Discard => self.discard_extent(extent, part),
             PartKind::Merge => self.merge_extent(extent, part, disk),
         }
     }
@@ -81,6 +82,7 @@ impl VolumeStore {
         let is_missing = |entry: &Entry| !self.headers.contains(entry.slot);
         let slots = self.visible(extent, part.layers).0.map(|(_, entry)| entry);
         match part.kind {
+            PartKind::Discard => Vec::new(),
             PartKind::Clear if self.is_whole(extent, part) => Vec::new(),
             PartKind::Write | PartKind::Clear => slots.take(1).filter(is_missing).collect(),
             PartKind::Merge => slots.take(2).filter(is_missing).collect(),
@@ -167,7 +169,7 @@ impl VolumeStore {
                     self.add_status(part.ticket, extent, cover);
                 }
                 PartKind::Measure => {}
-                PartKind::Write | PartKind::Clear | PartKind::Merge => {
+                PartKind::Write | PartKind::Clear | PartKind::Discard | PartKind::Merge => {
                     failure = Some(io::Error::new(error.kind(), error.to_string()));
                 }
             }

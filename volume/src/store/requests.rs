@@ -361,7 +361,7 @@ impl VolumeStore {
                 self.listed.push_back(extent);
             }
         }
-        if kind == PartKind::Write || kind == PartKind::Clear {
+        if matches!(kind, PartKind::Write | PartKind::Clear | PartKind::Discard) {
             self.changes.insert(ticket);
         }
         self.requests.insert(

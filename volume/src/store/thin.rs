@@ -58,7 +58,7 @@ pub(super) struct Reserved {
     /// By slot. Not stored: after a start, headers tell it.
     steps: Vec<Steps>,
     /// Extents whose next write reserves all their space.
-    pub(super) wanted_whole: BTreeSet<u32>,
+    wanted_whole: BTreeSet<u32>,
     /// Slots whose header could not be read: nobody waits to hear of their space.
     pub(super) unreadable: BTreeSet<u32>,
     /// A replay waits for the steps of an earlier process to be given back.

@@ -90,6 +90,10 @@ impl Health {
         self.fault.is_none()
     }
 
+    pub fn was_unable_lately(&self, now: Time) -> bool {
+        (self.backoff.able_since).is_some_and(|since| now.since(since) < SOON)
+    }
+
     /// Whether records of this replica were lost.
     pub fn is_lost(&self) -> bool {
         (self.fault.as_ref()).is_some_and(|fault| fault.kind == FaultKind::Lost)
@@ -124,6 +128,9 @@ impl<R> Replica<R> {
     pub fn fail(&mut self, context: &mut Context<'_, R>, reason: Inability) {
         let kind = reason.kind();
         self.note_image_news();
+        if kind == FaultKind::Full {
+            self.give_fallback_up(context);
+        }
         if let Some(fault) = &mut self.health.fault {
             // From bad to worse only.
             if matches!(
@@ -269,6 +276,7 @@ impl<R> Replica<R> {
             (fault.kind, fault.reason) = (FaultKind::Origin, Inability::OriginMissing);
             return;
         }
+        self.fall_back_if_named(context);
         let mut able = false;
         self.with_engine(context, |engine, now, effects| {
             able = engine.become_able(now, effects);

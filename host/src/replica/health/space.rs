@@ -7,7 +7,7 @@ use crate::output::ClientError;
 use crate::replica::records::extents;
 use crate::replica::{Context, Replica};
 use crate::status::FaultKind;
-use crate::wire::Copying;
+use crate::wire::{COPY_BLOCKS_MAX, Copying};
 use bytes::Bytes;
 use isthmus_engine::{BlockRange, NodeId, Position, Time};
 use isthmus_journal::Disk;
@@ -93,7 +93,12 @@ impl<R> Replica<R> {
         let merges = self.merges.ranges();
         if self.store.is_layered() {
             let add = |(blocks, count), range: BlockRange| (blocks + range.count, count + 1);
-            let under_way = (unapplied.blocks(), self.window.count() as u64);
+            // Copies must not eat what records count on.
+            let copies = self.resync.questions_max();
+            let under_way = (
+                unapplied.blocks() + copies * COPY_BLOCKS_MAX,
+                self.window.count() as u64 + copies,
+            );
             return match merges.chain(more.iter().copied()).fold(under_way, add) {
                 (_, 0) => 0,
                 // Each may begin in one extent and end in another.

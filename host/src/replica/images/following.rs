@@ -37,7 +37,11 @@ impl<R> Replica<R> {
 
     /// The replica is whole again, or nothing in it can be trusted: either way that goes for all images.
     pub(in crate::replica) fn judge_images_with_the_replica(&mut self) {
-        self.change_images(|table| table.whole_below = 0);
+        self.images.has_given_fallback_up = false;
+        self.change_images(|table| {
+            table.whole_below = 0;
+            table.drop_fallback();
+        });
     }
 
     /// kvdb has committed something, or the table has changed.

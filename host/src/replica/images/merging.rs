@@ -148,7 +148,7 @@ impl<R> Replica<R> {
         let left = self.spans_to_merge().map(|(_, slots)| slots);
         let left = left.reduce(|sum, slots| sum + slots);
         let slots_max = self.images.merging.slots_max;
-        let left = left.or(images.any(|it| !it.is_kept()).then_some(slots_max))?;
+        let left = left.or(images.any(Image::is_dropped).then_some(slots_max))?;
         Some(CopyProgress {
             total_bytes: u64::from(left.max(slots_max)) << 20,
             left_bytes: u64::from(left) << 20,

@@ -28,6 +28,12 @@ impl<R> Replica<R> {
         applied: Option<Seq>,
         was_sound: bool,
     ) {
+        if let Some((history, end)) = self.images.ending.take()
+            && self.maps.todo_bytes() > 0
+        {
+            self.apply(end);
+            self.keep_fallback(history, end);
+        }
         if offered.is_empty() && !self.store.is_layered() {
             return;
         }
@@ -55,7 +61,8 @@ impl<R> Replica<R> {
             table.top = table.top.max(highest);
             let lacking = next.peek().map(|it| it.cut.seq);
             next.for_each(|it| table.push(it.snapshot, it.cut, it.blocks));
-            let whole = table.kept().filter(|it| it.layer < whole_below).last();
+            let mut images = table.images.iter();
+            let whole = images.rfind(|it| !it.is_dropped() && it.layer < whole_below);
             table.whole_below = whole.map_or(0, |image| image.layer + 1);
             lacking
         });

@@ -1,7 +1,7 @@
 //! Which of the store's layers belong to which image. An image has those above the image before it, up to its own.
 
 use isthmus_catalog::Origin;
-use isthmus_engine::{Position, Seq, SnapshotId};
+use isthmus_engine::{History, Position, Seq, SnapshotId};
 use isthmus_volume::Layers;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +28,8 @@ pub(in crate::replica) enum Standing {
     Shared,
     /// Its cut was lost with an accepted loss: it is read here, and copied to nobody.
     Alone,
+    /// What the replica held before its resync. It has no snapshot.
+    Fallback,
     /// Nobody needs it; a crash could still bring it back.
     Dropped,
     /// Nor that.
@@ -38,6 +40,18 @@ impl Image {
     pub fn is_kept(&self) -> bool {
         matches!(self.standing, Standing::Shared | Standing::Alone)
     }
+
+    /// Whether it is on its way out.
+    pub fn is_dropped(&self) -> bool {
+        matches!(self.standing, Standing::Dropped | Standing::Gone)
+    }
+}
+
+/// What goes with the image of that standing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Fallback {
+    pub history: History,
+    pub lacks_bytes: u64,
 }
 
 /// A replica's images.
@@ -49,6 +63,7 @@ pub(in crate::replica) struct Table {
     pub(super) top: u32,
     /// Images below this layer are whole while the replica is not.
     pub(super) whole_below: u32,
+    pub(super) fallback: Option<Fallback>,
     /// Of a clone: what stands in for layer 0.
     pub origin: Option<Origin>,
 }
@@ -81,6 +96,10 @@ impl Table {
                 .images
                 .iter()
                 .all(|it| (1..=blocks).contains(&it.blocks))
+            && self
+                .fallback
+                .as_ref()
+                .is_none_or(|it| it.history.is_sound())
             && self.whole_below <= self.top
             && self.top < LAYERS_MAX
     }
@@ -157,16 +176,29 @@ impl Table {
         dropped.map(|it| it.standing = Standing::Dropped).count() > 0
     }
 
+    pub fn fallback_image(&self) -> Option<&Image> {
+        self.images
+            .iter()
+            .find(|it| it.standing == Standing::Fallback)
+    }
+
+    pub(super) fn drop_fallback(&mut self) {
+        self.fallback = None;
+        let images = self.images.iter_mut();
+        (images.filter(|it| it.standing == Standing::Fallback))
+            .for_each(|it| it.standing = Standing::Dropped);
+    }
+
     /// The layers of the images that are dropped, and not known to be so durably.
     pub fn dropped(&self) -> impl Iterator<Item = u32> + '_ {
         let dropped = (self.images.iter()).filter(|it| it.standing == Standing::Dropped);
         dropped.map(|image| image.layer)
     }
 
-    /// Takes images out that are not kept, so that their layers go to the next. Returns whether there was any.
+    /// Takes images out that are dropped, so that their layers go to the next. Returns whether there was any.
     pub fn remove_where(&mut self, is_removed: impl Fn(&Image) -> bool) -> bool {
         let before = self.images.len();
-        self.images.retain(|it| it.is_kept() || !is_removed(it));
+        self.images.retain(|it| !it.is_dropped() || !is_removed(it));
         let whole = self.images.iter().rfind(|it| it.layer < self.whole_below);
         self.whole_below = whole.map_or(0, |image| image.layer + 1);
         self.images.len() < before

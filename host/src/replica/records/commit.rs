@@ -30,6 +30,7 @@ impl<R> Replica<R> {
         let layers = self.store.live();
         self.resync
             .note_newer(layers, entry.range, entry.position.seq);
+        self.note_lacking(entry.range.count);
         self.mending.touch(entry.range);
         self.comparison.touch(entry.range);
         if let RecordKind::Cut { snapshot } = entry.kind {

@@ -239,7 +239,9 @@ impl<R> Replica<R> {
         let mut lost = Vec::new();
         let mut body = BytesMut::new();
         let unchanged = mask_of_all(source.range, inherited);
-        let anchors = match self.has_surveys(context) && source.view.layers.high == 0 {
+        // Above an image nothing has its space before it is written.
+        let is_flat = self.images.table().kept().next().is_none() && self.origin().is_none();
+        let anchors = match self.has_surveys(context) && is_flat {
             true => self.anchors(source.range, data),
             false => 0,
         };

@@ -213,7 +213,15 @@ impl<R> Replica<R> {
             )));
         }
         let answered = BlockRange::new(asked.start, end - asked.start);
-        let (ours, end) = self.store.in_use(answered, SURVEY_EXTENTS_MAX);
+        let (mut ours, end) = self.store.in_use(answered, SURVEY_EXTENTS_MAX);
+        if let Some(layers) = self
+            .resync
+            .all_being_filled()
+            .filter(|_| self.origin().is_none())
+        {
+            // What was shed may live on below, in an image.
+            ours.retain(|extent| !self.store.is_hole_from(layers.low, *extent));
+        }
         let known = BlockRange::new(asked.start, end - asked.start);
         let (ours, theirs) = (BTreeSet::from_iter(ours), BTreeSet::from_iter(theirs));
         let blocks_of = |extent: &u32| {

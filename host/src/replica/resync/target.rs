@@ -11,7 +11,7 @@ mod lost;
 pub(super) use images::mask_of_all;
 
 use super::Resync;
-use crate::event::Event;
+use crate::event::{Event, Inability};
 use crate::output::{Lane, OutgoingFrame};
 use crate::replica::images::Step;
 use crate::replica::maps::Maps;
@@ -146,6 +146,12 @@ impl Resync {
             left_bytes: todo.dirty_bytes(),
             bytes_per_second: 0,
         })
+    }
+
+    /// How many answers may be on their way into the extents at once.
+    #[inline]
+    pub fn questions_max(&self) -> u64 {
+        self.target.as_ref().map_or(0, |_| QUESTIONS_MAX as u64)
     }
 
     pub fn next_reminder(&self) -> Option<Time> {
@@ -440,6 +446,10 @@ impl<R> Replica<R> {
             }
             changes.push((kind, range, payload));
         }
+        let is_zero = |block: &[u8]| block.iter().all(|byte| *byte == 0);
+        if self.store.is_layered() && blocks.chunks(BLOCK_BYTES as usize).any(is_zero) {
+            changes.extend(question.zeroes(volume, answer));
+        }
         let lost = question.lost(bad, expected);
         let lost_blocks: Vec<u64> = (lost.iter().flatten())
             .map(|(range, _)| range.start)
@@ -460,13 +470,16 @@ impl<R> Replica<R> {
             target.unlike = 0;
         }
         self.resync.moved_bytes += body.len() as u64;
+        if !self.has_space_to_copy(context, &changes) {
+            return Ok(());
+        }
         for (kind, range, payload) in changes {
             let op = self.works.begin(StoreWork::TargetWrite(id));
             self.mending.touch(range);
             self.checkpoint.note(payload.data.len());
             for (block, bytes) in (range.start..).zip(payload.data.chunks(BLOCK_BYTES as usize)) {
                 // Only anchors are sent as zeroes.
-                if bytes.iter().all(|byte| *byte == 0) {
+                if is_zero(bytes) && !self.store.is_layered() {
                     self.store.reserve_extent_of(block);
                 }
             }
@@ -482,6 +495,28 @@ impl<R> Replica<R> {
         }
         self.settle(context, id);
         Ok(())
+    }
+
+    /// In layers nothing is reserved for a copy, but the ballast is kept up. When that can't be done, the resync ends before it takes the ballast.
+    fn has_space_to_copy(
+        &mut self,
+        context: &mut Context<'_, R>,
+        changes: &[(RecordKind, BlockRange, Payload)],
+    ) -> bool {
+        let ranges = || {
+            changes
+                .iter()
+                .map(|(_, range, _)| *range)
+                .collect::<Vec<_>>()
+        };
+        if self.store.is_layered() && !self.has_space_for(&ranges()) {
+            if self.space.short_since().is_some() && !self.space_may_come(context) {
+                self.fail(context, Inability::FullAsSecondary);
+                return false;
+            }
+            self.want_space_for(&ranges());
+        }
+        true
     }
 
     pub(in crate::replica) fn copy_written(&mut self, context: &mut Context<'_, R>, id: u64) {

@@ -2,8 +2,8 @@
 
 use super::World;
 use bytes::Bytes;
-use isthmus_catalog::{Answer, Command, SnapshotCommand, SnapshotState};
-use isthmus_engine::{BLOCK_BYTES, SnapshotId, Time, VolumeId};
+use isthmus_catalog::{Answer, Command, DomainCommand, SnapshotCommand, SnapshotState};
+use isthmus_engine::{BLOCK_BYTES, DomainId, NodeId, SnapshotId, Time, VolumeId};
 use isthmus_host::{Changed, ClientError, ImageRequest, Outcome, Outputs};
 
 impl World {
@@ -37,6 +37,22 @@ impl World {
     pub fn delete_snapshot(&mut self, name: &str) {
         let name = name.to_owned();
         self.order(SnapshotCommand::Delete { name });
+    }
+
+    /// The operator gives the first site up, and names the second node's replica of volume 1 as the newest.
+    pub fn go_on_from_older_copy(&mut self) {
+        let answer = self.apply(Command::Domain(DomainCommand::Deactivate {
+            domain: DomainId(1),
+            answering: [NodeId(2), NodeId(3)].into(),
+            accepted_loss: Some([(VolumeId(1), NodeId(2))].into()),
+            name: None,
+        }));
+        assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
+        let (domain, proof) = (DomainId(1), "it is off".to_owned());
+        self.apply(Command::Domain(DomainCommand::Deactivated {
+            domain,
+            proof,
+        }));
     }
 
     /// Returns the clone's number.

@@ -13,6 +13,7 @@ use super::failovers::Before;
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
 use crate::command::{Newest, UpdateEnd};
+use crate::level::Level;
 use crate::plan::DeactivationPlan;
 use crate::record::{
     Catalog, DomainRecord, DomainRole, DomainState, DomainUpdate, UpdateAction, UpdateStatus,
@@ -95,7 +96,9 @@ impl Catalog {
         if is_data {
             let waits = |volume: &VolumeId| {
                 let record = self.volumes.get(volume);
-                record.is_some_and(|record| self.survivors(record, answering, id).is_empty())
+                let newest = loss.and_then(|newest| newest.get(volume));
+                record
+                    .is_some_and(|record| self.successors(record, answering, id, newest).is_empty())
             };
             let (waiting, given_up): (Vec<VolumeId>, Vec<VolumeId>) =
                 plan.lost.iter().partition(|volume| waits(volume));
@@ -167,14 +170,10 @@ impl Catalog {
         let Some(volume) = self.volumes.get(&volume_id) else {
             return;
         };
-        let mut survivors = match loss {
-            Some(_) => self.survivors(volume, answering, id),
+        let survivors = match loss {
+            Some(newest) => self.successors(volume, answering, id, newest.get(&volume_id)),
             None => BTreeSet::new(),
         };
-        let newest = loss.and_then(|newest| newest.get(&volume_id));
-        if let Some(newest) = survivors.iter().find(|it| Some(&it.node) == newest) {
-            survivors = [*newest].into();
-        }
         let Some(volume) = self.volumes.get_mut(&volume_id) else {
             return;
         };
@@ -189,6 +188,7 @@ impl Catalog {
             // By the operator's word: these replicas count from now on, whatever the old set held beyond them. Its primary has to be fenced
             // before one of these serves.
             volume.end_taken();
+            volume.complete.extend(&survivors);
             volume.in_sync = survivors.clone();
             volume.opened_set = survivors;
             volume.opened = true;
@@ -200,19 +200,60 @@ impl Catalog {
         self.note_protection(volume_id, at_ms);
     }
 
+    /// The set after an accepted loss: the newest of the survivors, or all where that is not known. Where there is none, a replica that was being
+    /// copied over, if it is named: it has said that it kept an older copy.
+    fn successors(
+        &self,
+        volume: &VolumeRecord,
+        answering: &BTreeSet<NodeId>,
+        lost: DomainId,
+        newest: Option<&NodeId>,
+    ) -> BTreeSet<ReplicaId> {
+        let survivors = self.survivors(volume, answering, lost);
+        let candidates = match survivors.is_empty() {
+            true => self.half_copied(volume, answering, lost),
+            false => survivors.clone(),
+        };
+        let named = candidates.into_iter().find(|it| Some(&it.node) == newest);
+        named.map_or(survivors, |named| [named].into())
+    }
+
+    /// The replicas that could be survivors, but that a resync has begun to change. None at the first level, where they keep nothing.
+    pub(crate) fn half_copied(
+        &self,
+        volume: &VolumeRecord,
+        answering: &BTreeSet<NodeId>,
+        lost: DomainId,
+    ) -> BTreeSet<ReplicaId> {
+        let mut replicas = self.able_to_follow(volume, answering, lost);
+        replicas.retain(|replica| !volume.complete.contains(replica) && self.level > Level::FIRST);
+        replicas
+    }
+
     /// The replicas that count from now on where the operator accepts the loss of what a volume's set holds beyond them.
-    ///
-    /// The set's primary may not have heard of its last changes, and go on with who has left it since. Where it may so have members in
-    /// several domains, it needs no grant of kvdb's, and time alone ends nothing: only who has promised to it can know that its rights are
-    /// over. Where none of these answers, the volume waits for one.
     pub(crate) fn survivors(
         &self,
         volume: &VolumeRecord,
         answering: &BTreeSet<NodeId>,
         lost: DomainId,
     ) -> BTreeSet<ReplicaId> {
-        let mut survivors = self.serving_replicas(volume, answering, lost);
+        let mut survivors = self.able_to_follow(volume, answering, lost);
         survivors.retain(|replica| volume.complete.contains(replica));
+        survivors
+    }
+
+    /// The replicas that answer, and can know when the rights of the set's primary are over.
+    ///
+    /// The set's primary may not have heard of its last changes, and go on with who has left it since. Where it may so have members in
+    /// several domains, it needs no grant of kvdb's, and time alone ends nothing: only who has promised to it can know that its rights are
+    /// over. Where none of these answers, the volume waits for one.
+    fn able_to_follow(
+        &self,
+        volume: &VolumeRecord,
+        answering: &BTreeSet<NodeId>,
+        lost: DomainId,
+    ) -> BTreeSet<ReplicaId> {
+        let mut survivors = self.serving_replicas(volume, answering, lost);
         let silent = volume.complete.iter().filter(|replica| {
             !answering.contains(&replica.node) && self.domain_of(replica.node) != Some(lost)
         });

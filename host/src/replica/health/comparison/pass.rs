@@ -112,6 +112,12 @@ impl Comparison {
         }
     }
 
+    /// The resync is undone: its source says nothing about this replica.
+    pub(in crate::replica) fn note_fallback(&mut self) {
+        self.findings.origin = Origin::Disputed;
+        self.findings.tidy();
+    }
+
     /// Some member can't compare now: the piece comes again later.
     pub(super) fn put_off(&mut self, now: Time) {
         self.piece = None;

@@ -5,9 +5,9 @@
 
 use super::{Answer, Question, Resync};
 use crate::replica::images::Step;
-use crate::wire::{About, TAG_IMAGES, TAKES_LOST, encode_value};
+use crate::wire::{About, Payload, TAG_IMAGES, TAKES_LOST, block_hash, encode_value};
 use bytes::Bytes;
-use isthmus_engine::BlockRange;
+use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind, VolumeId};
 use isthmus_volume::{Layers, VolumeStore};
 
 impl Resync {
@@ -52,6 +52,27 @@ impl Question {
         };
         let mut blocks = self.newer.iter().enumerate();
         blocks.all(|(index, newer)| theirs & !ours & 1 << index == 0 || *newer > answer.as_of)
+    }
+
+    /// An anchor has come, and in layers only what is written has its space: writes of the range's other zeroes.
+    pub(super) fn zeroes(
+        &self,
+        volume: VolumeId,
+        answer: &Answer,
+    ) -> Vec<(RecordKind, BlockRange, Payload)> {
+        let zeroes = Bytes::from(vec![0; self.range.bytes() as usize]);
+        let zero_hash = block_hash(&zeroes[..BLOCK_BYTES as usize]);
+        let is_zero = |index: &usize| {
+            let is_same = answer.same & 1 << index != 0 && self.hashes[*index] == zero_hash;
+            (is_same || answer.holes & 1 << index != 0) && self.newer[*index] <= answer.as_of
+        };
+        let indexes: Vec<usize> = (0..self.hashes.len()).filter(is_zero).collect();
+        let runs = indexes.chunk_by(|one, next| one + 1 == *next).map(|run| {
+            let range = BlockRange::new(self.range.start + run[0] as u64, run.len() as u64);
+            let payload = Payload::new(volume, range, zeroes.slice(..range.bytes() as usize));
+            (RecordKind::Write, range, payload)
+        });
+        runs.collect()
     }
 
     /// The next step in which either side has something in this range.
