@@ -71,6 +71,7 @@ pub fn serve(memory: &Memory, node: u32, role: VolumeRole, reason: &str) {
         absent: Vec::new(),
         moved_bytes: 0,
         used_bytes: None,
+        images: None,
         reason: reason.to_owned(),
         frozen_since_ms: None,
         grants: Vec::new(),
