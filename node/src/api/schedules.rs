@@ -120,8 +120,7 @@ async fn set<A: ClusterAccess>(
         let error = ApiError::new("this cluster can't keep schedules yet")
             .because("it is still at level 1")
             .next("install this version on all nodes, then run domain-ctl upgrade finish");
-        let status = StatusCode::CONFLICT;
-        return Err(HttpError { status, error });
+        return Err(HttpError::conflict(error));
     }
     // The search for a day that never comes goes through thousands of years.
     let (known, at_ms) = (Arc::clone(&catalog), cause.at_ms);

@@ -34,6 +34,7 @@ mod recovery;
 mod released;
 mod rounds;
 mod rows;
+mod schedules;
 mod service;
 mod verdict;
 mod walkthrough;
