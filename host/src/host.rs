@@ -511,11 +511,12 @@ impl<D: Disk, R> Host<D, R> {
         if self.journal.used_bytes() * 100 > self.journal.capacity_bytes() * JOURNAL_FILL_PERCENT {
             self.recycle_journal(now, outputs);
         }
-        let durable = self.journal.durable();
+        let (durable, mut is_full) = (self.journal.durable(), false);
         self.each_awake(|host, volume| {
             let Some(replica) = host.replicas.get_mut(&volume) else {
                 return;
             };
+            is_full |= replica.take_found_full();
             replica.look_at_images(context!(host, now, outputs));
             replica.checkpoint_if_due(context!(host, now, outputs));
             replica.on_durable(context!(host, now, outputs), durable);
@@ -530,9 +531,21 @@ impl<D: Disk, R> Host<D, R> {
                 replica.begin_waiting(context!(host, now, outputs));
             }
         });
+        if is_full {
+            self.give_older_copies_up(now, outputs);
+        }
         // What that journalled or submitted starts now.
         self.journal.step(&mut self.disk);
         self.step_stores(now, outputs)
+    }
+
+    /// No write is refused for the sake of what returning replicas held before.
+    fn give_older_copies_up(&mut self, now: Time, outputs: &mut Outputs<R>) {
+        for (volume, replica) in &mut self.replicas {
+            if replica.give_fallback_up(context!(self, now, outputs)) {
+                self.schedule.wake(*volume);
+            }
+        }
     }
 
     /// What is known of each volume here.

@@ -120,7 +120,7 @@ pub enum OlderCopy {
 pub struct ImagesStatus {
     /// The oldest first.
     pub held: Vec<ImageStatus>,
-    /// Of the volume as it is, as last measured. None if it never had an image or an origin.
+    /// Of the volume as it is, as last measured. None without images and origin.
     pub live: Option<Sizes>,
     /// The space of dropped images is on its way back: bytes of the extents that are to be merged.
     pub merging: Option<CopyProgress>,
@@ -183,7 +183,7 @@ pub struct VolumeStatus {
     pub short_of_space_since: Option<Time>,
     /// What it had alone when it last came back with such writes since this process started.
     pub overwritten: Option<Overwritten>,
-    /// Bytes of data, with that of its images. Counted in whole slots if it never had any.
+    /// Bytes of data, with that of its images. Counted in whole slots if it has none.
     pub used_bytes: u64,
     /// Its images.
     pub images: ImagesStatus,

@@ -333,6 +333,7 @@ mod tests {
             scrub_at: 700,
             life: 3,
             findings: StoredFindings::default(),
+            images: Table::default(),
             digest: Some(Digest::default()),
         };
         let mut state = Vec::new();

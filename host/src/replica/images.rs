@@ -48,6 +48,8 @@ pub(super) struct Images<R> {
     /// The log that a rebase is about to end, if it is to be kept.
     ending: Option<(History, Seq)>,
     has_given_fallback_up: bool,
+    /// The disk was found full since the host asked.
+    has_found_full: bool,
     cutting: cutting::Cutting,
     readers: reading::Readers<R>,
     origin: origin::Questions,
@@ -66,6 +68,7 @@ impl<R> Images<R> {
             needs_primary: false,
             ending: None,
             has_given_fallback_up: false,
+            has_found_full: false,
             cutting: cutting::Cutting::default(),
             readers: reading::Readers::new(),
             origin: origin::Questions::default(),
@@ -82,6 +85,10 @@ impl<R> Images<R> {
 
     pub fn keep_log(&mut self, history: History, end: Seq) {
         self.ending = Some((history, end));
+    }
+
+    pub fn note_full(&mut self) {
+        self.has_found_full = true;
     }
 
     pub fn needs_primary(&self) -> bool {

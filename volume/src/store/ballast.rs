@@ -5,7 +5,7 @@
 
 use super::block_set::BlockSet;
 use super::extent_map::extent_of;
-use super::extent_queue::Part;
+use super::extent_queue::{Part, PartKind};
 use super::format::{EXTENT_BLOCKS, Entry, Header, SLOT_BYTES, Stamp};
 use super::growth::headers_bytes;
 use super::layers::Layers;
@@ -16,8 +16,9 @@ use isthmus_journal::{Disk, DiskOp};
 use std::collections::BTreeSet;
 use std::io;
 
-/// Slots of ballast for what does not grow with the writes: the next group of headers, the map's and the root's growth, the file system's own.
-const FIXED_SLOTS: u64 = 2;
+/// Slots of ballast for what does not grow with the writes: the next group of headers, the map's and the root's growth, the file system's own, and
+/// what other volumes take of the space that was freed.
+const FIXED_SLOTS: u64 = 4;
 
 /// The changes that have found the disk full.
 #[derive(Debug, Default)]
@@ -26,6 +27,8 @@ pub(super) struct Starving {
     waiting: Vec<(u32, Part, io::Error)>,
     /// The requests of all, until they are over. Meanwhile no ballast is taken on: it would take what was freed for them.
     pub(super) tickets: BTreeSet<u64>,
+    /// Slots of ballast that admitted writes count on.
+    promised: u32,
 }
 
 /// The slots of ballast that outweigh writes of so many blocks in so many extents.
@@ -47,6 +50,34 @@ impl VolumeStore {
             let header = entry.and_then(|entry| self.headers.peek(entry.slot));
             header.is_some_and(|header| blocks.without(header.present).is_empty())
         })
+    }
+
+    /// So many slots of ballast are promised to writes: a merge leaves them alone.
+    pub fn promise_ballast(&mut self, slots: u32) {
+        self.starving.promised = slots;
+    }
+
+    /// Slots that the files are long enough for. No ballast helps a file that may not grow.
+    #[must_use]
+    pub fn free_slots(&self) -> u32 {
+        self.slots.free_count()
+    }
+
+    /// Lengthens the files until [`VolumeStore::free_slots`] is at least `slots`.
+    ///
+    /// # Errors
+    /// The disk's, `StorageFull` first of all.
+    pub fn reserve_free_slots<D: Disk>(&mut self, slots: u32, disk: &mut D) -> io::Result<()> {
+        let lacking = slots.saturating_sub(self.free_slots());
+        if lacking > 0
+            && self
+                .add_bare_slots(lacking.next_multiple_of(GROUP_SLOTS), disk)
+                .is_err()
+        {
+            self.add_bare_slots(lacking, disk)
+                .inspect_err(|_| self.checkpoints.note_full())?;
+        }
+        Ok(())
     }
 
     /// The slot to which a change of the extent goes; a fresh one has no space for data.
@@ -98,7 +129,12 @@ impl VolumeStore {
 
     /// Frees space for the changes that wait for it. Without ballast they fail.
     pub(super) fn feed_starving<D: Disk>(&mut self, disk: &mut D) {
-        if self.starving.waiting.is_empty() || self.drop_ballast(disk) {
+        let Starving {
+            waiting, promised, ..
+        } = &self.starving;
+        let is_spare = *promised == 0 || self.slots.ready_count() > *promised;
+        let may_have_it = |(_, part, _): &(u32, Part, _)| part.kind != PartKind::Merge || is_spare;
+        if waiting.is_empty() || (waiting.iter().any(may_have_it) && self.drop_ballast(disk)) {
             return;
         }
         for (extent, part, error) in std::mem::take(&mut self.starving.waiting) {

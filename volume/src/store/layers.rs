@@ -109,6 +109,12 @@ impl VolumeStore {
         self.live
     }
 
+    /// Pages of the map, 4 KiB each: all are in memory.
+    #[must_use]
+    pub fn map_pages(&self) -> u32 {
+        self.map.page_count()
+    }
+
     /// The highest layer that holds anything.
     #[must_use]
     pub fn highest_layer(&self) -> u32 {

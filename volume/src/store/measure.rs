@@ -57,7 +57,7 @@ impl VolumeStore {
     /// Adds some extents from `block` on to a measure. Returns the block at which to go on, if any.
     pub fn measure(&mut self, op: StoreOp, so_far: Measure, block: u64) -> Option<u64> {
         let layers = Layers::new(0, so_far.tops.last().copied().unwrap_or(0));
-        let count = (STEP_SLOTS / so_far.tops.len().max(8)).max(1);
+        let count = (STEP_SLOTS / so_far.tops.len().max(8)).max(4);
         let last = extent_of(self.spec.blocks - 1);
         let mut mapped = self.map.mapped_within(layers, extent_of(block), last);
         let extents: Vec<u32> = mapped.by_ref().take(count).collect();

@@ -34,6 +34,8 @@ pub(super) struct Merging {
     /// Writes under way, and the first that failed.
     writes: u32,
     failure: Option<io::Error>,
+    /// The way back, until it is tried: it reads the other slot, and needs other space.
+    other_way: Option<(u32, BlockSet)>,
 }
 
 impl Merging {
@@ -110,10 +112,12 @@ impl VolumeStore {
     fn begin_merging(&mut self, extent: u32, part: Part, upper: u32, lower: u32) {
         let above = self.headers.get(upper).clone();
         let shining = (self.headers.get(lower).present).without(above.cover().all());
-        let (from, blocks) = match shining.count() < above.present.count() || shining.is_empty() {
-            true => (lower, shining),
-            false => (upper, above.present),
-        };
+        let (up, down) = ((lower, shining), (upper, above.present));
+        let ((from, blocks), other_way) =
+            match shining.count() < above.present.count() || shining.is_empty() {
+                true => (up, down),
+                false => (down, up),
+            };
         let merging = Merging {
             part,
             upper,
@@ -122,8 +126,14 @@ impl VolumeStore {
             blocks,
             writes: 0,
             failure: None,
+            other_way: Some(other_way),
         };
-        let Some((first, last)) = blocks.bounds() else {
+        self.copy_for(extent, merging);
+    }
+
+    fn copy_for(&mut self, extent: u32, merging: Merging) {
+        let from = merging.from;
+        let Some((first, last)) = merging.blocks.bounds() else {
             return self.end_merging(extent, &merging);
         };
         self.merging.insert(extent, merging);
@@ -172,7 +182,17 @@ impl VolumeStore {
         }
         let mut merging = self.merging.remove(&extent).expect("it was begun");
         match merging.failure.take() {
-            Some(error) => self.fail_or_starve(extent, merging.part, error),
+            Some(error) => match merging.other_way.take() {
+                Some((from, blocks)) => self.copy_for(
+                    extent,
+                    Merging {
+                        from,
+                        blocks,
+                        ..merging
+                    },
+                ),
+                None => self.fail_or_starve(extent, merging.part, error),
+            },
             None => {
                 (self.checkpoints).note_written(merging.blocks.count() * BLOCK_BYTES);
                 self.end_merging(extent, &merging);

@@ -3,7 +3,7 @@
 use super::block_set::BlockSet;
 use super::extent_queue::Part;
 use super::format::{EXTENT_BLOCKS, data_offset};
-use super::layers::Cover;
+use super::layers::{Cover, Layers};
 use super::{Job, VolumeStore};
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_journal::{DiskOp, Done};
@@ -31,9 +31,9 @@ impl VolumeStore {
         let base = u64::from(extent) * EXTENT_BLOCKS;
         let (mut open, mut jobs) = (part.blocks(), 0);
         let hole = self.visible(extent, part.layers).1;
-        let mut layers = part.layers;
+        let mut layers = Layers::new(hole.unwrap_or(part.layers.low), part.layers.high);
         while !open.is_empty()
-            && let (layer, Some(entry)) = self.target(extent, layers)
+            && let Some((layer, entry)) = { self.map.chain(extent, layers).next() }
         {
             let cover = self.headers.cover(entry.slot).expect("it was read");
             if cover.data.intersects(open) {
@@ -41,7 +41,7 @@ impl VolumeStore {
                 jobs += self.read_slot(extent, entry.slot, part.ticket, open, gap);
             }
             open = open.without(cover.all());
-            if layer == hole.unwrap_or(layers.low) {
+            if layer == layers.low {
                 break;
             }
             layers.high = layer - 1;

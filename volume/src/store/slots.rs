@@ -17,6 +17,8 @@ pub(super) struct Slots {
     ready_count: u32,
     /// No word before this one has a free slot.
     hint: usize,
+    /// The same for one without space.
+    bare_hint: usize,
     /// Groups of free slots whose headers may have no space.
     pub(super) stripped: BTreeSet<u32>,
 }
@@ -25,6 +27,11 @@ impl Slots {
     /// Slots that the files have room for.
     pub(super) fn capacity(&self) -> u32 {
         self.capacity
+    }
+
+    /// Slots that no extent has, with their space or without.
+    pub(super) fn free_count(&self) -> u32 {
+        self.free_count
     }
 
     /// Slots that may be taken now, whatever becomes of the file system's space.
@@ -52,8 +59,11 @@ impl Slots {
     }
 
     /// The first free slot without space, from this one on.
-    pub(super) fn first_unallocated_from(&self, start: u32) -> Option<u32> {
-        let words = (self.hint.max(start as usize / 64)..self.free.len())
+    pub(super) fn first_unallocated_from(&mut self, start: u32) -> Option<u32> {
+        while self.bare_hint < self.free.len() && self.bare(self.bare_hint) == 0 {
+            self.bare_hint += 1;
+        }
+        let words = (self.bare_hint.max(start as usize / 64)..self.free.len())
             .filter(|word| self.bare(*word) != 0);
         let mut slots = words.flat_map(|word| word as u32 * 64..(word as u32 + 1) * 64);
         slots.find(|slot| *slot >= start && self.is_bare(*slot))
@@ -138,6 +148,7 @@ impl Slots {
             self.free[slot as usize / 64] |= 1 << (slot % 64);
         }
         self.hint = self.hint.min(self.capacity as usize / 64);
+        self.bare_hint = self.bare_hint.min(self.capacity as usize / 64);
         self.free_count += capacity - self.capacity;
         self.capacity = capacity;
     }
@@ -185,6 +196,7 @@ impl Slots {
         }
         self.ready_count += u32::from(self.allocated[index] & bit != 0);
         self.hint = self.hint.min(index);
+        self.bare_hint = self.bare_hint.min(index);
     }
 
     pub(super) fn memory_bytes(&self) -> usize {

@@ -129,7 +129,7 @@ impl<R> Replica<R> {
         let kind = reason.kind();
         self.note_image_news();
         if kind == FaultKind::Full {
-            self.give_fallback_up(context);
+            self.images.note_full();
         }
         if let Some(fault) = &mut self.health.fault {
             // From bad to worse only.

@@ -29,6 +29,8 @@ const TRIMMED_KEPT: Duration = Duration::from_secs(5);
 pub(in crate::replica) struct Space {
     /// Slots to be reserved, with those for what is under way.
     wanted: u32,
+    /// In layers: free slots that the files are to be long enough for.
+    wanted_places: u32,
     /// Blocks in thin slots to be reserved.
     wanted_blocks: Vec<BlockRange>,
     /// They wait for the space of a slot that was at hand.
@@ -90,21 +92,13 @@ impl<R> Replica<R> {
     pub(in crate::replica) fn slots_needed(&self, more: &[BlockRange]) -> u32 {
         let unapplied = self.window.unapplied();
         debug_assert!(self.window.is_counted_right());
-        let merges = self.merges.ranges();
         if self.store.is_layered() {
-            let add = |(blocks, count), range: BlockRange| (blocks + range.count, count + 1);
-            // Copies must not eat what records count on.
-            let copies = self.resync.questions_max();
-            let under_way = (
-                unapplied.blocks() + copies * COPY_BLOCKS_MAX,
-                self.window.count() as u64 + copies,
-            );
-            return match merges.chain(more.iter().copied()).fold(under_way, add) {
+            return match self.blocks_and_places(more) {
                 (_, 0) => 0,
-                // Each may begin in one extent and end in another.
-                (blocks, count) => ballast_for(blocks, 2 * count + blocks / EXTENT_BLOCKS),
+                (blocks, places) => ballast_for(blocks, places.into()),
             };
         }
+        let merges = self.merges.ranges();
         let others: BTreeSet<u64> = merges
             .chain(more.iter().copied())
             .flat_map(extents)
@@ -119,13 +113,28 @@ impl<R> Replica<R> {
         u32::try_from(needed).unwrap_or(u32::MAX)
     }
 
+    /// In layers: how many blocks all that and a resync may still write, and in how many extents, at most.
+    fn blocks_and_places(&self, more: &[BlockRange]) -> (u64, u32) {
+        // Copies must not eat what records count on.
+        let copies = self.resync.questions_max();
+        let blocks = self.window.unapplied().blocks() + copies * COPY_BLOCKS_MAX;
+        let add = |(blocks, count), range: BlockRange| (blocks + range.count, count + 1);
+        let ranges = self.merges.ranges().chain(more.iter().copied());
+        let (blocks, count) = ranges.fold((blocks, self.window.count() as u64 + copies), add);
+        // Each may begin in one extent and end in another.
+        let places = 2 * count + blocks / EXTENT_BLOCKS;
+        (blocks, u32::try_from(places).unwrap_or(u32::MAX))
+    }
+
     /// Whether writes of these blocks are sure to find their space. What writes none needs none.
     pub(in crate::replica) fn has_space_for(&self, ranges: &[BlockRange]) -> bool {
         if ranges.is_empty() {
             return true;
         }
         if self.store.is_layered() {
-            return self.slots_needed(ranges) <= self.store.slots_ready()
+            let (blocks, places) = self.blocks_and_places(ranges);
+            return (ballast_for(blocks, places.into()) <= self.store.slots_ready()
+                && places <= self.store.free_slots())
                 || (!self.clears_are_under_way()
                     && ranges.iter().all(|it| self.store.overwrites(*it)));
         }
@@ -139,6 +148,12 @@ impl<R> Replica<R> {
 
     /// Wants space for these blocks to be reserved.
     pub(in crate::replica) fn want_space_for(&mut self, ranges: &[BlockRange]) {
+        if self.store.is_layered() {
+            self.space.wanted_places = self
+                .space
+                .wanted_places
+                .max(self.blocks_and_places(ranges).1);
+        }
         let mut lacking = ranges
             .iter()
             .filter(|range| !self.store.has_steps_for(**range))
@@ -168,6 +183,9 @@ impl<R> Replica<R> {
         disk: &mut D,
         events: &mut Vec<StoreEvent>,
     ) {
+        if self.store.is_layered() {
+            self.store.promise_ballast(self.slots_needed(&[]));
+        }
         let expected = |extent| {
             let merges = self.merges.ranges().map(|range| Steps::of(range, extent));
             merges.fold(self.window.unapplied().steps(extent), Steps::or)
@@ -242,7 +260,9 @@ impl<R> Replica<R> {
         }
         let wanted = std::mem::take(&mut self.space.wanted);
         let blocks = self.reserve_blocks(disk);
-        match blocks.and_then(|()| self.store.reserve(wanted, disk)) {
+        let places = std::mem::take(&mut self.space.wanted_places);
+        let slots = blocks.and_then(|()| self.store.reserve(wanted, disk));
+        match slots.and_then(|()| self.store.reserve_free_slots(places, disk)) {
             Ok(()) if self.space.short_since.is_some() => {
                 // What a single write wanted may fit where there is no room to speak of.
                 if again {
@@ -255,6 +275,7 @@ impl<R> Replica<R> {
                 self.space.next_try = context.now + AGAIN;
                 if self.space.short_since.is_none() {
                     self.space.short_since = Some(context.now);
+                    self.images.note_full();
                     self.tell(
                         context,
                         Event::NoSpace {

@@ -21,6 +21,9 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// Slots in the longest file that ext4 has.
 const FILE_SLOTS_MAX: u64 = (1 << 24) - (1 << 16);
 
+/// Pages of a volume's maps, 1 GiB of memory.
+const MAP_PAGES_MAX: u32 = 1 << 18;
+
 /// A primary's part in the snapshot that is being cut.
 #[derive(Debug, Default)]
 pub(super) struct Cutting {
@@ -154,8 +157,11 @@ impl<R> Replica<R> {
         let slots = u64::from(self.store.slots_used()) + extents;
         if self.space.short_since().is_some() {
             Some(format!("the disk of {} is full; free space there", node()))
-        } else if extents <= FILE_SLOTS_MAX / 2 && slots > FILE_SLOTS_MAX {
-            let why = "has as many changed places in snapshots as a file may hold";
+        } else if self.store.is_layered()
+            && (self.store.map_pages() > MAP_PAGES_MAX
+                || (extents <= FILE_SLOTS_MAX / 2 && slots > FILE_SLOTS_MAX))
+        {
+            let why = "has too many changed places in its snapshots";
             Some(format!("a volume on {} {why}; delete old ones", node()))
         } else {
             (self.images.table.top >= LAYERS_MAX / 2)

@@ -52,13 +52,21 @@ impl<R> Replica<R> {
         }
     }
 
-    /// The disk is full.
-    pub(in crate::replica) fn give_fallback_up(&mut self, context: &mut Context<'_, R>) {
-        if self.images.table.fallback.is_some() && !self.is_named(context) {
+    /// Whether this replica has found the disk full since the last call.
+    #[inline]
+    pub(crate) fn take_found_full(&mut self) -> bool {
+        std::mem::take(&mut self.images.has_found_full)
+    }
+
+    /// Some replica on this node has. Returns whether this one gives space up.
+    pub(crate) fn give_fallback_up(&mut self, context: &mut Context<'_, R>) -> bool {
+        let gives = self.images.table.fallback.is_some() && !self.is_named(context);
+        if gives {
             self.change_images(super::Table::drop_fallback);
             self.images.has_given_fallback_up = true;
             self.tell(context, Event::OlderCopyGivenUp);
         }
+        gives
     }
 
     pub(super) fn older_copy(&self) -> Option<OlderCopy> {

@@ -138,7 +138,11 @@ impl<R> Replica<R> {
         let took = now.since(merging.running.take().unwrap_or(now));
         let is_busy = self.requests.count() > 0 || self.window.first_in_doubt().is_some();
         merging.due = Some(now + took * if is_busy { BUSY_PARTS - 1 } else { 0 });
-        merging.has_failed |= matches!(event, StoreEvent::Failed { .. });
+        if matches!(event, StoreEvent::Failed { .. }) {
+            merging.has_failed = true;
+            // It frees what was merged so far.
+            self.let_journal_recycle();
+        }
         self.checkpoint.note(STEP_BYTES);
     }
 

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 /// Pieces that are being read or written at once, of 1 MiB at most.
 const PIECES_MAX: usize = 32;
-/// After a write was refused, for lack of space above all, the restore begins again so much later.
+/// After a write was refused, for lack of space above all, the restore goes on so much later. It does not give up: the volume is a
+/// mixture, and clients stay out.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// What the catalog wants, and how far this primary is with it.
@@ -25,6 +26,8 @@ pub(super) struct Restoring {
     wanted: Option<Restore>,
     run: Option<Run>,
     not_before: Time,
+    /// All before this block is restored.
+    done: u64,
 }
 
 #[derive(Debug)]
@@ -55,7 +58,7 @@ enum Stage {
 
 impl Restoring {
     pub fn stop(&mut self) {
-        self.run = None;
+        (self.run, self.done) = (None, 0);
     }
 
     pub fn progress(&self, bytes: u64) -> Option<CopyProgress> {
@@ -91,7 +94,7 @@ impl<R> Replica<R> {
 
     /// One of the restore's writes was refused.
     pub(in crate::replica) fn restore_was_refused(&mut self, now: Time) {
-        self.images.restoring.stop();
+        self.images.restoring.run = None;
         self.images.restoring.not_before = now + PAUSE;
     }
 
@@ -110,6 +113,7 @@ impl<R> Replica<R> {
             return;
         };
         let is_idle = self.requests.count() == 0;
+        let is_written = is_idle && run.pieces.is_empty() && run.reads == 0;
         match (&run.stage, layer) {
             (Stage::Failed(why), _) if is_idle => {
                 let failure = Some(why.clone());
@@ -119,14 +123,15 @@ impl<R> Replica<R> {
             (Stage::Writing, Err(why)) => {
                 run.stage = Stage::Failed(format!("the primary can't read the snapshot: {why}"));
             }
-            (Stage::Writing, Ok(layer)) if run.pieces.is_empty() && run.cursor < blocks => {
+            (Stage::Writing, Ok(layer)) if is_written && run.cursor < blocks => {
+                self.images.restoring.done = run.cursor;
                 run.stage = Stage::Listing;
                 let (number, range) =
                     (run.number, BlockRange::new(run.cursor, blocks - run.cursor));
                 let op = self.begin_image_work(ImageWork::Difference(number));
                 self.store.status_in(op, Layers::new(layer + 1, top), range);
             }
-            (Stage::Writing, Ok(_)) if run.pieces.is_empty() && run.reads == 0 && is_idle => {
+            (Stage::Writing, Ok(_)) if is_written => {
                 run.stage = Stage::Flushing;
                 self.submit_own(context, ClientRequest::Flush);
                 self.works.wake();
@@ -146,7 +151,7 @@ impl<R> Replica<R> {
             self.images.restoring.run = Some(Run {
                 number: self.works.number(),
                 stage: Stage::Writing,
-                cursor: 0,
+                cursor: self.images.restoring.done,
                 pieces: VecDeque::new(),
                 reads: 0,
             });
@@ -201,8 +206,9 @@ impl<R> Replica<R> {
             return;
         };
         let changed = decided(range, &runs, &inherited);
-        match range.intersection(BlockRange::new(0, blocks)) {
-            Some(within) if !changed.is_empty() => {
+        let first = changed.first().map_or(range.end(), |(it, _)| it.start);
+        match BlockRange::new(first, range.end() - first).intersection(BlockRange::new(0, blocks)) {
+            Some(within) => {
                 let changed = changed.into_iter().map(|(range, _)| range).collect();
                 let (offset, length, end) =
                     (within.start * BLOCK_BYTES, within.bytes(), within.end());
@@ -210,8 +216,8 @@ impl<R> Replica<R> {
                 let request = ImageRequest::Status { offset, length };
                 self.ask_image(context, to, Recipient::Restore(number), request);
             }
-            // The volume has grown since.
-            _ => {
+            // Nothing has changed here, or the volume has grown since.
+            None => {
                 run.pieces = changed
                     .into_iter()
                     .map(|(range, _)| (range, false))

@@ -55,10 +55,17 @@ impl<R> Replica<R> {
         (self.images.sizes.kept_bytes).unwrap_or(u64::from(self.store.slots_used()) << 20)
     }
 
+    /// A volume without images and origin is not measured: that would read all its headers.
+    fn has_sizes(&self) -> bool {
+        let table = &self.images.table;
+        table.origin.is_some() || table.kept().next().is_some()
+    }
+
     pub(super) fn next_look_at_sizes(&self) -> Option<Time> {
         let sizes = &self.images.sizes;
         let is_due = match &sizes.pass {
             Some(pass) => pass.so_far.is_some(),
+            None if !self.has_sizes() => sizes.live.is_some(),
             None => sizes.as_of != Some(self.engine.log().committed()),
         };
         is_due.then_some(sizes.due)
@@ -66,6 +73,10 @@ impl<R> Replica<R> {
 
     pub(super) fn look_at_sizes(&mut self, now: Time) {
         if self.next_look_at_sizes().is_none_or(|due| now < due) {
+            return;
+        }
+        if !self.has_sizes() {
+            self.images.sizes = Measuring::default();
             return;
         }
         let mut pass = self.images.sizes.pass.take().unwrap_or_else(|| {

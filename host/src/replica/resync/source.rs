@@ -268,7 +268,10 @@ impl<R> Replica<R> {
         let are_lost = self.engine.is_serving()
             && self.engine.configuration().in_sync.len() == 1
             && lost.iter().all(|(block, checksum)| {
-                self.mending.is_known(*block) && *checksum != unknown_checksum(self.volume, *block)
+                // No write ever mends an image, and a clone never knows the checksums of what it inherits.
+                let is_final = source.view.is_of_an_image() || self.origin().is_some();
+                self.mending.is_known(*block)
+                    && (is_final || *checksum != unknown_checksum(self.volume, *block))
             });
         if bad != 0 {
             self.found_bad(context, bad_blocks);

@@ -23,6 +23,10 @@ impl View {
         self.cuts[0].is_none()
     }
 
+    pub fn is_of_an_image(&self) -> bool {
+        self.cuts[1].is_some()
+    }
+
     pub fn sequel(&self, unchanged: u64) -> Option<Sequel> {
         self.sequel.map(|sequel| Sequel {
             unchanged: sequel.unchanged.map(|_| unchanged),
