@@ -274,6 +274,26 @@ pub struct DiskState {
     /// What comparing it with the others has come to; left out while there is nothing to say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Comparison>,
+    /// What it held before its resync; left out while it is whole, and where it held nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub older_copy: Option<OlderCopy>,
+}
+
+/// What a replica held before its resync began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state")]
+pub enum OlderCopy {
+    /// It can go on from that, if the loss is accepted.
+    Kept {
+        /// The epoch under which its last record was ordered: (generation, number).
+        last_epoch: (u32, u32),
+        /// The seq of that record.
+        last_seq: u64,
+        /// At most so much differs from the volume, as far as the replica has heard.
+        lacks_bytes: u64,
+    },
+    /// The disk could not hold both.
+    GivenUp,
 }
 
 /// Writes of a returning replica that were overwritten from the in-sync side.

@@ -35,6 +35,7 @@ mod majority;
 mod members;
 mod modify;
 mod nodes;
+mod older_copies;
 mod places;
 mod reads;
 mod recovery;

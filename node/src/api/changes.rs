@@ -6,19 +6,19 @@ use crate::api::facts::Facts;
 use crate::api::reads;
 use crate::api::room;
 use crate::api::routes::Api;
-use crate::api::{input, links, survivors};
+use crate::api::{input, links, older_copies, survivors};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use isthmus_api::{
-    CreateVolume, DomainChange, DomainChanged, LinkAction, UpdateAction, VolumeCreated, VolumeRole,
+    CreateVolume, DomainChange, DomainChanged, LinkAction, UpdateAction, VolumeCreated,
 };
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState,
     Durability, OnPeerLoss, RequestId, VolumeCommand, VolumePolicy,
 };
-use isthmus_engine::{DomainId, Epoch, NodeId, Seq, VolumeId};
+use isthmus_engine::{DomainId, NodeId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -197,14 +197,9 @@ pub(super) async fn begin_deactivation<A: ClusterAccess>(
     Ok((StatusCode::ACCEPTED, Json(changed(name, answer, plan))))
 }
 
-/// Of lost volumes with several replicas left, the node whose replica holds the most.
+/// Of lost volumes with several replicas left, or only half-copied ones, the node whose replica holds the most.
 fn newest(facts: &Facts, plan: &DeactivationPlan) -> BTreeMap<VolumeId, NodeId> {
-    plan.newest(|node, volume| {
-        let said = facts.runtime(node, volume)?;
-        let is_able = !matches!(said.role, VolumeRole::Stopped | VolumeRole::Unable);
-        let (generation, number) = said.last_epoch;
-        (said.whole && is_able).then_some((Epoch { generation, number }, Seq(said.last_seq)))
-    })
+    plan.newest(|node, volume| older_copies::last_record(facts, node, volume))
 }
 
 pub(super) fn find(catalog: &Catalog, name: &str) -> Result<DomainId, HttpError> {
@@ -267,8 +262,10 @@ pub(super) fn already(
     })
 }
 
+/// Volumes that a plan names in one place.
+const NAMES_MAX: usize = 20;
+
 fn names(catalog: &Catalog, volumes: &[VolumeId]) -> String {
-    const NAMES_MAX: usize = 20;
     let mut names: Vec<String> = volumes
         .iter()
         .take(NAMES_MAX)
@@ -316,9 +313,24 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
         ));
     }
     let mut kept: BTreeMap<NodeId, Vec<VolumeId>> = BTreeMap::new();
+    let mut older = Vec::new();
     for (volume, node) in newest(facts, plan) {
-        kept.entry(node).or_default().push(volume);
+        match older_copies::lack(facts, node, volume) {
+            Some(lack) => older.push(format!(
+                "if you accept the loss, volume {} goes on at {} from {lack}",
+                names(catalog, &[volume]),
+                facts.node_name(node)
+            )),
+            None => kept.entry(node).or_default().push(volume),
+        }
     }
+    if older.len() > NAMES_MAX {
+        let more = older.split_off(NAMES_MAX).len();
+        older.push(format!(
+            "and so do {more} more: domain-ctl explain volume NAME"
+        ));
+    }
+    steps.extend(older);
     for (node, volumes) in kept {
         let (node, volumes) = (facts.node_name(node), names(catalog, &volumes));
         steps.push(format!(

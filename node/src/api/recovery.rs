@@ -6,6 +6,7 @@ use crate::api::changes::{operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::input;
+use crate::api::older_copies;
 use crate::api::reads;
 use crate::api::routes::Api;
 use crate::generation::Change;
@@ -191,7 +192,7 @@ pub async fn recover_volume<A: ClusterAccess>(
             .next(format!("choose one of {}", holders.join(", ")));
         return Err(refused(error));
     };
-    if chosen.whole != Some(true) {
+    if chosen.whole != Some(true) && older_copies::last_record(&facts, *node, volume).is_none() {
         let error = ApiError::new(format!("the replica on {from} can't be chosen"))
             .because(chosen.reason.clone())
             .next("start its node, or choose another replica");
@@ -201,6 +202,8 @@ pub async fn recover_volume<A: ClusterAccess>(
     let mut better: Vec<String> = others
         .filter_map(|(other, shown)| holds_more(said(*node)?, &chosen.node, said(*other), shown))
         .collect();
+    let older = older_copies::lack(&facts, *node, volume);
+    better.extend(older.map(|lack| format!("{from} would go on from {lack}")));
     if facts.catalog.stranded(volume).is_some() {
         better.push("the disks of all in-sync replicas were rolled back".to_owned());
     } else if !chosen.was_in_sync {
@@ -262,9 +265,10 @@ fn evidence(
              delete the volume and create it again"
                 .to_owned()
         }
-        (true, Some(false)) => {
-            "it was only partly resynced, so its blocks are inconsistent".to_owned()
-        }
+        (true, Some(false)) => match older_copies::lack(facts, node, volume) {
+            Some(lack) => format!("it was only partly resynced, and can go on from {lack}"),
+            None => "it was only partly resynced, so its blocks are inconsistent".to_owned(),
+        },
         (true, Some(true)) => String::new(),
     };
     ReplicaEvidence {

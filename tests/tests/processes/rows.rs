@@ -23,6 +23,7 @@ mod flush;
 mod largest_file;
 mod latency;
 mod links;
+mod older_copy;
 mod peers;
 mod power;
 mod replaced;

@@ -6,8 +6,8 @@ use crate::clock::now_ms;
 use crate::pages::Span;
 use crate::serve::DataPathState;
 use isthmus_api::{
-    ByteRange, Comparison, DiskState, FaultKind, Grant, ImagesRuntime, Overwritten, Progress,
-    ReplicaFault, ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
+    ByteRange, Comparison, DiskState, FaultKind, Grant, ImagesRuntime, OlderCopy, Overwritten,
+    Progress, ReplicaFault, ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
 };
 use isthmus_catalog::Catalog;
 use isthmus_disk::FileDisk;
@@ -166,6 +166,14 @@ fn disk(status: &VolumeStatus, now: Time) -> DiskState {
     };
     DiskState {
         comparison: (comparison != Comparison::default()).then_some(comparison),
+        older_copy: status.images.older_copy.map(|copy| match copy {
+            isthmus_host::OlderCopy::Kept { last, lacks_bytes } => OlderCopy::Kept {
+                last_epoch: (last.epoch.generation, last.epoch.number),
+                last_seq: last.seq.0,
+                lacks_bytes,
+            },
+            isthmus_host::OlderCopy::GivenUp => OlderCopy::GivenUp,
+        }),
         bad_blocks: status.bad_blocks,
         checksum_errors: status.checksum_errors,
         repaired_blocks: status.repaired_blocks,

@@ -3,7 +3,7 @@
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
-use crate::api::{causes, differences, majority, rollbacks, volumes};
+use crate::api::{causes, differences, majority, older_copies, rollbacks, volumes};
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
     Volume, size, timestamp,
@@ -91,6 +91,8 @@ impl Story<'_> {
             facts.extend(bad_blocks(replica));
             facts.extend((replica.disk.overwritten).map(|what| overwritten(&replica.node, what)));
         }
+        let nodes = self.record.replicas.iter();
+        facts.extend(nodes.filter_map(|node| older_copies::fact(self.facts, *node, self.id)));
         facts.extend(differences::findings(self.facts, self.id, self.record));
         if !self.facts.confirmed {
             facts.push(format!(

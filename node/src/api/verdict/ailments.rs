@@ -6,7 +6,7 @@ use crate::api::facts::Facts;
 use crate::api::{causes, differences, majority, replicas};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
-    Finding, NodeProblemKind, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
+    Finding, NodeProblemKind, OlderCopy, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
 };
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
@@ -35,6 +35,7 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
         for (replica, node) in shown.replicas.iter().zip(&record.replicas) {
             safety.add(shown, case.bad_blocks(replica, *node));
             safety.add(shown, case.lack(replica, *node));
+            safety.add(shown, case.no_older_copy(replica, *node));
         }
     }
     let all = service.findings(facts).chain(safety.findings(facts));
@@ -172,6 +173,14 @@ impl Case<'_> {
             since_ms: Some(restore.since_ms),
             ..Ailment::new(Warning, text, next)
         })
+    }
+
+    fn no_older_copy(&self, replica: &Replica, node: NodeId) -> Option<Ailment> {
+        (replica.disk.older_copy == Some(OlderCopy::GivenUp)).then(|| {
+let name = &replica.node;
+let text = format!("[has|have] no usable copy on {name} until the resync is over: its disk could not keep the older one");
+Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node, None)
+})
     }
 
     fn difference(&self) -> Option<Ailment> {
