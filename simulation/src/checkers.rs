@@ -5,11 +5,19 @@
 
 mod acknowledging;
 mod bounds;
+mod changes;
+mod copies;
 pub mod currency;
+mod cuts;
 mod failing_over;
 mod flushing;
 pub mod history;
+mod images;
+mod keeping;
 pub mod marking;
+mod merging;
+mod moments;
+mod older_copies;
 mod progress;
 mod replicas;
 mod sectors;
@@ -20,12 +28,21 @@ mod waiting;
 
 pub use crate::operation::{Kind, NEVER, Operation, Stamp};
 pub use bounds::{Held, check_bounds};
+pub use changes::check_changes;
+pub use copies::Copying;
 pub use failing_over::FailingOver;
+pub use images::{Image, Images};
+pub use keeping::{Keeping, has_whole, ready_images};
+pub use merging::left_to_merge;
+pub use moments::Moments;
 pub use progress::Progress;
 pub use replicas::Replicas;
 pub use waiting::Waiting;
 
+use crate::content::{SECTOR_BYTES, ZEROES};
 use acknowledging::Acknowledging;
+use copies::Copies;
+use cuts::{Member, check_cut};
 use flushing::Flushing;
 pub use flushing::Loss;
 use isthmus_catalog::{Catalog, DomainState};
@@ -56,6 +73,17 @@ pub struct Checkers {
     /// Whether faults are over: from then on every read counts, whatever the clocks.
     all_is_well: bool,
     volumes: Vec<VolumeId>,
+    /// For each clone, the first of its ancestors.
+    roots: BTreeMap<VolumeId, VolumeId>,
+    copies: Copies,
+    /// When replicas went back to their older copies.
+    fallen_back: Vec<(VolumeId, Stamp)>,
+    /// What snapshots hold.
+    pub images: Images,
+    /// When they were cut.
+    pub moments: Moments,
+    /// Which of them may be missing.
+    pub keeping: Keeping,
     /// What never goes back.
     pub progress: Progress,
     /// What each site showed at the end.
@@ -84,6 +112,12 @@ impl Checkers {
             rotten: BTreeSet::new(),
             all_is_well: false,
             volumes,
+            roots: BTreeMap::new(),
+            copies: Copies::default(),
+            fallen_back: Vec::new(),
+            images: Images::default(),
+            moments: Moments::default(),
+            keeping: Keeping::default(),
             progress: Progress::default(),
             replicas: Replicas::default(),
             failing_over: FailingOver::default(),
@@ -95,6 +129,31 @@ impl Checkers {
     /// A volume was made while all ran: it reads as zeroes.
     pub fn created(&mut self, volume: VolumeId) {
         self.volumes.push(volume);
+    }
+
+    /// The volume whose name is in the sectors of this one: clones share sectors with their origins, so they write as these do.
+    #[must_use]
+    pub fn root_of(&self, volume: VolumeId) -> VolumeId {
+        self.roots.get(&volume).copied().unwrap_or(volume)
+    }
+
+    /// kvdb has committed that a volume of this size has an image's content now.
+    pub fn copied(&mut self, volume: VolumeId, bytes: u64, image: Image, how: Copying) {
+        self.roots.insert(volume, self.root_of(image.volume));
+        if how == Copying::Restored {
+            self.end_doubts(volume);
+        }
+        let content = self.images.content(image);
+        let mut content = content.expect("only what has been read is copied").to_vec();
+        content.resize((bytes / SECTOR_BYTES) as usize, ZEROES);
+        let now = self.stamp();
+        self.copies.copied(now, volume, how, content);
+    }
+
+    /// A replica that has lost nothing with its power goes on from its older copy.
+    pub fn falls_back(&mut self, volume: VolumeId) {
+        let now = self.stamp();
+        self.fallen_back.push((volume, now));
     }
 
     /// A disk has not kept what it was given of a volume.
@@ -208,6 +267,11 @@ impl Checkers {
             self.progress.begins_anew(volume);
         }
         self.flushing.opened(now, volume);
+        self.end_doubts(volume);
+    }
+
+    fn end_doubts(&mut self, volume: VolumeId) {
+        let now = self.stamp();
         for number in self.doubtful.remove(&volume).unwrap_or_default() {
             if let Some(operation) = self.operations.get_mut(&number)
                 && operation.done == NEVER
@@ -227,6 +291,9 @@ impl Checkers {
     pub fn goes_on_without(&mut self, volume: VolumeId, loss: Loss) {
         let before = self.losing.entry(volume).or_insert(loss);
         *before = loss.max(*before);
+        if loss != Loss::Unflushed {
+            self.keeping.excuse(|image| image.volume == volume);
+        }
     }
 
     /// kvdb has committed a deactivation: where it puts a replica into a set that was not in it, the operator has accepted a loss. The failover
@@ -280,23 +347,69 @@ impl Checkers {
     /// The broken rule.
     pub fn at_the_end(&self) -> Result<(), Broken> {
         self.replicas.check().map_err(|what| ("replicas", what))?;
+        let mut histories = BTreeMap::new();
         for volume in &self.volumes {
-            let operations = self
-                .operations
-                .values()
-                .filter(|operation| operation.volume == *volume);
-            let broken = |what| ("sectors", format!("{volume}: {what}"));
-            if self.flushing.loses_nothing(*volume) {
-                Sectors::new(operations).check().map_err(broken)?;
-                continue;
+            let operations = self.operations.values().filter(|it| it.volume == *volume);
+            let mut operations: Vec<Operation> = operations.cloned().collect();
+            let losses = self.flushing.losses(*volume);
+            let mut images = self.moments.reads(*volume, &self.images);
+            // One that was under way then may be of either era.
+            images.retain(|it| {
+                losses
+                    .iter()
+                    .all(|(at, _)| !(it.begun..it.done).contains(at))
+            });
+            operations.extend(images);
+            self.copies.explain(*volume, &mut operations);
+            if let Err(what) = self.check_sectors(*volume, &operations) {
+                let without = operations.iter().filter(|it| !moments::is_image(it));
+                let without = self.check_sectors(*volume, &without.cloned().collect::<Vec<_>>());
+                return Err(without.map_or_else(|what| ("sectors", what), |()| ("moments", what)));
             }
-            let operations: Vec<Operation> = operations.cloned().collect();
-            for era in self.flushing.eras(*volume, &operations) {
-                let broken = |what| ("sectors", format!("{volume}, {}: {what}", era.name));
-                Sectors::new(era.operations.iter())
-                    .check()
-                    .map_err(broken)?;
+            let losses: Vec<Stamp> = losses.iter().map(|(at, _)| *at).collect();
+            for (_, at) in self.fallen_back.iter().filter(|(it, _)| it == volume) {
+                older_copies::check_older_copy(*volume, *at, &losses, &operations).map_err(
+                    |what| {
+                        (
+                            "older-copies",
+                            format!("the older copy of {volume}: {what}"),
+                        )
+                    },
+                )?;
             }
+            histories.insert(*volume, operations);
+        }
+        self.check_cuts(&histories)
+    }
+
+    fn check_sectors(&self, volume: VolumeId, operations: &[Operation]) -> Result<(), String> {
+        if self.flushing.loses_nothing(volume) {
+            let checked = Sectors::new(operations.iter()).check();
+            return checked.map_err(|what| format!("{volume}: {what}"));
+        }
+        for era in self.flushing.eras(volume, operations) {
+            let checked = Sectors::new(era.operations.iter()).check();
+            checked.map_err(|what| format!("{volume}, {}: {what}", era.name))?;
+        }
+        Ok(())
+    }
+
+    fn check_cuts(&self, histories: &BTreeMap<VolumeId, Vec<Operation>>) -> Result<(), Broken> {
+        let mut snapshots: BTreeMap<u64, Vec<Member<'_>>> = BTreeMap::new();
+        for (volume, operations) in histories {
+            let losses = self.flushing.losses(*volume);
+            for image in operations.iter().filter(|it| moments::is_image(it)) {
+                let lost = losses.iter().map(|(at, _)| *at);
+                snapshots.entry(image.number).or_default().push(Member {
+                    image,
+                    operations,
+                    sure_from: lost.filter(|at| *at < image.begun).max().unwrap_or(0),
+                });
+            }
+        }
+        for (number, members) in snapshots {
+            let snapshot = number - moments::IMAGE_READS_FROM;
+            check_cut(&members).map_err(|what| ("cuts", format!("snapshot {snapshot}: {what}")))?;
         }
         Ok(())
     }

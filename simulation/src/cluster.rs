@@ -2,7 +2,7 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `operator` (domains go and come), `control` (what the leader does by itself), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `operator` (domains go and come), `snapshots` (and clones, and restores), `images` (who reads them), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `settling` (everything heals, and must become well).
 
@@ -11,6 +11,7 @@ mod clones;
 mod control;
 mod faults;
 mod generations;
+mod images;
 mod kvdb;
 mod link;
 mod marks;
@@ -20,6 +21,7 @@ mod operator;
 mod outlet;
 mod rollbacks;
 mod settling;
+mod snapshots;
 mod versions;
 mod waiting;
 
@@ -145,6 +147,24 @@ pub struct Summary {
     pub renewed: u64,
     /// Runs that ended early because kvdb lost what it had committed, within its bound.
     pub forked: u64,
+    /// Snapshots that became Ready.
+    pub snapshots: u64,
+    /// Those of several volumes among them.
+    pub groups: u64,
+    /// Times that a group was cut again.
+    pub voided: u64,
+    /// Volumes that were made from snapshots.
+    pub cloned: u64,
+    /// Volumes that were deleted, and kept for their clones.
+    pub origins_deleted: u64,
+    /// Restores of a volume to a snapshot that ended well.
+    pub volumes_restored: u64,
+    /// Reads of images that were answered well.
+    pub images_read: u64,
+    /// Lists of changed blocks that were checked.
+    pub changes_listed: u64,
+    /// Replicas that went on from their older copies.
+    pub fallen_back: u64,
 }
 
 impl Summary {
@@ -171,6 +191,15 @@ impl Summary {
             (&mut self.restored, other.restored),
             (&mut self.renewed, other.renewed),
             (&mut self.forked, other.forked),
+            (&mut self.fallen_back, other.fallen_back),
+            (&mut self.snapshots, other.snapshots),
+            (&mut self.groups, other.groups),
+            (&mut self.voided, other.voided),
+            (&mut self.cloned, other.cloned),
+            (&mut self.origins_deleted, other.origins_deleted),
+            (&mut self.volumes_restored, other.volumes_restored),
+            (&mut self.images_read, other.images_read),
+            (&mut self.changes_listed, other.changes_listed),
         ] {
             *sum += more;
         }
@@ -194,6 +223,8 @@ pub struct Simulation {
     rollbacks: rollbacks::Rollbacks,
     originals: Vec<clones::Original>,
     clients: Clients,
+    snapshots: snapshots::Snapshots,
+    reader: images::Reader,
     settling: Option<Settling>,
     /// Where nothing befalls anybody.
     well_sites: [bool; 2],
@@ -221,6 +252,8 @@ impl Simulation {
         );
         let well_sites = waiting::well_sites(&scenario);
         let mut simulation = Simulation {
+            snapshots: snapshots::Snapshots::default(),
+            reader: images::Reader::new(scenario.seed),
             random,
             scenario,
             schedule: Schedule::default(),

@@ -44,34 +44,36 @@ pub fn written(write: u64, volume: VolumeId, first: u64, sectors: u64) -> Bytes 
 /// # Errors
 /// What is wrong with the bytes, when no write and no zeroing made them.
 pub fn read(volume: VolumeId, sector: u64, bytes: &[u8]) -> Result<u64, String> {
-    let mut words = bytes
-        .chunks_exact(8)
-        .map(|chunk| u64::from_le_bytes(chunk.try_into().expect("chunks of 8 bytes")));
-    let write = words.next().unwrap_or(ZEROES);
-    if write == ZEROES {
-        return if words.all(|word| word == 0) {
-            Ok(ZEROES)
-        } else {
-            Err(format!(
+    // Without iterators: images are read all the time, and a build for tests does not inline them.
+    let mut words = bytes.as_chunks::<8>().0;
+    let write = words.first().map_or(ZEROES, |it| u64::from_le_bytes(*it));
+    let mut index = 0;
+    while let [found, rest @ ..] = words {
+        let found = u64::from_le_bytes(*found);
+        if write == ZEROES && found != 0 {
+            return Err(format!(
                 "sector {sector} is zero at first and not later: torn"
-            ))
-        };
-    }
-    for (found, index) in words.zip(1..) {
-        if found != word(write, volume, sector, index) {
+            ));
+        }
+        if write != ZEROES && found != word(write, volume, sector, index) {
             return Err(format!(
                 "sector {sector} says it is of write {write}, but word {index} is {found:#x}: torn, misplaced or made up"
             ));
         }
+        (words, index) = (rest, index + 1);
     }
     Ok(write)
 }
 
-/// What a whole read saw, sector by sector.
+/// What a whole read saw, sector by sector. `root` is the volume that its sectors name: for a clone, the first of its ancestors.
 ///
 /// # Errors
 /// What is wrong with its bytes or their number.
-pub fn read_all(operation: &Operation, parts: &[Bytes]) -> Result<Vec<u64>, String> {
+pub fn read_all(
+    operation: &Operation,
+    root: VolumeId,
+    parts: &[Bytes],
+) -> Result<Vec<u64>, String> {
     let (volume, number) = (operation.volume, operation.number);
     let bytes: usize = parts.iter().map(Bytes::len).sum();
     if bytes as u64 != operation.count * SECTOR_BYTES {
@@ -90,7 +92,7 @@ pub fn read_all(operation: &Operation, parts: &[Bytes]) -> Result<Vec<u64>, Stri
     sectors
         .zip(operation.first..)
         .map(|(bytes, sector)| {
-            read(volume, sector, bytes).map_err(|what| format!("{volume}: read {number}: {what}"))
+            read(root, sector, bytes).map_err(|what| format!("{volume}: read {number}: {what}"))
         })
         .collect()
 }

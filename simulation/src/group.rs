@@ -44,6 +44,7 @@ use wires::Wires;
 
 pub use plan::{GroupPlan, Output, Version};
 pub use process::Formation;
+pub(crate) use process::cause_of;
 pub use rollbacks::MemberCopy;
 pub use store::Store;
 pub use wires::{MEMBERS, MEMBERS_MAX, WiresPlan};

@@ -31,6 +31,9 @@ enum Command {
         /// Leave out what is late and does not fail: sick disks, unsteady links. So the tests run their fresh seeds.
         #[arg(long)]
         prompt: bool,
+        /// Add snapshots, groups, clones and restores.
+        #[arg(long)]
+        snapshots: bool,
         /// Print everything as it happens, not only the end.
         #[arg(long)]
         trace: bool,
@@ -68,15 +71,17 @@ fn main() -> ExitCode {
         Command::Run {
             seed,
             prompt,
+            snapshots,
             trace,
             write: None,
-        } => run::run(seed, prompt, trace),
+        } => run::run(seed, run::style(snapshots), prompt, trace),
         Command::Run {
             seed,
             prompt,
+            snapshots,
             write: Some(file),
             ..
-        } => run::write(seed, prompt, &file),
+        } => run::write(seed, run::style(snapshots), prompt, &file),
         Command::Search(options) => search::search(&options),
         Command::Replay {
             file,

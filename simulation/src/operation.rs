@@ -50,6 +50,8 @@ pub struct Operation {
     pub durably: bool,
     /// Whether it was answered, and may have been lost with power since, as the volume's policy allows.
     pub maybe_lost: bool,
+    /// Whether it stands for what a clone has from its origin, which no loss takes back.
+    pub is_inherited: bool,
 }
 
 impl Operation {
@@ -78,6 +80,7 @@ impl Operation {
             saw: Vec::new(),
             durably: false,
             maybe_lost: false,
+            is_inherited: false,
         }
     }
 }

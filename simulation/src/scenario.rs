@@ -3,13 +3,14 @@
 //!
 //! Written down, so that a failure can be made smaller by leaving things out (`shrink`), and kept as a transcript that people can read
 //! (`scenarios/`). Modules: `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
-//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `text` (as lines of text, and back).
+//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `text` (as lines of text, and back).
 
 mod drawing;
 mod edges;
 mod late;
 mod rollbacks;
 mod sites;
+mod snapshots;
 mod text;
 mod troubles;
 mod versions;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub use drawing::Style;
+pub use snapshots::Age;
 pub use text::TextError;
 pub use versions::VersionsPlan;
 
@@ -96,6 +98,9 @@ pub struct World {
     /// The level at which a cluster without `versions` begins. None: the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<Level>,
+    /// Whether a returning replica keeps its old content until it is in sync, as in `isthmusd`. Transcripts from before that do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_older_copies: bool,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.
@@ -203,6 +208,9 @@ pub struct VolumePlan {
     /// How many replicas it has in each site.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub replicas_a_site: u8,
+    /// Whether it is made by [`Wish::CloneVolume`], not at the beginning. These come last.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_clone: bool,
 }
 
 fn one() -> u8 {
@@ -310,6 +318,12 @@ pub enum Fault {
         commit: bool,
         for_us: Micros,
     },
+    /// A node is killed when so many of its frames of resyncs have arrived, from now on.
+    KillInResync {
+        node: usize,
+        frames: u64,
+        for_us: Micros,
+    },
     /// Bits of what a node's extents hold turn over.
     FlipBits { node: usize, count: u64 },
     /// The next writes to a node's extents are reported as done and lost, or land `blocks` blocks away where that is not 0.
@@ -385,6 +399,7 @@ impl Fault {
             | Fault::KvdbUnreachable { node, .. }
             | Fault::CutWitness { node, .. }
             | Fault::PowerLossInCheckpoint { node, .. }
+            | Fault::KillInResync { node, .. }
             | Fault::FlipBits { node, .. }
             | Fault::StrayWrites { node, .. }
             | Fault::FullDisk { node, .. }
@@ -416,6 +431,9 @@ impl Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<usize>", into = "Vec<usize>")]
 pub struct NodeSet(u8);
+
+/// Some of the first eight volumes, in the same way.
+pub type VolumeSet = NodeSet;
 
 impl NodeSet {
     /// These; an index that no node has counts for nothing.
@@ -476,6 +494,14 @@ pub enum Wish {
     AddReplica { volume: usize, node: usize },
     /// `domain-ctl remove replica`.
     RemoveReplica { volume: usize, node: usize },
+    /// `domain-ctl create snapshot`, of those of these volumes that exist.
+    TakeSnapshot { volumes: VolumeSet },
+    /// `domain-ctl delete snapshot`, of one that the volume with this index is in.
+    DeleteSnapshot { volume: usize, age: Age },
+    /// `domain-ctl create volume --from-snapshot`: makes the volume with the index `to`, unless it has been made.
+    CloneVolume { volume: usize, age: Age, to: usize },
+    /// `domain-ctl restore volume --force`.
+    RestoreVolume { volume: usize, age: Age },
     /// `domain-ctl upgrade finish`; so long passes between what the nodes say and the change.
     FinishUpgrade { late_us: Micros },
     /// All nodes but this one are switched off, and it is made to go on alone (`domain-ctl kvdb recover --force-new-cluster`); the others
@@ -543,6 +569,25 @@ impl Scenario {
     #[must_use]
     pub fn has_rollbacks(&self) -> bool {
         (self.faults.iter()).any(|planned| matches!(planned.fault, Fault::Snapshot { .. }))
+    }
+
+    /// Whether snapshots of volumes are taken.
+    #[must_use]
+    pub fn has_snapshots(&self) -> bool {
+        (self.wishes.iter()).any(|planned| matches!(planned.wish, Wish::TakeSnapshot { .. }))
+    }
+
+    /// Whether volumes are restored to snapshots.
+    #[must_use]
+    pub fn has_restores(&self) -> bool {
+        (self.wishes.iter()).any(|planned| matches!(planned.wish, Wish::RestoreVolume { .. }))
+    }
+
+    /// Whether a disk does not keep what it was given.
+    #[must_use]
+    pub fn has_rot(&self) -> bool {
+        let mut faults = self.faults.iter().map(|planned| planned.fault);
+        faults.any(|fault| matches!(fault, Fault::FlipBits { .. } | Fault::StrayWrites { .. }))
     }
 
     /// When faults end, in nanoseconds.

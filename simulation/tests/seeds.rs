@@ -22,6 +22,7 @@ const LARGE_FROM: u64 = 50_000_000;
 const LATE_FROM: u64 = 60_000_000;
 const VERSIONS_FROM: u64 = 90_000_000;
 const ROLLBACKS_FROM: u64 = 1_100;
+const SNAPSHOTS_FROM: u64 = 70_000_000;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -149,6 +150,34 @@ fn seeds_with_disks_that_go_back_break_no_rule() {
         "{totals:?}"
     );
     assert!(totals.forked < 5, "{totals:?}");
+}
+
+#[test]
+fn seeds_with_snapshots_clones_and_restores_break_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = (SNAPSHOTS_FROM..)
+        .map(|seed| {
+            (
+                format!("seed {seed} (`run --snapshots`)"),
+                Scenario::drawn(seed, Style::Snapshots),
+            )
+        })
+        .filter(|(_, scenario)| scenario.length() < short_or_long(2_500, usize::MAX))
+        .take(short_or_long(8, 80))
+        .collect();
+    let totals = run_all(&scenarios);
+    println!("{totals:?}");
+    assert!(
+        totals.snapshots > 20 && totals.groups > 2 && totals.voided > 0,
+        "{totals:?}"
+    );
+    assert!(
+        totals.cloned > 2 && totals.volumes_restored > 2,
+        "{totals:?}"
+    );
+    assert!(
+        totals.images_read > 500 && totals.changes_listed > 200,
+        "{totals:?}"
+    );
 }
 
 fn transcripts() -> Vec<PathBuf> {

@@ -138,7 +138,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 57] = [
+    pub const ALL: [Mutation; 63] = [
         Mutation::AcknowledgeBeforePeers,
         Mutation::ShrinkWithoutCommit,
         Mutation::AcknowledgeDuringShrink,
@@ -196,6 +196,12 @@ impl Mutation {
         Mutation::ForgetOriginal,
         Mutation::LeadOnAlone,
         Mutation::FenceWithoutLease,
+        Mutation::WriteIntoImage,
+        Mutation::ResyncSkipsImages,
+        Mutation::GroupHoldsNothing,
+        Mutation::ClearLeavesNoWhiteout,
+        Mutation::MergeKeepsOlder,
+        Mutation::RestoreSkipsZeroes,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

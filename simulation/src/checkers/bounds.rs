@@ -1,4 +1,4 @@
-//! Space and memory stay in bounds: a node's disk holds its journal and at most a small multiple of its volumes, and what is in doubt
+//! Space and memory stay in bounds: a node's disk holds its journal and at most a small multiple of its volumes and images, and what is in doubt
 //! in memory is never more than its journal holds.
 //!
 //! Why it must hold: promise 7 (an outage costs no memory that grows with its length), and a disk that fills up by itself would take
@@ -20,6 +20,8 @@ pub struct Held {
     pub disk_bytes: u64,
     /// Of records in doubt, by volume, with the volume's size in blocks.
     pub in_doubt: Vec<(u64, u64)>,
+    /// The sizes in blocks of the most images that it has held at once: files don't shrink.
+    pub images: Vec<u64>,
 }
 
 /// Checks what a node holds.
@@ -34,7 +36,8 @@ pub fn check_bounds(shape: Shape, held: &Held) -> Result<(), String> {
         .iter()
         .map(|(_, blocks)| 2 * 2 * extents(*blocks) + 16 * EXTENT_BYTES)
         .sum();
-    let bound = journal + volumes + FIXED_BYTES;
+    let images: u64 = held.images.iter().map(|blocks| 2 * extents(*blocks)).sum();
+    let bound = journal + volumes + images + FIXED_BYTES;
     if held.disk_bytes > bound {
         return Err(format!(
             "its files take {} bytes, more than {bound}",

@@ -63,13 +63,19 @@ impl Flushing {
         !self.losses.contains_key(&volume)
     }
 
+    /// The volume's losses, each with the moment at which it shows: when the next primary opens. Until then the one before may go on answering,
+    /// as long as its grants hold (seed 40000291).
+    pub fn losses(&self, volume: VolumeId) -> Vec<(Stamp, Loss)> {
+        let opened = self.opened.get(&volume).map_or(&[][..], Vec::as_slice);
+        let shows = |at: Stamp| opened.iter().copied().find(|by| *by >= at).unwrap_or(at);
+        let noted = self.losses.get(&volume).into_iter().flatten();
+        noted.map(|(at, loss)| (shows(*at), *loss)).collect()
+    }
+
     /// The volume's eras.
     pub fn eras(&self, volume: VolumeId, operations: &[Operation]) -> Vec<Era> {
         let opened = self.opened.get(&volume).map_or(&[][..], Vec::as_slice);
-        // It shows when the next primary opens. Until then the one before may go on answering, as long as its grants hold (seed 40000291).
-        let shows = |at: Stamp| opened.iter().copied().find(|by| *by >= at).unwrap_or(at);
-        let noted = self.losses.get(&volume).into_iter().flatten();
-        let losses: Vec<(Stamp, Loss)> = noted.map(|(at, loss)| (shows(*at), *loss)).collect();
+        let losses = self.losses(volume);
         // By when what was answered before which moment is durable.
         let mut points: Vec<(Stamp, Stamp)> = opened.iter().map(|at| (*at, *at)).collect();
         let flushes = operations
@@ -93,7 +99,7 @@ impl Flushing {
                 Loss::Since(Reverse(copied)) => operation.done > copied,
                 Loss::Accepted => true,
             };
-            operation.done < at && is_gone
+            operation.done < at && is_gone && !operation.is_inherited
         };
         let starts = std::iter::once(0).chain(losses.iter().map(|(at, _)| *at));
         let ends = losses.iter().map(|(at, _)| *at).chain([NEVER]);

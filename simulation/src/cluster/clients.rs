@@ -17,6 +17,9 @@ use std::time::Duration;
 /// After so many refusals at a node, a client tries the next one.
 const REFUSALS: u64 = 2;
 
+/// The volume of a client that waits for its clone to be made. None has this id.
+const NOT_MADE: VolumeId = VolumeId(0);
+
 /// Where a client is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
@@ -73,7 +76,7 @@ impl Clients {
         let clients = scenario
             .clients
             .iter()
-            .map(|plan| client(volumes[plan.volume].0))
+            .map(|plan| client(volumes.get(plan.volume).map_or(NOT_MADE, |made| made.0)))
             .collect();
         Clients {
             clients,
@@ -198,6 +201,12 @@ impl Simulation {
         if self.clients.go_home {
             return;
         }
+        if self.clients.clients[index].volume == NOT_MADE {
+            let Some(made) = self.volume_numbered(self.scenario.clients[index].volume) else {
+                return self.come_back_later(index);
+            };
+            self.clients.clients[index].volume = made;
+        }
         let Some(visit) = self.visit_of(index) else {
             return;
         };
@@ -278,7 +287,7 @@ impl Simulation {
             Kind::Read => ClientRequest::Read { offset, length },
             Kind::Write => ClientRequest::Write {
                 offset,
-                data: content::written(number, volume, first, count),
+                data: content::written(number, self.checkers.root_of(volume), first, count),
             },
             Kind::Zero => ClientRequest::Zero { offset, length },
             Kind::Trim => ClientRequest::Trim { offset, length },
@@ -310,7 +319,7 @@ impl Simulation {
         self.schedule.after(0, Event::ToNode { node, life, input });
     }
 
-    fn answers_held(&self, volume: VolumeId) -> bool {
+    pub(super) fn answers_held(&self, volume: VolumeId) -> bool {
         let record = self.kvdb.catalog().volumes.get(&volume);
         record.is_some_and(|record| record.policy.durability == Durability::Flush)
     }
@@ -373,13 +382,14 @@ impl Simulation {
             _ => format!("{number} of {volume} done at {id} under epoch {epoch}"),
         });
         let answered_well = !matches!(outcome, Outcome::Failed(_));
+        let root = self.checkers.root_of(volume);
         let checked = match outcome {
             Outcome::Done => {
-                let seen = |read: &Operation| content::read_all(read, &[]);
+                let seen = |read: &Operation| content::read_all(read, root, &[]);
                 self.checkers.done(id, epoch, number, seen)
             }
             Outcome::Data(parts) => {
-                let seen = |read: &Operation| content::read_all(read, &parts);
+                let seen = |read: &Operation| content::read_all(read, root, &parts);
                 self.checkers.done(id, epoch, number, seen)
             }
             Outcome::Status(runs) => {

@@ -89,6 +89,15 @@ impl Simulation {
                     self.nodes[node].dies_at = Some((changes, for_us));
                 }
             }
+            Fault::KillInResync {
+                node,
+                frames,
+                for_us,
+            } => {
+                if self.nodes.has(node) {
+                    self.nodes[node].dies_in_resync = Some((frames, for_us));
+                }
+            }
             Fault::FlipBits { node, count } => self.flip_bits(node, count),
             Fault::StrayWrites {
                 node,
@@ -183,6 +192,15 @@ impl Simulation {
                     self.die(index_of(primary.node), power, for_us);
                 }
             }
+        }
+    }
+
+    /// A frame of a resync has arrived from this node.
+    pub(super) fn count_copied(&mut self, node: usize) {
+        match self.nodes[node].dies_in_resync.take() {
+            Some((0 | 1, for_us)) => self.die(node, false, for_us),
+            Some((frames, for_us)) => self.nodes[node].dies_in_resync = Some((frames - 1, for_us)),
+            None => {}
         }
     }
 

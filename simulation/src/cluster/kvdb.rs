@@ -191,6 +191,7 @@ impl Simulation {
     }
 
     fn committed(&mut self, before: &Catalog, after: &Catalog) {
+        self.follow_snapshots(before, after);
         self.follow_rollbacks(before, after);
         let newest = |catalog: &Catalog| catalog.failovers.back().cloned();
         if let Some(report) = newest(after).filter(|report| report.automatic)

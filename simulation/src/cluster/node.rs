@@ -2,7 +2,7 @@
 //! the rest of the world.
 
 use super::{Event, NAMES, Simulation};
-use crate::checkers::{Broken, Held, check_bounds};
+use crate::checkers::{Broken, Held, Image, check_bounds};
 use crate::clock::NodeClock;
 use crate::group::Store;
 use crate::group::forming::domain_of;
@@ -11,7 +11,9 @@ use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, Finding};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
-use isthmus_host::{ClientRequest, Host, Identity, Lane, Outcome, Outputs, ScrubPace};
+use isthmus_host::{
+    ClientRequest, Host, Identity, ImageRequest, Lane, Outcome, Outputs, ScrubPace,
+};
 use isthmus_mutation::Mutation;
 use isthmus_simulated_disk::{Random, SimulatedDisk};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -63,6 +65,11 @@ pub(super) enum Input {
         number: u64,
         request: ClientRequest,
     },
+    AskImage {
+        image: Image,
+        number: u64,
+        request: ImageRequest,
+    },
 }
 
 /// A data node.
@@ -82,6 +89,8 @@ pub(super) struct Node {
     pub disk_is_bad: bool,
     /// Power is lost when its disk has seen so many of the changes it watches for, and for how long.
     pub dies_at: Option<(u64, Micros)>,
+    /// It is killed when so many of its frames of resyncs have arrived, and for how long.
+    pub dies_in_resync: Option<(u64, Micros)>,
     pub clock: NodeClock,
     rate: u64,
     /// Stopped; and which pause it is.
@@ -123,6 +132,7 @@ impl Node {
             disk: Some(new_disk(random.next_u64(), scenario)),
             disk_is_bad: false,
             dies_at: None,
+            dies_in_resync: None,
             clock: NodeClock::new(0, random.below(1000 * SECOND), rate),
             rate,
             paused: None,
@@ -257,6 +267,7 @@ impl Simulation {
                         ..ScrubPace::default()
                     });
                 }
+                host.set_keeps_older_copies(self.scenario.world.keeps_older_copies);
                 let closed = format!("{:?}", host.closed());
                 if !host.closed().is_empty() {
                     self.fail(
@@ -318,6 +329,7 @@ impl Simulation {
         node.backlog.clear();
         node.sessions.clear();
         self.stop_member(index, power_lost);
+        self.reader.lose_node(index);
         self.node_died(index);
     }
 
@@ -386,6 +398,14 @@ impl Simulation {
             return;
         }
         self.timeline.mix(index as u64);
+        if let Input::Frame {
+            from,
+            lane: Lane::Resync,
+            ..
+        } = input
+        {
+            self.count_copied(from);
+        }
         self.give(index, input);
         self.wake_soon(index);
     }
@@ -472,6 +492,20 @@ impl Simulation {
                 host.on_confirmed(time, begun, catalog.as_deref(), &mut outputs);
             }
             Input::Attach { volume, number } => host.attach(time, volume, number, &mut outputs),
+            Input::AskImage {
+                image,
+                number,
+                request,
+            } => {
+                host.ask_image(
+                    time,
+                    image.volume,
+                    image.snapshot,
+                    number,
+                    request,
+                    &mut outputs,
+                );
+            }
             Input::Detach(volume) => host.detach(time, volume, &mut outputs),
             Input::Submit {
                 volume,
@@ -550,6 +584,9 @@ impl Simulation {
                 |host| event.words(volume, host.catalog()),
             );
             self.timeline.mix(words.len() as u64);
+            if matches!(event, isthmus_host::Event::FellBack { .. }) {
+                self.falls_back(volume);
+            }
             // No fault here changes a block and its checksum: the alarm is false, or the protocol has let replicas differ.
             if event.is_difference() {
                 self.fail("different", format!("{id} {volume}: {words}"));
@@ -570,6 +607,7 @@ impl Simulation {
             self.propose(index, volume, proposal);
         }
         for (_, command) in outputs.commands {
+            self.overhear(&command);
             self.tell_kvdb(index, command);
         }
         if outputs.confirm {
@@ -585,7 +623,9 @@ impl Simulation {
 
     fn reply(&mut self, index: usize, number: u64, outcome: Outcome) {
         self.timeline.mix(number);
-        self.client_hears(index, number, outcome);
+        if !self.reader_hears(number, &outcome) {
+            self.client_hears(index, number, outcome);
+        }
     }
 
     /// Checks what every running node holds.
@@ -594,6 +634,7 @@ impl Simulation {
         self.look_at_waiting(Duration::from_nanos(LOOK));
         for index in self.nodes.indexes() {
             self.send_marks(index);
+            self.look_at_images(index);
             self.check_standing(index);
             if let Err((rule, what)) = self.check_node(index) {
                 let id = self.nodes[index].id;
@@ -639,6 +680,9 @@ impl Simulation {
         let plans = self.scenario.volumes.iter();
         let largest = plans.map(|plan| plan.blocks).max().unwrap_or(0);
         held.in_doubt.extend(left_over.map(|_| (0, largest)));
+        let older_copies =
+            usize::from(self.scenario.world.keeps_older_copies) * held.in_doubt.len();
+        held.images = vec![largest; self.snapshots.images_max + older_copies];
         held.disk_bytes = host.disk_mut().allocated_bytes();
         check_bounds(self.scenario.world.shape(), &held).map_err(|what| ("bounds", what))
     }

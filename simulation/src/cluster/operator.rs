@@ -11,6 +11,7 @@ use isthmus_catalog::{
 use isthmus_control::Detail;
 use isthmus_control::places::removal;
 use isthmus_engine::{BLOCK_BYTES, DomainId, Epoch, NodeId, Seq, Standing, VolumeId};
+use isthmus_host::OlderCopy;
 use std::collections::BTreeSet;
 
 /// The operator's side of the cluster.
@@ -77,6 +78,10 @@ impl Simulation {
                     self.ask_kvdb(removal(self.kvdb.catalog(), &reports, volume, id_of(node)));
                 }
             }
+            Wish::TakeSnapshot { volumes } => self.wish_snapshot(index, volumes),
+            Wish::DeleteSnapshot { volume, age } => self.wish_deletion(volume, age),
+            Wish::CloneVolume { volume, age, to } => self.wish_clone(volume, age, to),
+            Wish::RestoreVolume { volume, age } => self.wish_restore(index, volume, age),
             Wish::FinishUpgrade { late_us } => self.finish_upgrade(late_us),
             Wish::ForceGeneration { node, off_for_us } => self.force_generation(node, off_for_us),
             // One that was made on a disk which is gone already can't be served by anybody.
@@ -115,7 +120,7 @@ impl Simulation {
         }));
     }
 
-    /// The last record that a node's replica holds, if that one is whole and able to serve.
+    /// The last record that a node's replica holds, if that one is able to serve, and is whole or has an older copy.
     fn last_record(&self, node: NodeId, volume: VolumeId) -> Option<(Epoch, Seq)> {
         let node = self.nodes.by_id(node)?;
         let status = node
@@ -124,7 +129,11 @@ impl Simulation {
             .status(node.clock.at(self.schedule.now()));
         let status = status.into_iter().find(|status| status.volume == volume)?;
         let is_able = !matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_));
-        (status.whole && is_able).then_some((status.end_epoch, status.end))
+        let last = match status.images.older_copy {
+            Some(OlderCopy::Kept { last, .. }) => Some((last.epoch, last.seq)),
+            _ => status.whole.then_some((status.end_epoch, status.end)),
+        };
+        last.filter(|_| is_able)
     }
 
     /// The nodes that answer, as whoever leads kvdb knows.

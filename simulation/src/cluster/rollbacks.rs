@@ -117,6 +117,7 @@ impl Simulation {
 
     fn put_back(&mut self, index: usize, snapshot: &Snapshot) {
         self.summary.restored += 1;
+        self.checkers.keeping.excuse(|_| true);
         self.rollbacks.branches += 1;
         self.rollbacks.unnoticed.insert(index);
         *self.store_mut(index) = Store {
@@ -157,6 +158,7 @@ impl Simulation {
         }
         self.originals.clear();
         self.checkers.all_went_back();
+        self.rewind_snapshots(&oldest.catalog);
         self.control = None;
         self.rewind_kvdb(&oldest.catalog);
     }

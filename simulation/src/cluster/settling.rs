@@ -1,8 +1,10 @@
 //! The end of a run: faults stop, everything heals, and within a bounded time the cluster must be well again. Every volume is opened
 //! at one replica until all are in sync, and read whole; then at each other replica, and read whole: all must show the same, and
 //! nothing that was acknowledged may be missing (which the reads' checker says). `restoring`: what to do about blocks without a good copy.
+//! `snapshots`: what follows where there are any.
 
 mod restoring;
+mod snapshots;
 
 use super::node::{Input, id_of, index_of};
 use super::{Event, Simulation};
@@ -13,6 +15,7 @@ use isthmus_catalog::VolumeRecord;
 use isthmus_engine::VolumeId;
 use isthmus_host::{ClientError, Outcome};
 use restoring::Restoring;
+use snapshots::Stage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -50,6 +53,7 @@ struct Inspection {
 pub(super) struct Settling {
     since: u64,
     visits_since: Option<u64>,
+    stage: Stage,
     inspections: BTreeMap<VolumeId, Inspection>,
     waiting: BTreeMap<u64, VolumeId>,
 }
@@ -81,6 +85,7 @@ impl Simulation {
             self.mend_disk(index);
             self.nodes[index].disk_mut().heal();
             self.nodes[index].dies_at = None;
+            self.nodes[index].dies_in_resync = None;
             if let Some(since) = self.nodes[index].slow_since {
                 self.find_fast(index, since);
             }
@@ -92,6 +97,22 @@ impl Simulation {
                     .after(self.random.below(SECOND), Event::Start(index));
             }
         }
+        let inspections = self.plan_inspections();
+        let stage = match self.scenario.has_snapshots() {
+            true => Stage::Inspecting,
+            false => Stage::Over,
+        };
+        self.settling = Some(Settling {
+            since: now,
+            visits_since: None,
+            stage,
+            inspections,
+            waiting: BTreeMap::new(),
+        });
+        self.schedule.after(LOOK, Event::Settling);
+    }
+
+    fn plan_inspections(&mut self) -> BTreeMap<VolumeId, Inspection> {
         let mut inspections = BTreeMap::new();
         for (volume, record) in &self.kvdb.catalog().clone().volumes {
             let first = self.random.below(record.replicas.len() as u64) as usize;
@@ -106,13 +127,7 @@ impl Simulation {
             };
             inspections.insert(*volume, inspection);
         }
-        self.settling = Some(Settling {
-            since: now,
-            visits_since: None,
-            inspections,
-            waiting: BTreeMap::new(),
-        });
-        self.schedule.after(LOOK, Event::Settling);
+        inspections
     }
 
     pub(super) fn look_at_settling(&mut self) {
@@ -120,18 +135,36 @@ impl Simulation {
         let now = self.schedule.now();
         let home = self.clients.all_are_home();
         let catalog = Arc::clone(self.kvdb.catalog());
+        let Some(Settling {
+            stage,
+            visits_since,
+            ..
+        }) = self.settling
+        else {
+            return;
+        };
+        if matches!(stage, Stage::Reading | Stage::Deleting { .. }) {
+            return self.look_at_snapshots(stage);
+        }
+        let is_calm = visits_since.is_some() || self.restores_are_over();
+        let kept = catalog.volumes.keys().copied();
+        let kept: BTreeSet<VolumeId> = kept.filter(|it| !self.is_given_up(&catalog, *it)).collect();
         let Some(settling) = &mut self.settling else {
             return;
         };
         // A deletion that was asked for before may be committed now.
         let inspections = &mut settling.inspections;
-        inspections.retain(|volume, _| catalog.volumes.contains_key(volume));
+        inspections.retain(|volume, _| kept.contains(volume));
         let Some(visits_since) = settling.visits_since else {
-            if home {
+            if home && is_calm {
                 settling.visits_since = Some(now);
                 self.checkers.all_is_well();
             } else if now - settling.since > CLIENTS_TIME_MAX {
-                self.not_well("clients still wait for answers");
+                let what = match home {
+                    true => "a restore or a deletion does not end",
+                    false => "clients still wait for answers",
+                };
+                self.not_well("liveness", what);
             }
             return;
         };
@@ -148,13 +181,16 @@ impl Simulation {
                     is_over = false;
                 }
             }
+            settling.visits_since = Some(now);
             if is_over {
-                self.finished = true;
+                match stage {
+                    Stage::Over => self.finished = true,
+                    _ => self.look_at_snapshots(stage),
+                }
                 return;
             }
-            settling.visits_since = Some(now);
         } else if now - visits_since > VISIT_TIME_MAX {
-            self.not_well("a volume is not well");
+            self.not_well("liveness", "a volume is not well");
             return;
         }
         let volumes: Vec<VolumeId> = self
@@ -164,6 +200,26 @@ impl Simulation {
             .unwrap_or_default();
         for volume in volumes {
             self.inspect(volume);
+        }
+    }
+
+    fn look_at_snapshots(&mut self, stage: Stage) {
+        let now = self.schedule.now();
+        let (stage, awaited) = self.settle_snapshots(stage);
+        let again = (stage == Stage::Over).then(|| self.plan_inspections());
+        let Some(settling) = &mut self.settling else {
+            return;
+        };
+        settling.stage = stage;
+        if let Some(inspections) = again {
+            settling.inspections = inspections;
+            settling.visits_since = Some(now);
+        } else if let Some((rule, what)) = awaited
+            && settling
+                .visits_since
+                .is_some_and(|since| now - since > VISIT_TIME_MAX)
+        {
+            self.not_well(rule, &what);
         }
     }
 
@@ -333,7 +389,7 @@ impl Simulation {
         }
     }
 
-    fn not_well(&mut self, what: &str) {
+    fn not_well(&mut self, rule: &'static str, what: &str) {
         let now = self.schedule.now();
         let mut text = format!(
             "{what} though all faults ended {} s ago",
@@ -359,7 +415,10 @@ impl Simulation {
             text.push_str(&format!("\n  kvdb {domain}: {record:?}"));
         }
         text.push_str(&format!("\n  kvdb: {:?}", self.kvdb.catalog().nodes));
+        for (snapshot, record) in self.kvdb.catalog().snapshots.iter() {
+            text.push_str(&format!("\n  kvdb snapshot {}: {record:?}", snapshot.0));
+        }
         text.push_str(&self.kvdb.describe_members());
-        self.fail("liveness", text);
+        self.fail(rule, text);
     }
 }

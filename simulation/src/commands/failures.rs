@@ -19,6 +19,8 @@ const TRIAL_MAX: Duration = Duration::from_secs(30);
 pub struct Found {
     /// Of this seed.
     pub seed: u64,
+    /// Drawn in this style.
+    pub style: Style,
     /// The broken rule.
     pub rule: String,
     /// What was found.
@@ -36,7 +38,7 @@ pub fn make_small(
     file: &Path,
     shrink_for: Duration,
 ) -> std::io::Result<(usize, usize)> {
-    let scenario = Scenario::drawn(found.seed, Style::Swarm);
+    let scenario = Scenario::drawn(found.seed, found.style);
     let mut trial = Trials {
         found,
         file: file.with_extension("trial"),
@@ -76,8 +78,13 @@ pub fn explain(found: &Found, shrink_for: Duration) {
         file.display()
     );
     println!(
-        "the whole run: cargo run --profile quick -p simulation -- run --seed {} --trace",
-        found.seed
+        "the whole run: cargo run --profile quick -p simulation -- run --seed {}{} --trace",
+        found.seed,
+        if found.style == Style::Snapshots {
+            " --snapshots"
+        } else {
+            ""
+        }
     );
 }
 

@@ -79,6 +79,7 @@ pub use searching::mutations;
 mod searching {
     use super::{Options, break_rule};
     use crate::commands::failures::{self, Found};
+    use crate::commands::run::style;
     use isthmus_mutation::Mutation;
     use std::process::{Command, ExitCode, Stdio};
     use std::sync::Mutex;
@@ -150,10 +151,23 @@ mod searching {
         }
     }
 
+    fn needs_snapshots(mutation: Mutation) -> bool {
+        matches!(
+            mutation,
+            Mutation::WriteIntoImage
+                | Mutation::ResyncSkipsImages
+                | Mutation::GroupHoldsNothing
+                | Mutation::ClearLeavesNoWhiteout
+                | Mutation::MergeKeepsOlder
+                | Mutation::RestoreSkipsZeroes
+        )
+    }
+
     fn search_in_a_process(mutation: Mutation, options: &Options) -> Option<(u64, String, String)> {
         let output = Command::new(std::env::current_exe().ok()?)
             .args(["search", "--jobs", "1", "--shrink-s", "0", "--mutation"])
             .arg(mutation.name())
+            .args(needs_snapshots(mutation).then_some("--snapshots"))
             .args(["--from", &options.from.to_string()])
             .args(["--seeds", &options.seeds.to_string()])
             .stderr(Stdio::null())
@@ -187,6 +201,7 @@ mod searching {
         };
         let found = Found {
             seed: options.from + seeds - 1,
+            style: style(needs_snapshots(row.mutation)),
             rule: rule.clone(),
             what: what.clone(),
             mutation: Some(row.mutation.name()),

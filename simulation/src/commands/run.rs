@@ -11,20 +11,28 @@ use std::process::ExitCode;
 const LINES: usize = 160;
 
 /// Runs a seed.
-pub fn run(seed: u64, is_prompt: bool, trace: bool) -> ExitCode {
-    run_scenario(scenario(seed, is_prompt), trace, "seed")
+pub fn run(seed: u64, style: Style, is_prompt: bool, trace: bool) -> ExitCode {
+    run_scenario(scenario(seed, style, is_prompt), trace, "seed")
 }
 
-fn scenario(seed: u64, is_prompt: bool) -> Scenario {
+/// The style that `--snapshots` asks for.
+pub fn style(has_snapshots: bool) -> Style {
+    match has_snapshots {
+        true => Style::Snapshots,
+        false => Style::Swarm,
+    }
+}
+
+fn scenario(seed: u64, style: Style, is_prompt: bool) -> Scenario {
     match is_prompt {
-        true => Scenario::prompt(seed, Style::Swarm),
-        false => Scenario::drawn(seed, Style::Swarm),
+        true => Scenario::prompt(seed, style),
+        false => Scenario::drawn(seed, style),
     }
 }
 
 /// Writes a seed's scenario to a file.
-pub fn write(seed: u64, is_prompt: bool, file: &Path) -> ExitCode {
-    let text = scenario(seed, is_prompt).to_text();
+pub fn write(seed: u64, style: Style, is_prompt: bool, file: &Path) -> ExitCode {
+    let text = scenario(seed, style, is_prompt).to_text();
     match std::fs::write(file, text) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -94,7 +102,7 @@ pub fn headline(failure: &Failure) -> String {
 /// A run's numbers.
 pub fn describe(summary: &Summary) -> String {
     format!(
-        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, hash {:016x}",
+        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, {} snapshots, {} of groups, {} cut again, {} clones, {} origins deleted, {} restores, {} reads of images, {} lists of changes, {} older copies used, hash {:016x}",
         summary.nanoseconds as f64 / 1e9,
         summary.events,
         summary.answered,
@@ -114,6 +122,15 @@ pub fn describe(summary: &Summary) -> String {
         summary.restored,
         summary.renewed,
         summary.forked,
+        summary.snapshots,
+        summary.groups,
+        summary.voided,
+        summary.cloned,
+        summary.origins_deleted,
+        summary.volumes_restored,
+        summary.images_read,
+        summary.changes_listed,
+        summary.fallen_back,
         summary.hash
     )
 }

@@ -2,9 +2,9 @@
 
 use super::failures::{self, Found};
 use super::mutations::{break_rule, turn_on};
-use super::run::describe;
+use super::run::{describe, style};
 use clap::{Args, ValueEnum};
-use simulation::scenario::{Fault, Scenario, Style};
+use simulation::scenario::{Fault, Scenario};
 use simulation::timeline::Recording;
 use simulation::{Simulation, Summary};
 use std::cell::Cell;
@@ -31,6 +31,9 @@ pub struct Options {
     /// Only seeds whose scenarios have this.
     #[arg(long, value_name = "WHAT")]
     pub only: Option<Only>,
+    /// Add snapshots, groups, clones and restores to each.
+    #[arg(long)]
+    pub snapshots: bool,
     /// Go on after a broken rule, and show one line for each; nothing is made small.
     #[arg(long)]
     pub all: bool,
@@ -129,9 +132,11 @@ pub fn search(options: &Options) -> ExitCode {
 /// A panic in any thread is a broken rule, too: it names its seed, and is made small, before the process ends.
 fn report_panics(options: &Options) {
     let (all, shrink_s, mutation) = (options.all, options.shrink_s, options.mutation.clone());
+    let style = style(options.snapshots);
     std::panic::set_hook(Box::new(move |panic| {
         let found = Found {
             seed: SEED.get(),
+            style,
             rule: failures::PANIC.to_owned(),
             what: panic.to_string().replace('\n', " "),
             mutation: mutation.clone(),
@@ -152,10 +157,11 @@ fn report_panics(options: &Options) {
 impl Search<'_> {
     fn work(&self) {
         turn_on(self.options.mutation.as_deref());
+        let style = style(self.options.snapshots);
         while !self.stop.load(Ordering::Relaxed) {
             let seed = self.from + self.next.fetch_add(1, Ordering::Relaxed);
             SEED.set(seed);
-            let scenario = Scenario::drawn(seed, Style::Swarm);
+            let scenario = Scenario::drawn(seed, style);
             if (self.options.only).is_some_and(|only| !only.is_in(&scenario)) {
                 continue;
             }
@@ -180,6 +186,7 @@ impl Search<'_> {
                     if let Ok(mut failed) = self.failed.lock() {
                         failed.push(Found {
                             seed,
+                            style,
                             rule: failure.rule.to_owned(),
                             what: failure.what,
                             mutation: self.options.mutation.clone(),

@@ -106,6 +106,15 @@ pub(super) fn cause() -> Cause {
     }
 }
 
+/// Why a command is given at this time, in nanoseconds. Only those about snapshots get it: two restores are told apart by their times.
+pub fn cause_of(command: &Command, now: u64) -> Cause {
+    let at_ms = match command {
+        Command::Snapshot(_) => now / crate::schedule::MILLISECOND,
+        _ => 0,
+    };
+    Cause { at_ms, ..cause() }
+}
+
 /// The way to the peers: it ends in the group's event heap.
 struct Outlet {
     sayings: Sayings,
@@ -278,13 +287,10 @@ impl Process {
             return false;
         };
         let sayings = Arc::clone(&self.sayings);
+        let cause = cause_of(&command, self.executor.now());
         self.executor.spawn(async move {
             let id = kvdb.next_request();
-            let request = Request {
-                id,
-                cause: cause(),
-                command,
-            };
+            let request = Request { id, cause, command };
             let result = kvdb.propose_request(request, within).await;
             sayings.lock().push(Said::Proposed { token, id, result });
         });

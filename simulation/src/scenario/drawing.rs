@@ -4,7 +4,7 @@
 use super::troubles::Troubles;
 use super::{
     ClientPlan, Fault, KvdbKind, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
-    Visit, VolumePlan, Wish, World, edges, late, rollbacks, sites, versions,
+    Visit, VolumePlan, Wish, World, edges, late, rollbacks, sites, snapshots, versions,
 };
 use crate::checkers::Kind;
 use crate::clock::DRIFT_MILLIONTHS_MAX;
@@ -13,6 +13,9 @@ use isthmus_simulated_disk::Random;
 
 const MS: Micros = 1_000;
 const SECOND: Micros = 1_000_000;
+
+/// The tests pin seeds below this one: what would change their runs is drawn only from here on.
+const UNPINNED_FROM: u64 = 100_000_000;
 
 /// Makes a fault hit a node for a while.
 type Make = fn(&mut Random, usize, Micros) -> Fault;
@@ -57,6 +60,8 @@ const FAULTS: [(Make, u64); 13] = [
 pub enum Style {
     /// Everything, in proportions of the seed.
     Swarm,
+    /// The same, with snapshots, groups, clones and restores on top.
+    Snapshots,
     /// For measuring the simulator's speed: 60 s with three volumes, 200 operations a second of 4 KiB on average, and a fault every
     /// few seconds.
     Speed,
@@ -77,6 +82,9 @@ impl Scenario {
     /// The scenario of a seed.
     #[must_use]
     pub fn drawn(seed: u64, style: Style) -> Scenario {
+        if style == Style::Snapshots {
+            return Scenario::drawn(seed, Style::Swarm).with_snapshots();
+        }
         let mut scenario = Scenario::prompt(seed, style);
         if style == Style::Swarm {
             // Numbers of their own, so that all the rest of a seed is as it was.
@@ -97,9 +105,22 @@ impl Scenario {
         scenario
     }
 
+    fn with_snapshots(mut self) -> Scenario {
+        let mut random = Random::new(self.seed ^ 0x736e_6170);
+        self.world.keeps_older_copies = random.chance(7, 8);
+        if self.world.nodes() == 3 && self.world.versions.is_none() && random.chance(1, 5) {
+            edges::sources_are_lost(&mut self, &mut random);
+        }
+        snapshots::add(&mut self, &mut random);
+        self
+    }
+
     /// The scenario of a seed without what is late and does not fail.
     #[must_use]
     pub fn prompt(seed: u64, style: Style) -> Scenario {
+        if style == Style::Snapshots {
+            return Scenario::prompt(seed, Style::Swarm).with_snapshots();
+        }
         let mut random = Random::new(seed);
         let mut world = draw_world(&mut random);
         if style == Style::Speed {
@@ -108,7 +129,7 @@ impl Scenario {
             world.drift_millionths = vec![-400, 100, 900];
         }
         let count = match style {
-            Style::Swarm => pick(&mut random, &[1, 1, 2, 3]),
+            Style::Swarm | Style::Snapshots => pick(&mut random, &[1, 1, 2, 3]),
             Style::Speed => 3,
         };
         let mut volumes: Vec<VolumePlan> = (0..count).map(|_| draw_volume(&mut random)).collect();
@@ -143,7 +164,7 @@ impl Scenario {
             faults.sort_by_key(|planned| planned.at_us);
         }
         let load = match style {
-            Style::Swarm => Load {
+            Style::Swarm | Style::Snapshots => Load {
                 operations_max: pick(&mut random, &[400, 1_000, 2_500]),
                 sectors_max: pick(&mut random, &[8, 32, 128, 400]),
                 reads_percent: pick(&mut random, &[10, 30, 60]),
@@ -190,6 +211,7 @@ impl Scenario {
             if scenario.world.kvdb == KvdbKind::Replicated && random_of_versions.chance(1, 8) {
                 versions::add(&mut scenario, &mut random_of_versions);
             }
+            scenario.world.keeps_older_copies = seed >= UNPINNED_FROM;
             if Random::new(seed ^ 0x7363_7275).chance(1, 3) {
                 scenario.world.scrub_pause_us = Some(1_000_000);
             }
@@ -233,6 +255,7 @@ fn draw_world(random: &mut Random) -> World {
         versions: None,
         scrub_pause_us: None,
         level: Some(Level::NEWEST),
+        keeps_older_copies: false,
     }
 }
 
@@ -248,6 +271,7 @@ fn draw_volume(random: &mut Random) -> VolumePlan {
         },
         flush: false,
         replicas_a_site: 1,
+        is_clone: false,
     }
 }
 
@@ -260,7 +284,7 @@ fn draw_faults(random: &mut Random, end: Micros, style: Style) -> Vec<PlannedFau
     }
     let total: u64 = kinds.iter().map(|(_, weight)| weight).sum();
     let every = match style {
-        Style::Swarm => pick(random, &[300, 1_000, 3_000]) * MS,
+        Style::Swarm | Style::Snapshots => pick(random, &[300, 1_000, 3_000]) * MS,
         Style::Speed => 3 * SECOND,
     };
     let mut faults = Vec::new();
@@ -379,7 +403,7 @@ fn draw_wishes(random: &mut Random, end: Micros, style: Style) -> Vec<PlannedWis
         return wishes;
     }
     let every = match style {
-        Style::Swarm => pick(random, &[1_000, 4_000, 10_000]) * MS,
+        Style::Swarm | Style::Snapshots => pick(random, &[1_000, 4_000, 10_000]) * MS,
         Style::Speed => 10 * SECOND,
     };
     let mut at_us = random.below(2 * every) + 1;

@@ -363,6 +363,53 @@ fn copied_is_not_kept(scenario: &mut Scenario, random: &mut Random) {
     scenario.world.faults_end_us = again + SECOND;
 }
 
+/// A replica comes back, and its primary dies in the middle of the resync. The operator goes on with the older copy, or waits.
+pub fn sources_are_lost(scenario: &mut Scenario, random: &mut Random) {
+    scenario.faults.clear();
+    scenario.wishes.clear();
+    scenario.world.failover = None;
+    scenario.volumes.iter_mut().for_each(|it| it.degrade = true);
+    let mut at = 2 * SECOND + random.below(2 * SECOND);
+    while at < scenario.world.faults_end_us {
+        let node = random.below(2) as usize;
+        let for_us = 3 * SECOND + random.below(2 * SECOND);
+        scenario.fault(
+            at,
+            Fault::PowerLoss {
+                node: 1 - node,
+                for_us,
+            },
+        );
+        at += for_us;
+        let (frames, for_us) = (1 + random.below(12), 5 * SECOND);
+        scenario.fault(
+            at,
+            Fault::KillInResync {
+                node,
+                frames,
+                for_us,
+            },
+        );
+        if random.chance(1, 2) {
+            let again = at + SECOND + random.below(3 * SECOND);
+            scenario.fault(
+                again,
+                Fault::PowerLoss {
+                    node: 1 - node,
+                    for_us: MS,
+                },
+            );
+        }
+        let domain = node as u32 + 1;
+        if random.chance(3, 4) {
+            scenario.wish(at + 3 * SECOND, Wish::DeactivateAcceptingLoss { domain });
+        }
+        scenario.wish(at + 7 * SECOND, Wish::Activate { domain });
+        at += 9 * SECOND + random.below(2 * SECOND);
+    }
+    scenario.faults.sort_by_key(|planned| planned.at_us);
+}
+
 /// The operator deletes volumes, insisting because they are in use mostly, and makes others, which may get their places.
 fn volumes_come_and_go(scenario: &mut Scenario, random: &mut Random) {
     let every = (1 + random.below(6)) * SECOND;

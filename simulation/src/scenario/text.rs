@@ -118,6 +118,9 @@ impl Scenario {
         if self.volumes.is_empty() || self.volumes.len() > VOLUMES_MAX {
             return Err(format!("a run has 1 to {VOLUMES_MAX} volumes"));
         }
+        if !self.volumes.is_sorted_by_key(|plan| plan.is_clone) {
+            return Err("clones come after all other volumes".to_owned());
+        }
         if ![MEMBERS, MEMBERS_MAX].contains(&self.world.drift_millionths.len()) {
             return Err(format!(
                 "`drift_millionths` has a number for each node: {MEMBERS} or {MEMBERS_MAX}"
@@ -206,7 +209,8 @@ mod tests {
     #[test]
     fn a_scenario_survives_being_written_down() {
         for seed in 0..20 {
-            let scenario = Scenario::drawn(seed, Style::Swarm);
+            let style = [Style::Swarm, Style::Snapshots][seed as usize % 2];
+            let scenario = Scenario::drawn(seed, style);
             let text = scenario.to_text();
             assert_eq!(Scenario::parse(&text).unwrap(), scenario);
         }

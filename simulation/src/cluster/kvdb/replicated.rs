@@ -149,7 +149,7 @@ impl Replicated {
                 group.rise_now()?;
             }
             let mut volumes = Vec::new();
-            for (plan, number) in scenario.volumes.iter().zip(1..) {
+            for (plan, number) in scenario.volumes.iter().filter(|it| !it.is_clone).zip(1..) {
                 let bytes = plan.blocks * isthmus_engine::BLOCK_BYTES;
                 let made = group.propose_now(&plan.making(format!("v{number}")))?;
                 let Answer::Volume(volume) = made else {

@@ -8,12 +8,12 @@ use super::super::nodes::Nodes;
 use super::super::{Event as Happening, NAMES, Simulation};
 use super::{Event, Kvdb, PATIENCE};
 use crate::group::forming::formation;
-use crate::group::{MEMBERS_MAX, Store};
+use crate::group::{MEMBERS_MAX, Store, cause_of};
 use crate::scenario::Scenario;
 use crate::schedule::{MILLISECOND, SECOND};
 use isthmus_catalog::{
-    Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainCommand, Finding, NodeCommand,
-    Refusal, Request, RequestId,
+    Answer, BootId, Catalog, ClusterCommand, Command, DomainCommand, Finding, NodeCommand, Refusal,
+    Request, RequestId,
 };
 use isthmus_engine::{Incarnation, NodeId, Proposal, VolumeId};
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ impl Kvdb {
             level,
         ));
         let mut volumes = Vec::new();
-        for (plan, number) in scenario.volumes.iter().zip(1..) {
+        for (plan, number) in scenario.volumes.iter().filter(|it| !it.is_clone).zip(1..) {
             let bytes = plan.blocks * isthmus_engine::BLOCK_BYTES;
             let answer = kvdb.apply(plan.making(format!("v{number}")));
             let Answer::Volume(volume) = answer else {
@@ -64,17 +64,17 @@ impl Kvdb {
     }
 
     fn apply(&mut self, command: Command) -> Answer {
+        self.apply_at(command, 0)
+    }
+
+    fn apply_at(&mut self, command: Command, now: u64) -> Answer {
         self.requests += 1;
         let request = Request {
             id: RequestId {
                 client: 1,
                 number: self.requests,
             },
-            cause: Cause {
-                who: "simulation".to_owned(),
-                why: String::new(),
-                at_ms: 0,
-            },
+            cause: cause_of(&command, now),
             command,
         };
         let mut catalog = Catalog::clone(self.catalog());
@@ -332,7 +332,7 @@ impl Simulation {
                 | Command::Domain(DomainCommand::FailOver { .. })
         );
         let text = format!("{command:?}");
-        let answered = self.kvdb.apply(command);
+        let answered = self.kvdb.apply_at(command, self.schedule.now());
         let after = Arc::clone(self.kvdb.catalog());
         self.timeline.mix(after.revision);
         self.note("kvdb", || format!("{text} -> {answered:?}"));

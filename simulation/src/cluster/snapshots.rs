@@ -1,0 +1,231 @@
+//! What the operator does with snapshots, and what the checkers learn of them from kvdb's commits.
+
+use super::Simulation;
+use crate::checkers::{Copying, Image};
+use crate::scenario::{Age, VolumeSet};
+use isthmus_catalog::{
+    Catalog, Command, Level, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
+};
+use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What is known beside the catalog.
+#[derive(Debug, Default)]
+pub(super) struct Snapshots {
+    /// The names that were asked for since all nodes last went back. Older snapshots may be committed a second time.
+    names: BTreeSet<String>,
+    /// The clones that were made, also those that are gone since. No name is used twice.
+    clones: BTreeSet<String>,
+    /// The images that each running restore has been aimed at.
+    aims: BTreeMap<VolumeId, BTreeSet<SnapshotId>>,
+    /// The restores, by volume and beginning, that a primary has said were done.
+    restored: BTreeSet<(VolumeId, u64)>,
+    /// The most images that the catalog has had at once.
+    pub images_max: usize,
+}
+
+impl Simulation {
+    /// As `isthmusd`, which refuses this before the level allows it: a voter of the released version could not read it.
+    pub(super) fn ask_for_snapshots(&mut self, command: SnapshotCommand) {
+        if self.kvdb.catalog().level > Level::FIRST {
+            self.ask_kvdb(Command::Snapshot(command));
+        }
+    }
+
+    pub(super) fn wish_snapshot(&mut self, wish: usize, volumes: VolumeSet) {
+        let volumes = Vec::from(volumes).into_iter();
+        let volumes = volumes.filter_map(|index| self.volume_numbered(index));
+        let records = &self.kvdb.catalog().volumes;
+        let volumes: BTreeSet<VolumeId> = volumes
+            .filter(|volume| records[volume].deletion.is_none())
+            .collect();
+        if !volumes.is_empty() {
+            let name = self.name_snapshot(wish);
+            self.ask_for_snapshots(SnapshotCommand::Take { name, volumes });
+        }
+    }
+
+    fn name_snapshot(&mut self, wish: usize) -> String {
+        let name = format!("s{wish}");
+        self.snapshots.names.insert(name.clone());
+        name
+    }
+
+    pub(super) fn wish_deletion(&mut self, volume: usize, age: Age) {
+        if let Some(image) = self.choose_image(volume, age, |_| true) {
+            let name = self.kvdb.catalog().snapshots[&image.snapshot].name.clone();
+            self.ask_for_snapshots(SnapshotCommand::Delete { name });
+        }
+    }
+
+    pub(super) fn wish_clone(&mut self, volume: usize, age: Age, to: usize) {
+        let name = format!("v{}", to + 1);
+        let image = self.choose_known_image(volume, age);
+        if let Some((image, plan)) = image.zip(self.scenario.volumes.get(to))
+            && !self.snapshots.clones.contains(&name)
+        {
+            self.ask_for_snapshots(SnapshotCommand::Clone {
+                name,
+                snapshot: image.snapshot,
+                volume: image.volume,
+                bytes: Some(plan.blocks * BLOCK_BYTES),
+                policy: Some(plan.policy()),
+            });
+        }
+    }
+
+    pub(super) fn wish_restore(&mut self, wish: usize, volume: usize, age: Age) {
+        if let Some(Image { volume, snapshot }) = self.choose_known_image(volume, age) {
+            let before = self.name_snapshot(wish);
+            self.ask_for_snapshots(SnapshotCommand::Restore {
+                volume,
+                snapshot,
+                before,
+                force: true,
+            });
+        }
+    }
+
+    /// One that has been read, so that the checkers know what a copy of it holds.
+    fn choose_known_image(&self, volume: usize, age: Age) -> Option<Image> {
+        let images = &self.checkers.images;
+        self.choose_image(volume, age, |image| images.content(image).is_some())
+    }
+
+    fn choose_image(&self, volume: usize, age: Age, fits: impl Fn(Image) -> bool) -> Option<Image> {
+        let volume = self.volume_numbered(volume)?;
+        let listed = (self.kvdb.catalog().snapshots.of(volume)).filter(|(_, it)| !it.is_deleted);
+        let images = listed.map(|(snapshot, _)| Image { volume, snapshot });
+        let images: Vec<Image> = images.filter(|image| fits(*image)).collect();
+        age.of(&images).copied()
+    }
+
+    /// A host has something for kvdb. The catalog does not keep how a restore has ended.
+    pub(super) fn overhear(&mut self, command: &Command) {
+        self.note("host", || format!("{command:?}"));
+        if let Command::Snapshot(SnapshotCommand::EndRestore {
+            volume,
+            since_ms,
+            failure,
+            ..
+        }) = command
+        {
+            match failure {
+                None => self.snapshots.restored.insert((*volume, *since_ms)),
+                Some(_) => self.snapshots.restored.remove(&(*volume, *since_ms)),
+            };
+        }
+    }
+
+    /// kvdb has committed something.
+    pub(super) fn follow_snapshots(&mut self, before: &Catalog, after: &Catalog) {
+        for (snapshot, record) in after.snapshots.iter() {
+            let old = before.snapshots.get(snapshot);
+            if old != Some(record) {
+                self.follow_snapshot(*snapshot, old, record);
+            }
+        }
+        let images = after.snapshots.values().map(|it| it.members.len()).sum();
+        self.snapshots.images_max = self.snapshots.images_max.max(images);
+        let is_forced = before.lineage != after.lineage;
+        if is_forced {
+            self.checkers.keeping.excuse(|_| true);
+        }
+        for (volume, record) in &after.volumes {
+            let old = before.volumes.get(volume);
+            if let Some(origin) = record.origin
+                && old.is_none()
+            {
+                let image = Image {
+                    volume: origin.volume,
+                    snapshot: origin.snapshot,
+                };
+                self.snapshots.clones.insert(record.name.clone());
+                (self.checkers).copied(*volume, record.bytes, image, Copying::Cloned);
+                self.summary.cloned += 1;
+            }
+            let is_deleted = record.deletion.is_some();
+            self.summary.origins_deleted +=
+                u64::from(is_deleted && old.is_some_and(|old| old.deletion.is_none()));
+            match (old.and_then(|old| old.restore), record.restore) {
+                (_, Some(restore)) => {
+                    let aims = self.snapshots.aims.entry(*volume).or_default();
+                    aims.insert(restore.to);
+                }
+                (Some(restore), None) => self.restore_ends(*volume, restore, after, is_forced),
+                (None, None) => {}
+            }
+        }
+    }
+
+    fn follow_snapshot(
+        &mut self,
+        snapshot: SnapshotId,
+        old: Option<&SnapshotRecord>,
+        record: &SnapshotRecord,
+    ) {
+        let now = self.checkers.stamp();
+        for (volume, member) in &record.members {
+            let volume = *volume;
+            let image = Image { volume, snapshot };
+            if old.is_none() {
+                self.checkers.keeping.asked(image);
+                match self.snapshots.names.contains(&record.name) {
+                    true => self.checkers.moments.asked(now, image),
+                    false => self.checkers.keeping.excuse(|other| *other == image),
+                }
+            }
+            if member.cut.is_some() && old.and_then(|old| old.members.get(&volume)?.cut).is_none() {
+                self.checkers.moments.cut(now, image);
+            }
+        }
+        if old.is_none_or(|old| old.state != record.state) {
+            match record.state {
+                SnapshotState::Cutting { attempt } => self.summary.voided += u64::from(attempt > 0),
+                SnapshotState::Ready => {
+                    self.summary.snapshots += 1;
+                    self.summary.groups += u64::from(record.members.len() > 1);
+                }
+                SnapshotState::Failed { .. } => {}
+            }
+        }
+    }
+
+    fn restore_ends(&mut self, volume: VolumeId, restore: Restore, now: &Catalog, is_forced: bool) {
+        let mut aims = self.snapshots.aims.remove(&volume).unwrap_or_default();
+        let has_begun = (now.snapshots.get(&restore.before)).is_some_and(SnapshotRecord::is_ready);
+        let is_done = self.snapshots.restored.remove(&(volume, restore.since_ms));
+        let how = match (is_forced, has_begun, is_done) {
+            (false, false, _) => return,
+            (false, true, true) => Copying::Restored,
+            _ => Copying::Interrupted,
+        };
+        if how == Copying::Restored {
+            self.summary.volumes_restored += 1;
+            aims = BTreeSet::from([restore.to]);
+        }
+        let bytes = now.volumes[&volume].bytes;
+        for snapshot in aims {
+            (self.checkers).copied(volume, bytes, Image { volume, snapshot }, how);
+        }
+    }
+
+    /// A replica goes on from its older copy. That may be half restored, or lack what nobody flushed; else it is a state that clients made.
+    pub(super) fn falls_back(&mut self, volume: VolumeId) {
+        self.summary.fallen_back += 1;
+        if !self.scenario.has_restores() && !self.answers_held(volume) {
+            self.checkers.falls_back(volume);
+        }
+    }
+
+    /// All nodes went back together, to this catalog or a later one.
+    pub(super) fn rewind_snapshots(&mut self, catalog: &Catalog) {
+        let is_forgotten = |image: Image| {
+            let record = catalog.snapshots.get(&image.snapshot);
+            record.is_none_or(|record| !record.is_ready())
+        };
+        self.snapshots.names.clear();
+        self.checkers.images.forget(is_forgotten);
+        self.checkers.moments.forget(is_forgotten);
+    }
+}
