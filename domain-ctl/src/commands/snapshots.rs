@@ -78,10 +78,7 @@ fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
         Ok(match snapshot.state {
             _ if !observed.confirmed => Look::UnderWay(None),
             SnapshotState::Ready => Look::Over(Ok(snapshot.id)),
-            SnapshotState::Failed => {
-                let error = untaken.clone().because(snapshot.reason);
-                Look::Over(Err(error.next("see domain-ctl status, then try again")))
-            }
+            SnapshotState::Failed => Look::Over(Err(untaken.clone().because(snapshot.reason))),
             SnapshotState::Taking => {
                 if !std::mem::replace(&mut is_said, true) {
                     output::complain(&format!("note: {}", snapshot.reason));

@@ -26,6 +26,7 @@ pub fn follow<T>(
 ) -> Result<Option<T>, Failure> {
     let (mut moved_at, mut reported_at) = (Instant::now(), Instant::now());
     let (mut pause, mut done_bytes) = (PAUSES.0, 0);
+    let mut first = None;
     let end = loop {
         match look() {
             Ok(Look::Over(end)) => break Ok(Some(end)),
@@ -33,7 +34,8 @@ pub fn follow<T>(
                 if std::mem::replace(&mut done_bytes, progress.done_bytes) != progress.done_bytes {
                     moved_at = Instant::now();
                 }
-                let line = format!("{what}: {progress}");
+                let (since, before) = *first.get_or_insert((Instant::now(), done_bytes));
+                let line = format!("{what}: {}", with_rate(progress, before, since.elapsed()));
                 output::show_progress(&line);
                 if !output::is_terminal() && reported_at.elapsed() >= REPORT_PERIOD {
                     reported_at = Instant::now();
@@ -51,4 +53,19 @@ pub fn follow<T>(
     };
     output::show_progress("");
     end
+}
+
+/// Where the cluster names no rate: that since `before` bytes were done, this long ago.
+fn with_rate(progress: Progress, before: u64, ago: Duration) -> Progress {
+    if progress.bytes_per_second > 0 {
+        return progress;
+    }
+    let done = u128::from(progress.done_bytes.saturating_sub(before));
+    let rate = (done * 1000).checked_div(ago.as_millis()).unwrap_or(0);
+    let bytes_per_second = u64::try_from(rate).unwrap_or(u64::MAX);
+    Progress {
+        bytes_per_second,
+        seconds_left: progress.left_bytes().checked_div(bytes_per_second),
+        ..progress
+    }
 }

@@ -316,7 +316,9 @@ fn router_for(audience: Audience, memory: Arc<Memory>, client: u64) -> axum::Rou
 /// Every answer is what the API's description says.
 async fn send(memory: &Arc<Memory>, request: Request<Body>) -> (StatusCode, Value) {
     let (method, path) = (request.method().clone(), request.uri().to_string());
-    let response = router(Arc::clone(memory), 99)
+    // Each router counts its own requests from 1.
+    let client = 1000 + memory.local().revision;
+    let response = router(Arc::clone(memory), client)
         .oneshot(request)
         .await
         .unwrap();

@@ -33,7 +33,7 @@ pub fn snapshot(
         Recorded::Cutting { .. } => (SnapshotState::Taking, awaited(facts, record)),
         Recorded::Ready => (SnapshotState::Ready, lack(&record.name, &volumes)),
         Recorded::Failed { why } => {
-            let next = "take it again, under the same name or another".to_owned();
+            let next = "its name can be used again".to_owned();
             (SnapshotState::Failed, (why.clone(), next))
         }
     };

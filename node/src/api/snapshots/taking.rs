@@ -93,8 +93,7 @@ fn outcome(
         SnapshotState::Ready => (StatusCode::CREATED, isthmus_api::SnapshotState::Ready),
         SnapshotState::Cutting { .. } => (StatusCode::ACCEPTED, isthmus_api::SnapshotState::Taking),
         SnapshotState::Failed { why } => {
-            let next = "see domain-ctl status, then try again";
-            return Err(HttpError::conflict(error.because(why).next(next)));
+            return Err(HttpError::conflict(error.because(why)));
         }
     };
     let created = SnapshotCreated {
