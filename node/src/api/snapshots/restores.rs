@@ -1,4 +1,4 @@
-//! Beginning a restore. The catalog knows of publications and attachments; only the primary knows of other clients.
+//! Beginning a restore. The catalog refuses one of a volume that is published or attached; only the primary knows of other clients.
 
 use super::{holdings, names};
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
@@ -67,6 +67,11 @@ async fn check_unused(
     loop {
         let facts = reads::facts_of_volume(cluster, name).await;
         let (id, record) = facts.volume_named(name)?;
+        if let Some(published) = record.published {
+            let reason = format!("it is published to {}", facts.node_name(published.node));
+            let next = "stop what uses it there, or end the publication with --force";
+            return Err(HttpError::conflict(error.because(reason).next(next)));
+        }
         let Some(primary) = record.primary.filter(|_| record.restore.is_none()) else {
             return Ok(());
         };
