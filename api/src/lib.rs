@@ -25,6 +25,7 @@ pub mod events;
 pub mod expiry;
 pub mod explain;
 pub mod failovers;
+mod images;
 pub mod latencies;
 pub mod links;
 pub mod nodes;
@@ -65,6 +66,7 @@ pub use evacuation::{EvacuateNode, Evacuation, MoveState, ReplicaMove};
 pub use events::{Event, EventList, LinkEvent, SeenEvent, SeenKind};
 pub use explain::{Explanation, Remedy};
 pub use failovers::{FailoverReport, FailoverReportList, FailoverVolume};
+pub use images::ImagesRuntime;
 pub use latencies::{LatencyKind, LatencyList, LatencyPoint, LatencySeries};
 pub use links::{
     KeptOut, Link, LinkAction, LinkChange, LinkList, LinkRuntime, LinkState, RoundTrip,
@@ -82,7 +84,7 @@ pub use recovery::{
 };
 pub use restores::{RestoreBegun, RestoreEnded, RestoreVolume, Restoring};
 pub use snapshots::{
-    CloneVolume, CreateSnapshot, ImageState, ImagesRuntime, ObservedSnapshot, Reclaiming, Snapshot,
+    CloneVolume, CreateSnapshot, ImageState, ObservedSnapshot, Reclaiming, Snapshot,
     SnapshotCreated, SnapshotDeleted, SnapshotList, SnapshotReplica, SnapshotState, SnapshotVolume,
 };
 pub use status::{

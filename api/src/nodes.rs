@@ -4,10 +4,10 @@ use crate::comparison::Comparison;
 use crate::domains::DomainState;
 use crate::events::SeenEvent;
 use crate::expiry::CertificateRuntime;
+use crate::images::ImagesRuntime;
 use crate::links::LinkRuntime;
 use crate::observed::Observed;
 use crate::problems::NodeProblem;
-use crate::snapshots::ImagesRuntime;
 use crate::upgrade::Terms;
 use serde::{Deserialize, Serialize};
 
