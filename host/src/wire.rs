@@ -529,6 +529,9 @@ pub struct Sequel {
     pub unchanged: Option<u64>,
     /// Images before this record are the same as this one in these blocks; `None` if all are, and the volume, too.
     pub next: Option<Seq>,
+    /// The catalog's revision at which the primary last dropped an image; 0 if it has not since its start. Later images answer for a dropped
+    /// one, so a joiner that has not heard of that revision must not take the answer: it would show the deleted snapshot with wrong bytes.
+    pub dropped_at: u64,
 }
 
 /// The question of a comparison.

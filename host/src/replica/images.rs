@@ -45,6 +45,8 @@ pub(super) struct Images<R> {
     is_news: bool,
     /// The catalog wants a cut or a restore, for which there has to be a primary.
     needs_primary: bool,
+    /// The revision of the last catalog that has dropped an image.
+    dropped_at: u64,
     /// The log that a rebase is about to end, if it is to be kept.
     ending: Option<(History, Seq)>,
     has_given_fallback_up: bool,
@@ -66,6 +68,7 @@ impl<R> Images<R> {
             is_unseen: true,
             is_news: true,
             needs_primary: false,
+            dropped_at: 0,
             ending: None,
             has_given_fallback_up: false,
             has_found_full: false,
@@ -89,6 +92,10 @@ impl<R> Images<R> {
 
     pub fn note_full(&mut self) {
         self.has_found_full = true;
+    }
+
+    pub fn dropped_at(&self) -> u64 {
+        self.dropped_at
     }
 
     pub fn needs_primary(&self) -> bool {

@@ -56,6 +56,7 @@ impl<R> Replica<R> {
         };
         if self.images.table.kept().any(is_dropped) {
             self.change_images(|table| table.drop_where(is_dropped));
+            self.images.dropped_at = catalog.revision;
         }
         self.images.is_unseen = false;
         self.look_at_dropped();

@@ -365,6 +365,10 @@ impl<R> Replica<R> {
             ref checksums,
             sequel,
         } = *answer;
+        // It is asked for again.
+        if sequel.is_some_and(|sequel| sequel.dropped_at > context.catalog.revision) {
+            return Ok(());
+        }
         let volume = self.volume;
         let Some(target) = self
             .resync

@@ -1,7 +1,7 @@
 //! Which layers answer a joiner's question.
 //!
 //! A question is never answered from behind a cut that its layers lie in front of: the joiner may not have come to that cut yet. If the image
-//! is dropped, the next one answers. The joiner drops it, too, and what stays of it then is what the next one has.
+//! is dropped, the next one answers. The joiner drops it, too, before it takes that answer, and what stays of it then is what the next one has.
 
 use super::{Question, Replica};
 use crate::wire::Sequel;
@@ -14,7 +14,7 @@ pub(super) struct View {
     pub layers: Layers,
     /// The cuts of the images at which these layers begin and end.
     cuts: [Option<Seq>; 2],
-    /// None if the question named no image.
+    /// None if the question named no image, and none was dropped.
     sequel: Option<Sequel>,
 }
 
@@ -47,10 +47,12 @@ impl<R> Replica<R> {
         if let Some(since) = since {
             layers.low = since.layer + 1;
         }
-        let sequel = question.about.map(|about| {
+        let dropped_at = self.images.dropped_at();
+        let sequel = (question.about.is_some() || dropped_at > 0).then(|| {
             let next = self.store.first_layer_with(question.range, layers.high + 1);
             let image_of = |layer| table.shared().find(|image| image.layer >= layer);
             Sequel {
+                dropped_at,
                 unchanged: (about.since.is_some() == since.is_some()).then_some(0),
                 next: next.map(|layer| image_of(layer).map_or(Seq(u64::MAX), |it| it.cut.seq)),
             }
