@@ -249,6 +249,12 @@ impl Checkers {
         }
     }
 
+    /// Whether an operation is a trim.
+    #[must_use]
+    pub fn is_trim(&self, number: u64) -> bool {
+        (self.operations.get(&number)).is_some_and(|it| it.kind == Kind::Trim)
+    }
+
     /// An operation failed: it may have happened, or still happen.
     pub fn failed(&mut self, number: u64) {
         if let Some(operation) = self.operations.get_mut(&number)

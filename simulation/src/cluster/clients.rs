@@ -384,6 +384,8 @@ impl Simulation {
         let answered_well = !matches!(outcome, Outcome::Failed(_));
         let root = self.checkers.root_of(volume);
         let checked = match outcome {
+            // It stays in doubt.
+            Outcome::Done if self.checkers.is_trim(number) && self.may_skip_trims(node) => Ok(()),
             Outcome::Done => {
                 let seen = |read: &Operation| content::read_all(read, root, &[]);
                 self.checkers.done(id, epoch, number, seen)
@@ -417,6 +419,15 @@ impl Simulation {
         if let Err((rule, what)) = checked {
             self.fail(rule, what);
         }
+    }
+
+    /// Above an image, a trim of a part of an extent needs space. It is a hint, so a node that has none answers it and does nothing.
+    fn may_skip_trims(&self, index: usize) -> bool {
+        let node = &self.nodes[index];
+        let now = node.clock.at(self.schedule.now());
+        let mut statuses = node.host.iter().flat_map(|host| host.status(now));
+        (self.scenario.world.keeps_older_copies || self.scenario.has_snapshots())
+            && (node.disk_is_bad || statuses.any(|status| status.short_of_space_since.is_some()))
     }
 
     /// A volume stopped being served at a node: its connections are closed.
