@@ -2,6 +2,7 @@
 
 mod access;
 pub mod applications;
+mod drill;
 mod labels;
 mod recovery;
 mod rotation;
@@ -15,6 +16,7 @@ mod volumes;
 mod tests;
 
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
+pub use drill::Drill;
 pub use labels::{Label, Requirement};
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
@@ -238,6 +240,8 @@ pub enum Command {
         #[command(subcommand)]
         what: Unpublish,
     },
+    /// Prove that a site can serve your volumes, on clones, while production goes on
+    Drill(Drill),
     /// Show a failover's outcome for each volume: which replicas were in sync, and whether anything
     /// was lost
     Report {

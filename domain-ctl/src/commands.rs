@@ -8,6 +8,7 @@ mod context;
 mod credentials;
 mod deletions;
 mod domains;
+mod drill;
 mod evacuation;
 mod events;
 mod explain;
@@ -170,6 +171,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Relocate { what } => places::relocate(&client, &what),
         Command::Publish { what } => places::publish(&client, &what),
         Command::Unpublish { what } => places::unpublish(&client, &what),
+        Command::Drill(wanted) => drill::run(&client, &wanted),
         Command::Report {
             what: Report::Failover(selection),
         } => failovers::report(&client, &selection),

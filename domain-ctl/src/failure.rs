@@ -18,6 +18,11 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Its text, as part of another.
+    pub fn into_words(self) -> String {
+        self.to_string().trim_start_matches("error: ").to_owned()
+    }
+
     /// 2 for wrong usage, 1 for all else that has no code of its own.
     pub fn exit_code(&self) -> ExitCode {
         match self {

@@ -63,6 +63,7 @@ const ARROWS: [(&str, &[&str]); 25] = [
         "domain-ctl",
         &[
             "isthmus-api",
+            "isthmus-attach",
             "isthmus-manual",
             "isthmus-resources",
             "isthmus-applications",

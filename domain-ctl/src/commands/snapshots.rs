@@ -62,7 +62,7 @@ fn selected(client: &Client, selector: &[arguments::Requirement]) -> Result<Vec<
 }
 
 /// Gives its id.
-fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
+pub fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
     let path = format!("{PATH}/{}", segment(name));
     let untaken = ApiError::new(format!("snapshot {name} was not taken"));
     let mut is_said = false;

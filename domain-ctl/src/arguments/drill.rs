@@ -1,0 +1,44 @@
+//! The grammar of a drill.
+
+use super::duration;
+use super::labels::{Requirement, requirement};
+use clap::Args;
+use std::time::Duration;
+
+/// What to try, and where.
+#[derive(Debug, Args)]
+#[command(
+    long_about = "Prove that a site can serve your volumes, while production goes on.\n\n\
+        The drill clones the newest snapshot that covers the volumes, or takes one if there is none. \
+        It opens each clone at that site and reads all its data, or runs your check on it. Then it \
+        removes what it made. The exit code is 0 only if every volume passed and nothing is left.\n\n\
+        Run it on a node of that site, with the role admin.",
+    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -fp {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'"
+)]
+pub struct Drill {
+    /// The cluster domain that is to serve the clones
+    pub domain: String,
+    /// A volume; repeat it for several [default: those of --snapshot, or else all]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub volume: Vec<String>,
+    /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY
+    #[arg(short = 'l', long, value_delimiter = ',', value_parser = requirement, conflicts_with = "volume")]
+    pub selector: Vec<Requirement>,
+    /// Use this snapshot instead of the newest
+    #[arg(long, value_name = "NAME")]
+    pub snapshot: Option<String>,
+    /// A shell command that must succeed for each clone: {} is its block device (needs root), {nbd} its NBD URI, {volume} the original's name
+    #[arg(long, value_name = "COMMAND", value_parser = command)]
+    pub check: Option<String>,
+    /// End a check, and fail it, after this long, e.g. 60s or 5m
+    #[arg(long, value_parser = duration, default_value = "1h")]
+    pub timeout: Duration,
+}
+
+/// An empty one would pass every volume, as when a script's variable is not set.
+fn command(text: &str) -> Result<String, &'static str> {
+    match text.trim() {
+        "" => Err("give a command, or leave out --check"),
+        _ => Ok(text.to_owned()),
+    }
+}

@@ -1,0 +1,69 @@
+//! `drill DOMAIN`: clones of one point in time are served at a site, looked at, and removed (decision 54).
+//!
+//! Reading order: [`site`] (where clones are opened), [`point`] (what is cloned), [`run`] (the names of what a drill makes), [`trial`] (what is
+//! done to each clone) with [`reading`], [`device`] and [`check`]; then [`removal`], [`report`] and [`interruption`].
+
+mod check;
+mod device;
+mod interruption;
+mod point;
+mod reading;
+mod removal;
+mod report;
+mod run;
+mod site;
+mod trial;
+
+use crate::arguments::Drill;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::output;
+use check::Check;
+use isthmus_api::{AccessRole, ApiError, Identity};
+use report::Report;
+use run::Run;
+use site::Site;
+use trial::Trial;
+
+/// Runs a drill.
+///
+/// # Errors
+/// When it can't begin, a volume does not pass, or something of it is left.
+pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
+    let site = Site::find(client, &wanted.domain)?;
+    let choice = point::choose(client, wanted)?;
+    let check = (wanted.check.as_deref()).map(|command| Check::new(command, wanted.timeout));
+    site.check_reach(check.as_ref().is_some_and(Check::needs_device))?;
+    check_role(client)?;
+
+    interruption::catch();
+    let run = Run::this();
+    removal::of_earlier_drills(client, &run);
+    let outcome = choice.settle(client, &run).map(|point| {
+        output::tell(&report::heading(&site.name, &point));
+        let trial = Trial {
+            client,
+            site: &site,
+            point: &point,
+            run: &run,
+            check: check.as_ref(),
+        };
+        (trial.of_all(), point)
+    });
+    let left = removal::of_this_drill(client, &run);
+    left.iter()
+        .for_each(|it| output::complain(&format!("error: {it}")));
+    let (findings, point) = outcome?;
+    Report::new(&site.name, &point, findings, left).print()
+}
+
+/// An operator could make the clones, but not delete them.
+fn check_role(client: &Client) -> Result<(), Failure> {
+    if client.get::<Identity>("/v1/whoami")?.role == AccessRole::Admin {
+        return Ok(());
+    }
+    let error = ApiError::new("a drill needs the role admin")
+        .because("it deletes the clones that it makes")
+        .next("log in as an admin; on a node, add --context local");
+    Err(Failure::Refused(error))
+}

@@ -1,0 +1,134 @@
+//! Which volumes a drill is of, and which snapshot of them.
+
+use super::run::Run;
+use crate::arguments::Drill;
+use crate::client::{Client, segment};
+use crate::commands::{labels, snapshots};
+use crate::failure::Failure;
+use isthmus_api::client::Method;
+use isthmus_api::{
+    ApiError, CreateSnapshot, ObservedSnapshot, Snapshot, SnapshotCreated, SnapshotList,
+    SnapshotState, Volume, VolumeList,
+};
+
+/// The volumes, and the snapshot if there is one. Nothing was changed yet.
+pub struct Choice {
+    volumes: Vec<Volume>,
+    snapshot: Option<Snapshot>,
+    now_ms: u64,
+}
+
+/// What is cloned.
+pub struct Point {
+    /// The originals.
+    pub volumes: Vec<Volume>,
+    /// The snapshot's name.
+    pub snapshot: String,
+    /// When it was taken, in ms since 1970.
+    pub created_ms: u64,
+    /// When the drill began, by the same cluster's clock.
+    pub now_ms: u64,
+    /// Whether this drill took it.
+    pub is_own: bool,
+}
+
+/// What the command line means.
+pub fn choose(client: &Client, wanted: &Drill) -> Result<Choice, Failure> {
+    let VolumeList { items, observed } = client.get("/v1/volumes")?;
+    let refused = |error: String, next: &str| Failure::Refused(ApiError::new(error).next(next));
+    if !observed.confirmed {
+        let error = "the cluster can't say now which volumes it has".to_owned();
+        return Err(refused(error, "see domain-ctl status"));
+    }
+    let is_unknown = |name: &&String| items.iter().all(|volume| volume.name != **name);
+    if let Some(name) = wanted.volume.iter().find(is_unknown) {
+        let error = format!("volume {name} not found");
+        return Err(refused(error, "see domain-ctl get volumes"));
+    }
+    let named = (wanted.snapshot.as_deref()).map(|name| ready(client, name));
+    let named = named.transpose()?;
+    let mut volumes = items;
+    volumes.retain(
+        |volume| match (&*wanted.volume, &*wanted.selector, &named) {
+            ([], [], Some(snapshot)) => covers(snapshot, volume),
+            ([], selector, _) => {
+                labels::selects(selector, &volume.labels) && Run::of(volume).is_none()
+            }
+            (names, ..) => names.contains(&volume.name),
+        },
+    );
+    if volumes.is_empty() {
+        let error = "there is no such volume to drill".to_owned();
+        return Err(refused(error, "see domain-ctl get volumes"));
+    }
+    if let Some(snapshot) = &named
+        && let Some(Volume { name, .. }) = volumes.iter().find(|it| !covers(snapshot, it))
+    {
+        let error = format!("snapshot {} does not cover volume {name}", snapshot.name);
+        let next = format!("see domain-ctl get snapshots --volume {name}");
+        return Err(refused(error, &next));
+    }
+    Ok(Choice {
+        snapshot: named.map_or_else(|| newest(client, &volumes), |it| Ok(Some(it)))?,
+        volumes,
+        now_ms: observed.at_ms,
+    })
+}
+
+impl Choice {
+    /// Takes a snapshot if none was found.
+    pub fn settle(self, client: &Client, run: &Run) -> Result<Point, Failure> {
+        let is_own = self.snapshot.is_none();
+        let (snapshot, created_ms) = match self.snapshot {
+            Some(snapshot) => (snapshot.name, snapshot.created_ms),
+            None => {
+                let wanted = CreateSnapshot {
+                    name: run.to_string(),
+                    volumes: self.volumes.iter().map(|it| it.name.clone()).collect(),
+                    reason: "drill".to_owned(),
+                };
+                let made: SnapshotCreated =
+                    client.change(Method::POST, "/v1/snapshots", Some(&wanted))?;
+                if made.state != SnapshotState::Ready {
+                    snapshots::until_ready(client, &wanted.name)?;
+                }
+                (wanted.name, made.created_ms)
+            }
+        };
+        Ok(Point {
+            volumes: self.volumes,
+            snapshot,
+            created_ms,
+            now_ms: self.now_ms,
+            is_own,
+        })
+    }
+}
+
+fn ready(client: &Client, name: &str) -> Result<Snapshot, Failure> {
+    let ObservedSnapshot { snapshot, .. } =
+        client.get(&format!("/v1/snapshots/{}", segment(name)))?;
+    if snapshot.state == SnapshotState::Ready {
+        return Ok(snapshot);
+    }
+    let error = ApiError::new(format!("snapshot {name} is not ready"));
+    Err(Failure::Refused(
+        error.because(snapshot.reason).next(snapshot.next),
+    ))
+}
+
+/// Another drill's may go at any moment.
+fn newest(client: &Client, volumes: &[Volume]) -> Result<Option<Snapshot>, Failure> {
+    let path = format!("/v1/snapshots?volume={}", segment(&volumes[0].name));
+    let mut all = client.get::<SnapshotList>(&path)?.items.into_iter();
+    Ok(all.rfind(|snapshot| {
+        snapshot.state == SnapshotState::Ready
+            && Run::named(&snapshot.name).is_none()
+            && volumes.iter().all(|volume| covers(snapshot, volume))
+    }))
+}
+
+/// By id: a deleted volume may have had the same name.
+fn covers(snapshot: &Snapshot, volume: &Volume) -> bool {
+    snapshot.volumes.iter().any(|it| it.id == volume.id)
+}

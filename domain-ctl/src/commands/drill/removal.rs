@@ -1,0 +1,131 @@
+//! Removing what drills have made. It is found by asking the cluster, so it includes what was made by a request whose answer was lost.
+
+use super::run::Run;
+use super::{device, site};
+use crate::client::{Client, segment};
+use crate::failure::Failure;
+use crate::output;
+use isthmus_api::client::Method;
+use isthmus_api::{NodeList, SnapshotList, Volume, VolumeList};
+use serde::de::IgnoredAny;
+use std::time::{Duration, Instant};
+
+/// Another machine's drill has opened its clones long before they are this old, and an open volume can't be deleted.
+const ABANDONED_AFTER_MS: u64 = 10 * 60 * 1000;
+/// A client that has left is counted for a moment, and the cluster may be electing a leader.
+const REMOVED_WITHIN: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// What one pass has done.
+#[derive(Default)]
+struct Pass {
+    removed: Vec<String>,
+    /// What is still in the cluster, and why.
+    left: Vec<String>,
+    /// Devices that are still on this machine, and why.
+    devices: Vec<String>,
+}
+
+/// Removes what killed drills have left. What can't be removed now does not keep this one from running.
+pub fn of_earlier_drills(client: &Client, this: &Run) {
+    let is_over = |run: Run, age_ms: u64| match run.is_beside(*this) {
+        // A process before this one may have had its id.
+        true => run == *this || !run.lives(),
+        false => age_ms >= ABANDONED_AFTER_MS,
+    };
+    let pass = remove(client, this, is_over);
+    for what in pass.removed {
+        output::complain(&format!("note: removed {what}, left by an earlier drill"));
+    }
+    for why in pass.left.iter().chain(&pass.devices) {
+        output::complain(&format!("warning: of an earlier drill, {why}"));
+    }
+}
+
+/// Removes what this drill has made. Says what is left.
+pub fn of_this_drill(client: &Client, this: &Run) -> Vec<String> {
+    let (mut moved_at, mut devices) = (Instant::now(), Vec::new());
+    loop {
+        let mut pass = remove(client, this, |run, _| run == *this);
+        devices.append(&mut pass.devices);
+        if !pass.removed.is_empty() {
+            moved_at = Instant::now();
+        }
+        if pass.left.is_empty() || moved_at.elapsed() >= REMOVED_WITHIN {
+            devices.sort();
+            devices.dedup();
+            return [pass.left, devices].concat();
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
+
+/// `is_meant` gets the run that made a thing, and the thing's age in ms.
+fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> Pass {
+    let mut pass = Pass::default();
+    let (volumes, snapshots) = match lists(client) {
+        Ok(lists) => lists,
+        Err(why) => {
+            pass.left.push(format!("clones may be left: {why}"));
+            return pass;
+        }
+    };
+    let age_ms = |created_ms| volumes.observed.at_ms.saturating_sub(created_ms);
+    let mut in_use = Vec::new();
+    for volume in &volumes.items {
+        let Some(run) = Run::of(volume).filter(|run| is_meant(*run, age_ms(volume.created_ms)))
+        else {
+            continue;
+        };
+        if run.is_beside(*this) {
+            pass.devices.extend(detach(client, volume).err());
+        }
+        let name = &volume.name;
+        let path = format!("/v1/volumes/{}?keep_seconds=0&reason=drill", segment(name));
+        if !pass.delete(client, format!("volume {name}"), &path) && run != *this {
+            in_use.push(run);
+        }
+    }
+    for snapshot in &snapshots.items {
+        let name = &snapshot.name;
+        let is_over = |run| is_meant(run, age_ms(snapshot.created_ms)) && !in_use.contains(&run);
+        if Run::named(name).is_some_and(is_over) {
+            let path = format!("/v1/snapshots/{}?reason=drill", segment(name));
+            pass.delete(client, format!("snapshot {name}"), &path);
+        }
+    }
+    pass
+}
+
+fn lists(client: &Client) -> Result<(VolumeList, SnapshotList), String> {
+    let volumes: VolumeList = client.get("/v1/volumes").map_err(Failure::into_words)?;
+    let snapshots: SnapshotList = client.get("/v1/snapshots").map_err(Failure::into_words)?;
+    match volumes.observed.confirmed && snapshots.observed.confirmed {
+        true => Ok((volumes, snapshots)),
+        false => Err("no node reaches a majority of kvdb's voters".to_owned()),
+    }
+}
+
+fn detach(client: &Client, clone: &Volume) -> Result<(), String> {
+    for attachment in &clone.attachments {
+        // Without the list the clone stays attached, and its deletion says so.
+        let nodes = client.get::<NodeList>("/v1/nodes").map(|list| list.items);
+        let mut nodes = nodes.iter().flatten();
+        if let Some(node) = nodes.find(|it| it.name == attachment.node && site::is_here(it)) {
+            device::detach(&clone.name, node)?;
+        }
+    }
+    Ok(())
+}
+
+impl Pass {
+    fn delete(&mut self, client: &Client, what: String, path: &str) -> bool {
+        let deleted = client.change::<IgnoredAny>(Method::DELETE, path, None::<&()>);
+        let is_deleted = deleted.is_ok();
+        match deleted.map_err(Failure::into_words) {
+            Ok(_) => self.removed.push(what),
+            Err(why) => self.left.push(format!("{what} is left: {why}")),
+        }
+        is_deleted
+    }
+}
