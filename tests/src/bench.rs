@@ -1,7 +1,7 @@
 //! What the benches are made of: servers whose CPU time is counted, fio's jobs and figures, the floor, many volumes, and tables.
 //!
 //! Reading order: [`fio`], [`server`], [`floor`], [`table`], [`picture`], [`http`], [`volumes`], [`growth`], [`foreground`], [`kvdb_member`],
-//! [`kvdb_rivals`].
+//! [`kvdb_rivals`], [`snapshots`], [`qcow2`].
 
 mod ceph;
 pub mod fio;
@@ -12,6 +12,8 @@ pub mod http;
 pub mod kvdb_member;
 pub mod kvdb_rivals;
 pub mod picture;
+pub mod qcow2;
 pub mod server;
+pub mod snapshots;
 pub mod table;
 pub mod volumes;

@@ -82,6 +82,14 @@ impl Foreground {
 }
 
 impl Times {
+    /// The longest of the requests that were under way at some time between these two moments.
+    #[must_use]
+    pub fn longest(&self, when: &Range<Instant>) -> Duration {
+        let meets = |(start, time): &&Done| *start < when.end && *start + *time > when.start;
+        let times = self.0.iter().filter(meets).map(|(_, time)| *time);
+        times.max().unwrap_or_default()
+    }
+
     /// What clients saw between these two moments.
     ///
     /// # Errors
