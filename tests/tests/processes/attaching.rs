@@ -1,6 +1,6 @@
 //! `isthmusd attach`: a volume as a block device. NBD over TLS and the unit are tested in `installing`.
 
-mod machine;
+pub mod machine;
 
 use crate::rounds::{DEMO, SOON};
 use machine::{Machine, Writer};

@@ -36,5 +36,6 @@ mod rounds;
 mod rows;
 mod schedules;
 mod service;
+mod snapshots;
 mod verdict;
 mod walkthrough;

@@ -1,0 +1,9 @@
+//! Points in time, with real clients: through [`failures`], under [`postgres`], what is made of them ([`uses`]), and the [`drill`].
+
+mod drill;
+mod failures;
+mod ledger;
+mod postgres;
+mod taker;
+mod twin;
+mod uses;
