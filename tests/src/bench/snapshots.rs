@@ -37,9 +37,6 @@ pub trait Subject {
 
     /// What the files of one copy take now.
     fn allocated_bytes(&self) -> u64;
-
-    /// Brings all that was written into those files.
-    fn settle(&mut self) {}
 }
 
 /// A volume of ours, served at `a1`.
@@ -91,13 +88,6 @@ impl Subject for Ours<'_> {
 
     fn allocated_bytes(&self) -> u64 {
         scratch::allocated_bytes(&self.folder)
-    }
-
-    /// A node that starts again has applied all of its journal.
-    fn settle(&mut self) {
-        self.cluster.stop_node(Node::B1);
-        self.cluster.start_node(Node::B1);
-        self.cluster.until_in_sync(SOON);
     }
 }
 

@@ -1,7 +1,7 @@
 //! What snapshots cost: their time, the speed of I/O after them, space, deletion, and the resync of a thin volume. Beside ours, which has two
 //! copies, `qemu-storage-daemon` with qcow2's internal and external snapshots on one. Prints a table in Markdown.
 //!
-//! `bench-snapshots [SECONDS [MIB]]`: how long each job of fio runs (3), and the size of the volume that it works on (1024).
+//! `bench-snapshots [SECONDS [MIB]]`: how long each job of fio runs (2), and the size of the volume that it works on (1024).
 
 use anyhow::Context;
 use isthmus_api::{ImageState, SnapshotList};
@@ -25,7 +25,7 @@ const TIMED: u32 = 21;
 const BETWEEN: Duration = Duration::from_millis(100);
 const GROUP_VOLUMES: usize = 16;
 /// The size of the volume whose space is measured.
-const SPACE_MIB: u64 = 256;
+const SPACE_MIB: u64 = 128;
 const SOON: Duration = Duration::from_secs(120);
 
 /// What is measured, and a server's figure for it.
@@ -45,7 +45,7 @@ fn main() -> anyhow::Result<()> {
         Some(word) => (word.parse().ok().filter(|number| *number > 0))
             .with_context(|| format!("{word} is no count")),
     };
-    let (time, bytes) = (Duration::from_secs(number(1, 3)?), number(2, 1024)? * MIB);
+    let (time, bytes) = (Duration::from_secs(number(1, 2)?), number(2, 1024)? * MIB);
     let mut options = Options::with_volume(MIB).as_in_production();
     options.timing = Timing::USUAL;
     let mut cluster = Cluster::start(&options);
@@ -56,7 +56,7 @@ fn main() -> anyhow::Result<()> {
         (Part::Time, "time", bytes),
         (Part::Speed, "speed", bytes),
         (Part::Space, "space", SPACE_MIB * MIB),
-        (Part::Deletion, "deletion", SPACE_MIB * MIB),
+        (Part::Deletion, "deletion", 256 * MIB),
     ] {
         let measure = |subject: &mut dyn Subject| {
             fill(subject, bytes)?;
@@ -203,7 +203,7 @@ fn speeds(subject: &mut dyn Subject, bytes: u64, time: Duration) -> anyhow::Resu
 /// With all that comes with the blocks: the snapshot itself, maps and checksums.
 fn space(subject: &mut dyn Subject) -> anyhow::Result<Rows> {
     let mut rows = Rows::new();
-    subject.settle();
+    settle(subject);
     for (number, blocks, stride, what) in [
         // Ours keeps some MiB ready for writes from its first snapshot on.
         (
@@ -226,7 +226,7 @@ fn space(subject: &mut dyn Subject) -> anyhow::Result<Rows> {
             )?;
         }
         session.close();
-        subject.settle();
+        settle(subject);
         let each = subject.allocated_bytes().saturating_sub(before) as f64 / SPACE_MIB as f64;
         rows.push((
             format!("Space after a snapshot, KiB per MiB that gets {what}"),
@@ -236,29 +236,32 @@ fn space(subject: &mut dyn Subject) -> anyhow::Result<Rows> {
     Ok(rows)
 }
 
+/// Waits until the files have kept their size for a second.
+fn settle(subject: &dyn Subject) {
+    patience::wait_until("the files have settled", SOON, || {
+        let before = subject.allocated_bytes();
+        patience::pass(Duration::from_secs(1));
+        (subject.allocated_bytes() == before).then_some(())
+    });
+}
+
 fn deletion(subject: &mut dyn Subject, bytes: u64) -> anyhow::Result<Rows> {
     subject.take(1)?;
     fill(subject, bytes)?;
-    subject.settle();
+    settle(subject);
     let (before, begun) = (subject.allocated_bytes(), Instant::now());
     subject.delete()?;
-    let (seconds, freed) = (
-        begun.elapsed().as_secs_f64(),
-        before.saturating_sub(subject.allocated_bytes()),
+    let freed = || before.saturating_sub(subject.allocated_bytes());
+    let is_back = || (freed() >= bytes / 10 * 9).then_some(());
+    patience::within(SOON, is_back).context("the space does not come back")?;
+    let what = format!(
+        "Deleting a snapshot of {} overwritten MiB, until 90 % are back, s",
+        bytes / MIB
     );
-    Ok(vec![
-        (
-            format!(
-                "Deleting a snapshot whose {} MiB are all overwritten, s",
-                bytes / MIB
-            ),
-            format!("{seconds:.2}"),
-        ),
-        (
-            "… MiB given back by then".to_owned(),
-            (freed / MIB).to_string(),
-        ),
-    ])
+    Ok(vec![(
+        what,
+        format!("{:.2}", begun.elapsed().as_secs_f64()),
+    )])
 }
 
 /// The second site misses all data and all snapshots.
