@@ -5,8 +5,8 @@
 pub mod region_map;
 pub mod store;
 
-pub use region_map::{RegionMap, RegionMapError};
+pub use region_map::{BLOCKS_MAX, RegionMap, RegionMapError};
 pub use store::{
-    BLOCKS_MAX, EXTENT_BLOCKS, Layers, Measure, STEP_BLOCKS, Steps, StoreError, StoreEvent,
-    StoreOp, TRANSFER_BLOCKS_MAX, VolumeSpec, VolumeStore, ballast_for, unknown_checksum,
+    EXTENT_BLOCKS, Layers, Measure, STEP_BLOCKS, Steps, StoreError, StoreEvent, StoreOp,
+    TRANSFER_BLOCKS_MAX, VolumeSpec, VolumeStore, ballast_for, unknown_checksum,
 };

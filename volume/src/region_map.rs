@@ -11,6 +11,8 @@ pub use codec::RegionMapError;
 use isthmus_engine::BlockRange;
 use std::collections::BTreeMap;
 
+/// Blocks that a volume may have: 256 TiB.
+pub const BLOCKS_MAX: u64 = 1 << 36;
 /// Blocks in a granule.
 pub const GRANULE_BLOCKS: u64 = 16;
 /// Granules in a chunk.

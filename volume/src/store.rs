@@ -39,6 +39,7 @@ pub use layers::Layers;
 pub use measure::Measure;
 pub use thin::{STEP_BLOCKS, Steps};
 
+use crate::region_map::BLOCKS_MAX;
 use bytes::Bytes;
 use checkpoint::Checkpoints;
 use extent_map::ExtentMap;
@@ -56,8 +57,6 @@ use std::io;
 
 /// Blocks that share a slot, and a header: 1 MiB.
 pub const EXTENT_BLOCKS: u64 = format::EXTENT_BLOCKS;
-/// Blocks that a volume may have: 256 TiB.
-pub const BLOCKS_MAX: u64 = 1 << 36;
 /// Clean headers kept in memory, about 1.2 KiB each: those of 4 GiB of data.
 const CLEAN_HEADERS_MAX: usize = 4096;
 /// Changed headers from which on a checkpoint is wanted: about 10 MiB of memory.

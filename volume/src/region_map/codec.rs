@@ -6,8 +6,8 @@
 //! 2 (runs): `runs u16`, each `first u16 · length - 1 u16` in granules, ascending, not touching.
 //! A chunk takes the shorter of bits and runs, so the whole is at most about 4 KiB for 2 GiB of volume.
 
+use super::BLOCKS_MAX;
 use super::{Bits, CHUNK_GRANULES, Chunk, RegionMap};
-use crate::store::BLOCKS_MAX;
 use thiserror::Error;
 
 const VERSION: u8 = 1;
