@@ -97,9 +97,12 @@ fn sizes_tell_what_deleting_frees_and_deleting_frees_it() {
     world.run_for(Duration::from_secs(6));
     let before = world.disk(1).allocated_bytes();
     world.delete_snapshot("old");
+    let is_freeing = |world: &mut World| world.status(1, 1).images.merging.is_some();
+    world.run_until("it frees the space", is_freeing);
+    world.run_until("it says that it has", |world| !is_freeing(world));
+    assert!(world.disk(1).allocated_bytes() + 3 * MIB - MIB / 8 <= before);
     settle(&mut world);
     assert_eq!(world.status(1, 1).used_bytes, 4 * MIB + 10 * BLOCK_BYTES);
-    assert!(world.disk(1).allocated_bytes() + 3 * MIB - MIB / 8 <= before);
     assert_images(&mut world, 1, &[("new", &new)]);
 }
 

@@ -27,16 +27,30 @@ pub(super) struct Merging {
     has_failed: bool,
     /// The most slots that were left since there were none.
     slots_max: u32,
-    rebase: Rebase,
+    is_over: bool,
+    /// A rebase joins layers that the last checkpoint may part.
+    rebase: Durability,
+    /// The slots that a step has emptied are punched after the next checkpoint.
+    steps: Durability,
+    /// The last checkpoint was that one.
+    is_punching: bool,
 }
 
-/// A rebase joins layers that the last checkpoint may part.
+/// Whether a checkpoint knows of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Rebase {
+enum Durability {
     #[default]
     Durable,
     Recent,
     InCheckpoint,
+}
+
+impl Durability {
+    fn advance(&mut self, from: Durability, to: Durability) {
+        if *self == from {
+            *self = to;
+        }
+    }
 }
 
 impl Merging {
@@ -45,11 +59,11 @@ impl Merging {
     }
 
     pub fn wait_for_checkpoint(&mut self) {
-        self.rebase = Rebase::Recent;
+        self.rebase = Durability::Recent;
     }
 
     pub fn next_look(&self) -> Option<Time> {
-        (self.due).filter(|_| self.running.is_none() && self.rebase == Rebase::Durable)
+        (self.due).filter(|_| self.running.is_none() && self.rebase == Durability::Durable)
     }
 }
 
@@ -57,7 +71,7 @@ impl<R> Replica<R> {
     /// Dropped images want a checkpoint. After that they part the layers no more, unless a resync still fills these.
     pub(super) fn look_at_dropped(&mut self) {
         let table = &self.images.table;
-        if table.dropped().next().is_some() || self.images.merging.rebase == Rebase::Recent {
+        if table.dropped().next().is_some() || self.images.merging.rebase == Durability::Recent {
             self.let_journal_recycle();
             self.works.wake();
         }
@@ -76,16 +90,19 @@ impl<R> Replica<R> {
 
     /// A checkpoint takes the table as it is now. Returns the layers of the images that it knows as dropped.
     pub(in crate::replica) fn checkpoint_images(&mut self) -> Vec<u32> {
-        if self.images.merging.rebase == Rebase::Recent {
-            self.images.merging.rebase = Rebase::InCheckpoint;
+        let merging = &mut self.images.merging;
+        for change in [&mut merging.rebase, &mut merging.steps] {
+            change.advance(Durability::Recent, Durability::InCheckpoint);
         }
         self.images.table.dropped().collect()
     }
 
     /// That checkpoint is durable.
     pub(in crate::replica) fn images_are_checkpointed(&mut self, dropped: &[u32]) {
-        if self.images.merging.rebase == Rebase::InCheckpoint {
-            self.images.merging.rebase = Rebase::Durable;
+        let merging = &mut self.images.merging;
+        merging.is_punching = merging.steps != Durability::Durable;
+        for change in [&mut merging.rebase, &mut merging.steps] {
+            change.advance(Durability::InCheckpoint, Durability::Durable);
         }
         for image in &mut self.images.table.images {
             if dropped.contains(&image.layer) {
@@ -118,12 +135,15 @@ impl<R> Replica<R> {
             if has_begun {
                 self.images.sizes.stir();
                 self.want_checkpoint();
-            } else if next.is_none() {
-                merging.slots_max = 0;
+            } else {
+                merging.is_over = next.is_none();
             }
             return;
         };
         merging.running = Some(now);
+        if std::mem::take(&mut merging.is_over) {
+            merging.slots_max = 0;
+        }
         merging.slots_max = merging.slots_max.max(left);
         let op = self.begin_image_work(ImageWork::Merge);
         let block = if layers.low == low { block } else { 0 };
@@ -135,6 +155,7 @@ impl<R> Replica<R> {
 
     pub(super) fn merged(&mut self, now: Time, event: &StoreEvent) {
         let merging = &mut self.images.merging;
+        merging.steps = Durability::Recent;
         let took = now.since(merging.running.take().unwrap_or(now));
         let is_busy = self.requests.count() > 0 || self.window.first_in_doubt().is_some();
         merging.due = Some(now + took * if is_busy { BUSY_PARTS - 1 } else { 0 });
@@ -151,8 +172,13 @@ impl<R> Replica<R> {
         let mut images = self.images.table.images.iter();
         let left = self.spans_to_merge().map(|(_, slots)| slots);
         let left = left.reduce(|sum, slots| sum + slots);
-        let slots_max = self.images.merging.slots_max;
-        let left = left.or(images.any(Image::is_dropped).then_some(slots_max))?;
+        let merging = &self.images.merging;
+        let slots_max = merging.slots_max;
+        let is_freeing = merging.running.is_some()
+            || merging.steps != Durability::Durable
+            || (merging.is_punching && self.store.is_giving_space_back());
+        let left = left.or(images.any(Image::is_dropped).then_some(slots_max));
+        let left = left.or(is_freeing.then_some(0))?;
         Some(CopyProgress {
             total_bytes: u64::from(left.max(slots_max)) << 20,
             left_bytes: u64::from(left) << 20,
