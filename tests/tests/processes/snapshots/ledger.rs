@@ -21,6 +21,8 @@ struct Entry {
     volume: usize,
     kind: u16,
     sectors: Range<u64>,
+    /// A node has died under it: until it was sent again, any part of it may have been done.
+    was_interrupted: bool,
 }
 
 pub struct Ledger {
@@ -103,6 +105,7 @@ impl Ledger {
                     .or_else(|| places[entry.volume].iter().find_map(open))
                     .filter(|it| it.bytes >= end * SECTOR)?;
                 let answer = session.call(entry.kind, 0, start * SECTOR, bytes as u32, &data);
+                self.entries.lock().unwrap()[number - 1].was_interrupted |= answer.is_err();
                 answer.ok().map(|()| sessions[entry.volume] = Some(session))
             });
             self.answered.store(number, SeqCst);
@@ -123,6 +126,7 @@ impl Ledger {
             volume: random.below(self.volumes.len() as u64) as usize,
             kind,
             sectors: start..start + units * unit,
+            was_interrupted: false,
         }
     }
 
@@ -149,13 +153,15 @@ impl Ledger {
         let entries = self.entries.lock().unwrap().clone();
         for (number, entry) in (1..=*requests.end()).zip(entries) {
             let new = number as u64 * u64::from(entry.kind == request::WRITE);
+            let mut undone = 0;
             for sector in entry.sectors.map(|it| it as usize) {
                 let old = std::mem::replace(&mut state[entry.volume][sector], new);
                 let seen = found[entry.volume][sector];
                 wrong = wrong + usize::from(new != seen) - usize::from(old != seen);
+                undone += usize::from(entry.was_interrupted && new != seen && old == seen);
             }
             if requests.contains(&number) {
-                nearest = nearest.min((wrong, number));
+                nearest = nearest.min((wrong - undone, number));
             }
         }
         let (wrong, number) = nearest;
