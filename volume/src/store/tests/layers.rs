@@ -300,7 +300,7 @@ fn writes_after_a_cut_take_their_blocks_and_a_header_and_give_them_back_with_the
     stack.check_all();
     assert_eq!(stack.rig.store.slots_used(), 0);
     let left = stack.rig.disk.allocated_bytes();
-    assert!(left + EXTENTS * (16 << 10) < empty, "{left} of {empty}");
+    assert!(left * 10 < empty, "{left} of {empty}");
 }
 
 #[test]
