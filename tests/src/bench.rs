@@ -1,9 +1,10 @@
 //! What the benches are made of: servers whose CPU time is counted, fio's jobs and figures, the floor, many volumes, and tables.
 //!
 //! Reading order: [`fio`], [`server`], [`floor`], [`table`], [`picture`], [`http`], [`volumes`], [`growth`], [`foreground`], [`kvdb_member`],
-//! [`kvdb_rivals`], [`snapshots`], [`qcow2`].
+//! [`kvdb_rivals`], [`snapshots`], [`qcow2`], [`drbd`].
 
 mod ceph;
+pub mod drbd;
 pub mod fio;
 pub mod floor;
 pub mod foreground;
