@@ -61,7 +61,7 @@ fn main() -> io::Result<()> {
     let start = memory.as_ptr().align_offset(4096);
     let block = &memory[start..start + 4096];
 
-    let direct_flags = (OFlags::DIRECT | OFlags::DSYNC).bits().cast_signed();
+    let direct_flags = libc::O_DIRECT | libc::O_DSYNC;
     let direct = File::options()
         .write(true)
         .custom_flags(direct_flags)

@@ -6,7 +6,6 @@ use crate::nbd::{Session as Client, request};
 use anyhow::{Context, bail};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transport::{Answer, Authority, Config, Handler, Lane, SessionId, Transport};
-use rustix::fs::OFlags;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -106,10 +105,9 @@ pub fn append(folder: &Path, time: Duration) -> anyhow::Result<f64> {
     let file = File::create(&path)?;
     file.write_all_at(&vec![0; length], 0)?;
     file.sync_all()?;
-    let flags = OFlags::DIRECT | OFlags::DSYNC;
     let file = File::options()
         .write(true)
-        .custom_flags(flags.bits().cast_signed())
+        .custom_flags(libc::O_DIRECT | libc::O_DSYNC)
         .open(&path)?;
     let memory = vec![7_u8; APPEND_BYTES + 4096];
     let start = memory.as_ptr().align_offset(4096);
@@ -121,6 +119,39 @@ pub fn append(folder: &Path, time: Duration) -> anyhow::Result<f64> {
         at = (at + APPEND_BYTES as u64) % length as u64;
     }
     Ok(median(times))
+}
+
+/// Bytes a second that the disk makes durable in each of two files in `folder`, a MiB at a time: no server on it mirrors more.
+///
+/// # Errors
+/// What the file system says.
+pub fn two_copies(folder: &Path, time: Duration) -> anyhow::Result<f64> {
+    const MIBS: u64 = 256;
+    let piece = vec![9; 1 << 20];
+    let filled = |name: &str| {
+        let file = File::create(folder.join(name))?;
+        (0..MIBS).try_for_each(|mib| file.write_all_at(&piece, mib << 20))?;
+        file.sync_all().map(|()| file)
+    };
+    let files = [filled("first")?, filled("second")?];
+    let start = Instant::now();
+    let write = |file: &File| -> std::io::Result<u64> {
+        let mut mibs = 0;
+        while start.elapsed() < time {
+            file.write_all_at(&piece, (mibs % MIBS) << 20)?;
+            file.sync_data()?;
+            mibs += 1;
+        }
+        Ok(mibs)
+    };
+    let (first, second) = thread::scope(|scope| {
+        let other = scope.spawn(|| write(&files[0]));
+        (write(&files[1]), other.join())
+    });
+    let Ok(second) = second else {
+        bail!("the other writer has panicked");
+    };
+    Ok(((first? + second?) << 19) as f64 / start.elapsed().as_secs_f64())
 }
 
 /// Answers each frame with a short one.

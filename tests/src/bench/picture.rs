@@ -100,6 +100,7 @@ mod tests {
             Row {
                 figures,
                 processor_us: 1.0,
+                spread: 0.0,
             }
         };
         let column = |name: &str, per_second| Column {

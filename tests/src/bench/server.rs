@@ -32,16 +32,19 @@ pub enum Rival {
     OneDurable,
     /// `nbdkit`: one copy, in the page cache.
     OneCached,
+    /// Nothing but two synced appends: [`bare`](crate::bench::bare).
+    Bare,
 }
 
 impl Rival {
     /// All of them.
-    pub const ALL: [Rival; 5] = [
+    pub const ALL: [Rival; 6] = [
         Rival::QuorumDurable,
         Rival::QuorumCached,
         Rival::Ceph,
         Rival::OneDurable,
         Rival::OneCached,
+        Rival::Bare,
     ];
 
     /// For people, and on the command line.
@@ -53,6 +56,7 @@ impl Rival {
             Rival::Ceph => "ceph",
             Rival::OneDurable => "qemu-nbd-ds",
             Rival::OneCached => "nbdkit",
+            Rival::Bare => "bare",
         }
     }
 
@@ -64,6 +68,7 @@ impl Rival {
             Rival::QuorumCached => "in the caches of both",
             Rival::OneDurable => "durable, one copy",
             Rival::OneCached => "in the cache, one copy",
+            Rival::Bare => "durable at both; reads give zeroes",
         }
     }
 
@@ -75,6 +80,7 @@ impl Rival {
             Rival::Ceph => &["ceph-mon", "ceph-mgr", "ceph-osd", "ceph", "rbd"],
             Rival::OneDurable => &["qemu-nbd"],
             Rival::OneCached => &["nbdkit"],
+            Rival::Bare => &[],
         }
     }
 }
@@ -154,6 +160,18 @@ impl Server {
                 let uri = format!("nbd+unix:///?socket={}", socket.display());
                 (vec![process], uri)
             }
+            Rival::Bare => {
+                let site = |name: &str, ports: &[u16]| {
+                    let program = std::env::current_exe()?.with_file_name("bench-bare");
+                    let mut command = Command::new(program);
+                    command.arg(folder.join(name)).arg(bytes.to_string());
+                    spawn(command.args(ports.iter().map(u16::to_string)), || {
+                        listens(ports[0])
+                    })
+                };
+                let processes = vec![site("second", &[second])?, site("first", &[first, second])?];
+                (processes, format!("nbd://127.0.0.1:{first}/"))
+            }
             Rival::OneCached => (
                 vec![nbdkit(&image("image")?, first, false)?],
                 format!("nbd://127.0.0.1:{first}/"),
@@ -175,12 +193,17 @@ impl Server {
     /// # Errors
     /// One of them is gone.
     pub fn processor_us(&self) -> anyhow::Result<f64> {
-        let ids: Vec<u32> = match self {
+        self.processes().into_iter().map(used_us).sum()
+    }
+
+    /// Their ids.
+    #[must_use]
+    pub fn processes(&self) -> Vec<u32> {
+        match self {
             Server::Isthmus(cluster, _) => Node::ALL.map(|node| cluster.process_id(node)).to_vec(),
             Server::Beside(ids, _) => ids.clone(),
             Server::Rival(processes, _) => processes.iter().map(|process| process.0.id()).collect(),
-        };
-        ids.into_iter().map(used_us).sum()
+        }
     }
 }
 

@@ -10,6 +10,8 @@ pub struct Row {
     pub figures: Figures,
     /// CPU time of all the server's processes per request, in microseconds.
     pub processor_us: f64,
+    /// The fastest run's rate less the slowest one's, as a part of the median.
+    pub spread: f64,
 }
 
 impl Row {
@@ -24,7 +26,10 @@ impl Row {
             values.sort_by(f64::total_cmp);
             values[values.len() / 2]
         };
+        let rates = runs.iter().map(|row| row.figures.per_second);
+        let range = rates.clone().fold(0.0, f64::max) - rates.fold(f64::INFINITY, f64::min);
         Row {
+            spread: range / of(&|row| row.figures.per_second),
             figures: Figures {
                 requests: of(&|row| row.figures.requests),
                 per_second: of(&|row| row.figures.per_second),
@@ -51,8 +56,8 @@ pub struct Column {
 #[must_use]
 pub fn markdown(jobs: &[Job], columns: &[Column]) -> String {
     let mut text = String::from(
-        "| job | server | requests/s | MB/s | p50 µs | p99 µs | p99.9 µs | server CPU µs/request | ours: requests/s | ours: p50 | ours: CPU |\n\
-         | --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n",
+        "| job | server | requests/s | spread % | MB/s | p50 µs | p99 µs | p99.9 µs | server CPU µs/request | ours: requests/s | ours: p50 | ours: CPU |\n\
+         | --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n",
     );
     for (index, job) in jobs.iter().enumerate() {
         let ours = columns.first().map(|ours| ours.rows[index]);
@@ -87,7 +92,10 @@ fn line(text: &mut String, job: &Job, column: &Column, row: &Row, ours: Option<&
     // Writing to a String can't fail.
     let _ = writeln!(
         text,
-        "| {} | {} | {per_second:.0} | {megabytes:.1} | {median_us:.0} | {high_us:.0} | {highest_us:.0} | {:.0} |{ratios}",
-        job.name, column.name, row.processor_us
+        "| {} | {} | {per_second:.0} | {:.0} | {megabytes:.1} | {median_us:.0} | {high_us:.0} | {highest_us:.0} | {:.0} |{ratios}",
+        job.name,
+        column.name,
+        row.spread * 100.0,
+        row.processor_us
     );
 }

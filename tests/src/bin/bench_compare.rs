@@ -1,17 +1,20 @@
 //! Compares a cluster of ours with other servers, by the same fio jobs on the same machine and disk, in turn, and prints one table in
 //! Markdown: medians over the repetitions.
 //!
-//! `bench-compare [--picture FILE] [--other ISTHMUSD] [SECONDS [REPETITIONS [RIVAL...]]]`: how long each job runs (5 by default), how often (3), and against
+//! `bench-compare [--picture FILE] [--other ISTHMUSD] [--slow-disks MB/S] [SECONDS [REPETITIONS [RIVAL...]]]`: how long each job runs (5 by default), how often (3), and against
 //! whom (all that are installed). The picture is an SVG. `--other` adds a cluster of another build, such as the one before a change.
+//! `--slow-disks` limits what each process may write, once the volumes are filled, and runs only the jobs that write.
 
 use anyhow::{Context, bail};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use tests::bench::fio::{self, JOBS, Place};
+use tests::bench::fio::{self, JOBS, Job, Place};
 use tests::bench::floor::{self, Floor};
 use tests::bench::picture;
 use tests::bench::server::{Rival, Server};
+use tests::bench::slow_disk::SlowDisk;
 use tests::bench::table::{self, Column, Row};
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
@@ -26,6 +29,9 @@ struct Wishes {
     rivals: Vec<Rival>,
     picture: Option<PathBuf>,
     other: Option<PathBuf>,
+    /// In bytes a second.
+    slow_disks: Option<u64>,
+    jobs: Vec<Job>,
 }
 
 impl Wishes {
@@ -43,6 +49,14 @@ impl Wishes {
                 .context("--other takes the path of an isthmusd")?;
             other = Some(fs::canonicalize(&file).with_context(|| format!("--other {file}"))?);
         }
+        let mut slow_disks = None;
+        if words.next_if_eq("--slow-disks").is_some() {
+            let rate = words.next().and_then(|word| word.parse::<u32>().ok());
+            slow_disks =
+                Some(u64::from(rate.context("--slow-disks takes MB a second")?) * 1_000_000);
+        }
+        let is_run = |job: &Job| slow_disks.is_none() || job.pattern.ends_with("write");
+        let jobs = JOBS.into_iter().filter(is_run).collect();
         let mut number = |what: &str, usual: u64| match words.next() {
             Some(word) => word
                 .parse()
@@ -80,6 +94,8 @@ impl Wishes {
             rivals,
             picture,
             other,
+            slow_disks,
+            jobs,
         })
     }
 }
@@ -136,8 +152,17 @@ fn main() -> anyhow::Result<()> {
         append_us: floor::append(probes.path(), PROBE)?,
     };
     client.close();
+    let two_copies = floor::two_copies(probes.path(), PROBE)?;
+    let mut limits = Vec::new();
+    if let Some(rate) = wishes.slow_disks {
+        let processes: BTreeSet<u32> = servers.iter().flat_map(|it| it.2.processes()).collect();
+        for process in processes {
+            limits.push(SlowDisk::impose(process, probes.path(), rate)?);
+        }
+    }
     let columns = measure(&wishes, &servers)?;
-    print(&wishes, &floor, &columns)
+    drop(limits);
+    print(&wishes, (&floor, two_copies), &columns)
 }
 
 fn place(server: &Server) -> Place<'_> {
@@ -153,11 +178,11 @@ fn measure(
     wishes: &Wishes,
     servers: &[(&'static str, &'static str, Server)],
 ) -> anyhow::Result<Vec<Column>> {
-    let rounds = wishes.repetitions * JOBS.len() * servers.len();
+    let rounds = wishes.repetitions * wishes.jobs.len() * servers.len();
     let (start, mut done) = (Instant::now(), 0);
-    let mut runs = vec![vec![Vec::new(); JOBS.len()]; servers.len()];
+    let mut runs = vec![vec![Vec::new(); wishes.jobs.len()]; servers.len()];
     for _ in 0..wishes.repetitions {
-        for (index, job) in JOBS.iter().enumerate() {
+        for (index, job) in wishes.jobs.iter().enumerate() {
             for (index_of, (name, _, server)) in servers.iter().enumerate() {
                 let before = server.processor_us()?;
                 let figures = fio::run(&place(server), job, Some(wishes.time))?;
@@ -165,6 +190,7 @@ fn measure(
                 runs[index_of][index].push(Row {
                     figures,
                     processor_us,
+                    spread: 0.0,
                 });
                 done += 1;
                 let left = start.elapsed() / done * (rounds as u32 - done);
@@ -188,7 +214,11 @@ fn measure(
         .collect())
 }
 
-fn print(wishes: &Wishes, floor: &Floor, columns: &[Column]) -> anyhow::Result<()> {
+fn print(
+    wishes: &Wishes,
+    (floor, two_copies): (&Floor, f64),
+    columns: &[Column],
+) -> anyhow::Result<()> {
     let commit = tool::attempt(
         "git",
         &[
@@ -221,9 +251,13 @@ fn print(wishes: &Wishes, floor: &Floor, columns: &[Column]) -> anyhow::Result<(
         columns[0].rows[0].figures.median_us,
         columns[0].rows[0].figures.median_us / floor.sum_us()
     );
-    println!("{}", table::markdown(&JOBS, columns));
+    println!(
+        "the disk alone takes two copies of {:.0} MB/s\n",
+        two_copies / 1e6
+    );
+    println!("{}", table::markdown(&wishes.jobs, columns));
     if let Some(file) = &wishes.picture {
-        fs::write(file, picture::svg(&title, &JOBS, columns))
+        fs::write(file, picture::svg(&title, &wishes.jobs, columns))
             .with_context(|| format!("can't write {}", file.display()))?;
     }
     Ok(())
