@@ -18,7 +18,7 @@ use crate::lives::{Lives, owner_of};
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
-use crate::replica::Replica;
+use crate::replica::{Replica, Streaming};
 use crate::status::VolumeStatus;
 use crate::turns::Turns;
 use crate::wire::Malformed;
@@ -76,6 +76,7 @@ pub struct Host<D: Disk, R> {
     journal: Journal,
     journal_reserve: u64,
     keeps_older_copies: bool,
+    streaming: Streaming,
     unsettled: VecDeque<(Lsn, VolumeId)>,
     unwritten: VecDeque<(Lsn, VolumeId)>,
     replicas: BTreeMap<VolumeId, Replica<R>>,
@@ -121,6 +122,7 @@ macro_rules! context {
             catalog: &$host.catalog,
             journal_reserve: $host.journal_reserve,
             keeps_older_copies: $host.keeps_older_copies,
+            streaming: &$host.streaming,
             pace: &mut $host.pace,
             questions: &mut $host.questions,
             turns: &mut $host.turns,
@@ -200,6 +202,11 @@ impl<D: Disk, R> Host<D, R> {
     /// Whether a returning replica keeps what it held until its resync is over. Not until this is said.
     pub fn set_keeps_older_copies(&mut self, keeps: bool) {
         self.keeps_older_copies = keeps;
+    }
+
+    /// Whether long writes in a row bypass the journal (decision 55). Not until this is said.
+    pub fn set_writes_streams_once(&mut self, once: bool) {
+        self.streaming.is_on = once;
     }
 
     /// These peers, and no others, have much of a resync on its way to them: no more is read for them until this changes.
@@ -532,17 +539,17 @@ impl<D: Disk, R> Host<D, R> {
             }
         });
         if is_full {
-            self.give_older_copies_up(now, outputs);
+            self.give_space_up(now, outputs);
         }
         // What that journalled or submitted starts now.
         self.journal.step(&mut self.disk);
         self.step_stores(now, outputs)
     }
 
-    /// No write is refused for the sake of what returning replicas held before.
-    fn give_older_copies_up(&mut self, now: Time, outputs: &mut Outputs<R>) {
+    /// No write is refused for the sake of streams, or of what returning replicas held before.
+    fn give_space_up(&mut self, now: Time, outputs: &mut Outputs<R>) {
         for (volume, replica) in &mut self.replicas {
-            if replica.give_fallback_up(context!(self, now, outputs)) {
+            if replica.give_streams_up() | replica.give_fallback_up(context!(self, now, outputs)) {
                 self.schedule.wake(*volume);
             }
         }

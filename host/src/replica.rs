@@ -44,7 +44,8 @@ use isthmus_mutation::Mutation;
 use isthmus_volume::VolumeStore;
 use maps::Maps;
 use measuring::Measures;
-use records::{Inbox, Outbox, Window};
+pub(crate) use records::Streaming;
+use records::{Inbox, Outbox, Streams, Window};
 use resync::Resync;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -70,6 +71,8 @@ pub struct Context<'a, R> {
     pub journal_reserve: u64,
     /// Whether a returning replica keeps what it held.
     pub(crate) keeps_older_copies: bool,
+    /// What long writes share.
+    pub(crate) streaming: &'a Streaming,
     /// How fast questions of resyncs are answered.
     pub(crate) pace: &'a mut Pace,
     /// The numbers of questions to other nodes.
@@ -83,7 +86,7 @@ impl<R> Context<'_, R> {
     fn journal_room(&self) -> u64 {
         self.journal
             .capacity_bytes()
-            .saturating_sub(self.journal.used_bytes())
+            .saturating_sub(self.journal.used_bytes() + self.streaming.waiting_bytes())
     }
 }
 
@@ -115,6 +118,7 @@ pub struct Replica<R> {
     merges: Merges,
     inbox: Inbox,
     window: Window,
+    streams: Streams,
     outbox: Outbox,
     maps: Maps,
     resync: Resync,
@@ -186,6 +190,7 @@ impl<R> Replica<R> {
             self.resync.next_reminder(),
             space,
             self.space.give_back_at(),
+            self.streams.next_look(),
             self.resync.next_look_at_survey(),
             self.health.next_look(),
             self.resync.next_answer(),
@@ -209,6 +214,7 @@ impl<R> Replica<R> {
         self.remind_copying(context);
         self.look_at_survey(context);
         self.look_at_trimmed_space(context.now);
+        self.look_at_streams(context.now);
         self.answer_questions(context);
         self.remind_mending(context);
         self.look_at_comparison(context);
@@ -305,6 +311,7 @@ impl<R> Replica<R> {
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.requests.count() == 0
+            && self.streams.waiting() == 0
             && self.outbox.is_all_durable()
             && self.works.under_way().next().is_none()
             && self.window.is_applied()

@@ -23,7 +23,7 @@ use isthmus_engine::{
     BLOCK_BYTES, BlockRange, Entry, Epoch, Message, Position, RecordKind, Seq, SnapshotId,
     VolumeId, block_checksum,
 };
-use isthmus_volume::BLOCKS_MAX;
+use isthmus_volume::{BLOCKS_MAX, Place};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub const TAG_CHANGE: u8 = 3;
 pub const TAG_COPY: u8 = 4;
 /// What stands behind another value and is about images. Since level 2.
 pub const TAG_IMAGES: u8 = 5;
+/// In the journal: the slots of a record's first and last block, u32 each, and its head. Since level 2.
+const TAG_PLACED: u8 = 6;
 
 /// The bytes of a record: whole blocks and a checksum for each.
 #[derive(Clone, Debug, Default)]
@@ -218,6 +220,24 @@ pub fn decode_record(bytes: &Bytes, volume: VolumeId) -> Result<Record, Malforme
         held_is_enough: u16::from_le_bytes([bytes[2], bytes[3]]) & HELD_IS_ENOUGH != 0,
         payload,
     })
+}
+
+/// What the journal holds of a record whose blocks are in the store.
+#[must_use]
+pub fn placed_record([first, last]: Place, head: &Bytes) -> [Bytes; 2] {
+    let front = [&[TAG_PLACED][..], &first.to_le_bytes(), &last.to_le_bytes()].concat();
+    [front.into(), head.clone()]
+}
+
+/// The place, blocks and head of such a record; none if the bytes are something else.
+#[must_use]
+pub fn decode_placed(bytes: &[u8]) -> Option<(Place, BlockRange, &[u8])> {
+    let (first, rest) = bytes.strip_prefix(&[TAG_PLACED])?.split_first_chunk()?;
+    let (last, head) = rest.split_first_chunk()?;
+    let long = |at: usize| Some(u64::from_le_bytes(*head.get(at..)?.first_chunk()?));
+    let range = BlockRange::new(long(36)?, long(44)?);
+    let place = [first, last].map(|slot| u32::from_le_bytes(*slot));
+    range.fits(BLOCKS_MAX).then_some((place, range, head))
 }
 
 /// Whether the bytes begin as a record.

@@ -1,10 +1,10 @@
 //! [`VolumeStore`]: one replica on disk: thin extents with a checksum a block, and atomic checkpoints.
 //!
-//! It holds committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
+//! Its maps hold committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
 //! `holes`, `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
 //! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin` and `ballast` (space),
-//! `checkpoint`, `opening`. The format and its rules are in decisions 3 and 52.
+//! `checkpoint`, `opening`, `staging` and `successors` (streams). The format and its rules are in decisions 3, 52 and 55.
 //!
 //! Invariants:
 //! * A block is never read while it is written: conflicting parts of operations run in the order of their submission.
@@ -30,13 +30,16 @@ mod parts;
 mod reads;
 mod requests;
 mod slots;
+mod staging;
 mod status;
+mod successors;
 mod thin;
 
 pub use ballast::ballast_for;
 pub use error::StoreError;
 pub use layers::Layers;
 pub use measure::Measure;
+pub use staging::{Place, Progress, Staged};
 pub use thin::{STEP_BLOCKS, Steps};
 
 use crate::region_map::BLOCKS_MAX;
@@ -173,6 +176,10 @@ enum Job {
     MergeRead { extent: u32 },
     /// Writes some of them there.
     MergeWrite { extent: u32 },
+    /// Writes blocks that are not committed yet to a successor.
+    Stage { slot: u32, number: u64 },
+    /// Makes those durable.
+    StageSync,
     /// A page of the running checkpoint.
     CheckpointWrite,
     /// A sync of the running checkpoint.
@@ -199,6 +206,8 @@ pub struct VolumeStore {
     live: Layers,
     merging: BTreeMap<u32, merge::Merging>,
     starving: ballast::Starving,
+    staging: staging::Staging,
+    successors: successors::Successors,
     slots: Slots,
     reserved: thin::Reserved,
     /// Free slots before this one may have space that an earlier process left there.
@@ -263,10 +272,15 @@ impl VolumeStore {
             }
             self.feed_starving(disk);
             if self.listed.is_empty() {
+                // Its end lets go on what has waited for successors.
+                self.step_checkpoint(disk);
+            }
+            if self.listed.is_empty() {
                 break;
             }
         }
-        self.step_checkpoint(disk);
+        self.step_staging();
+
         while let Some((id, op)) = self.outbox.front() {
             if disk.submit(*id, op.clone()).is_err() {
                 break;
@@ -296,6 +310,8 @@ impl VolumeStore {
             Job::Write { extent, slot, part } => self.on_written(extent, slot, part, result),
             Job::MergeRead { extent } => self.on_merge_read(extent, result),
             Job::MergeWrite { extent } => self.on_merge_written(extent, result),
+            Job::Stage { slot, number } => self.on_staged(slot, number, result.is_err()),
+            Job::StageSync => self.on_stage_synced(result.is_err()),
             Job::CheckpointWrite | Job::CheckpointSync | Job::CheckpointSuperblock => {
                 self.on_checkpoint_io(&job, result.err());
             }

@@ -13,7 +13,7 @@ use crate::lives::{Lives, owner_of, stream_of};
 use crate::pace::Pace;
 use crate::paths::{folder, mark_of};
 use crate::questions::QuestionNumbers;
-use crate::replica::{Recovering, Replica, ReplicaError};
+use crate::replica::{Recovering, Replica, ReplicaError, Streaming};
 use crate::turns::Turns;
 use isthmus_engine::{ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Shape, StreamId};
@@ -64,6 +64,7 @@ impl<D: Disk, R> Host<D, R> {
             tags,
             next_tag,
             lives,
+            who: _,
         } = folders;
         let replicas: BTreeMap<VolumeId, Replica<R>> = recovering
             .into_iter()
@@ -83,6 +84,7 @@ impl<D: Disk, R> Host<D, R> {
             journal,
             journal_reserve,
             keeps_older_copies: false,
+            streaming: Streaming::default(),
             unsettled: VecDeque::new(),
             unwritten: VecDeque::new(),
             replicas,
@@ -121,6 +123,7 @@ pub(super) struct Folders<R> {
     pub tags: BTreeMap<u16, VolumeId>,
     pub next_tag: u16,
     pub lives: Lives,
+    pub who: (ReplicaId, Settings),
 }
 
 impl<R> Folders<R> {
@@ -137,6 +140,7 @@ impl<R> Folders<R> {
             tags: BTreeMap::new(),
             next_tag,
             lives: Lives::default(),
+            who: (me, settings),
         };
         for number in volumes(disk)? {
             let (volume, tag) = (VolumeId(number), folders.next_tag);
@@ -178,6 +182,7 @@ impl<R> Folders<R> {
                 }
             },
         )?;
+        self.replay_streams(disk);
         for stream in &unknown {
             let (volume, life) = owner_of(*stream);
             self.lives.note(volume, life);
@@ -197,6 +202,28 @@ impl<R> Folders<R> {
             journal.release(stream, journal.next());
         }
         Ok(journal)
+    }
+
+    /// Replays what has waited for blocks outside the journal. A replica that misses some has lost its records.
+    fn replay_streams<D: Disk>(&mut self, disk: &mut D) {
+        for (tag, volume) in &self.tags {
+            let replica = self.recovering.get_mut(&volume.0);
+            let Some(Err(error)) = replica.map(|it| it.replay_postponed(disk)) else {
+                continue;
+            };
+            tracing::error!(%volume, %error, "RECORDS LOST: their blocks can't be read");
+            self.recovering.remove(&volume.0);
+            let (me, settings) = self.who;
+            let marked = mark_as_lost(disk, *volume).map_err(|error| error.to_string());
+            let reopened = marked.and_then(|()| {
+                Recovering::open(disk, &folder(*volume), *tag, me, settings)
+                    .map_err(|error| error.to_string())
+            });
+            match reopened {
+                Ok(replica) => drop(self.recovering.insert(volume.0, replica)),
+                Err(error) => drop(self.closed.insert(*volume, error)),
+            }
+        }
     }
 }
 
@@ -232,14 +259,17 @@ pub(super) fn give_journal_up<D: Disk>(
     tracing::error!("JOURNAL LOST: {error}");
     for number in volumes(disk)? {
         let volume = VolumeId(number);
-        match disk.create(&mark_of(&folder(volume)), 0, false) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            made => {
-                made?;
-            }
-        }
+        mark_as_lost(disk, volume)?;
+
         let error = error.to_string();
         announced.push((volume, Event::JournalLost { error }));
     }
     disk.remove(JOURNAL_FOLDER)
+}
+
+fn mark_as_lost<D: Disk>(disk: &mut D, volume: VolumeId) -> io::Result<()> {
+    match disk.create(&mark_of(&folder(volume)), 0, false) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        made => made.map(drop),
+    }
 }

@@ -219,8 +219,7 @@ impl<R> Replica<R> {
         }
         let from = context.journal.next();
         let mut carried = context.journal.durable();
-        for doubtful in self.window.in_doubt() {
-            let parts = [doubtful.head.clone(), doubtful.payload.data.clone()];
+        for parts in self.journalled_in_doubt().collect::<Vec<_>>() {
             // The reserve is for this, too: it is what makes room.
             match context.journal.append_reserved(self.stream(), &parts) {
                 Ok(lsn) => carried = lsn,
@@ -230,6 +229,7 @@ impl<R> Replica<R> {
                 }
             }
         }
+        self.end_successors();
         let state = State {
             version: STATE_VERSION,
             durable: self.engine.durable(),

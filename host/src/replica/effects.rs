@@ -22,11 +22,19 @@ impl<R> Replica<R> {
             }
             Effect::Persist { token, change } => self.journal_change(context, token, change),
             Effect::Send { to, message, after } => self.send(context, to, message, after),
-            Effect::Apply { through } => self.apply(through),
+            Effect::Apply { through } => {
+                if self.streams.waits_within(through) {
+                    self.journal_waiting(context);
+                }
+                self.apply(through);
+            }
             Effect::Sync => context.journal.sync(),
             // Reads look for themselves how far that is; what waited for a block to be as it will be goes on.
             Effect::Show { .. } => self.merges_may_go_on(),
-            Effect::Cut { to } => self.window.cut(to),
+            Effect::Cut { to } => {
+                self.journal_waiting(context);
+                self.window.cut(to);
+            }
             Effect::Acknowledge { op } => self.operation_done(context, op),
             Effect::Fetch { op } => self.fetch(op),
             Effect::Deliver { op } => self.deliver(context, op),

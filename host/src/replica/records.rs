@@ -10,8 +10,8 @@
 //! * A committed record is kept until it and all before it are in the extents.
 //! * A frame that waits for the journal holds back the engine's later messages to that peer.
 //!
-//! Modules in reading order: `window` (what is kept), `unapplied` (the extents that it writes), `inbox` (frames in), `journal`, `outbox` (frames out),
-//! `commit` (into the extents), `digests` (whether all have committed the same), `mistakes` (for the simulator).
+//! Modules in reading order: `window` (what is kept), `unapplied` (the extents that it writes), `inbox` (frames in), `journal`, `streams` (long writes),
+//! `outbox` (frames out), `commit` (into the extents), `digests` (whether all have committed the same), `mistakes` (for the simulator).
 
 mod commit;
 mod digests;
@@ -19,11 +19,14 @@ mod inbox;
 mod journal;
 mod mistakes;
 mod outbox;
+mod streams;
 mod unapplied;
 mod window;
 
 pub(super) use inbox::Inbox;
 pub(super) use journal::JournalledChange;
 pub(super) use outbox::Outbox;
+pub(crate) use streams::Streaming;
+pub(super) use streams::Streams;
 pub(super) use unapplied::extents;
 pub(super) use window::{Doubtful, Window};

@@ -7,7 +7,7 @@ use super::health::{Comparison, Findings, Health, Mending, Scrub, Shortfall, Spa
 use super::images::{Images, Table};
 use super::maps::Maps;
 use super::measuring::Measures;
-use super::records::{Doubtful, Inbox, JournalledChange, Outbox, Window};
+use super::records::{Doubtful, Inbox, JournalledChange, Outbox, Streams, Window};
 use super::resync::Resync;
 use super::store_work::StoreWorks;
 use super::tally::Tally;
@@ -15,7 +15,7 @@ use super::telling::Told;
 use crate::digest::Digest;
 use crate::event::Event;
 use crate::paths::{folder, mark_of, short_mark_of};
-use crate::wire::{self, TAG_CHANGE, TAG_IMAGES, decode_record, decode_value};
+use crate::wire::{self, TAG_CHANGE, TAG_IMAGES, decode_placed, decode_record, decode_value};
 use bytes::Bytes;
 use isthmus_catalog::Origin;
 use isthmus_engine::{
@@ -74,6 +74,8 @@ pub struct Recovering<R> {
     replica: Replica<R>,
     durable: Durable,
     replay_from: Lsn,
+    /// The records from the first one on whose blocks are in the store.
+    postponed: Vec<Bytes>,
     /// A record that makes no sense: the volume stops, with this as its reason.
     broken: Option<String>,
     /// Records of it were lost: it is not what its checkpoint says.
@@ -151,6 +153,7 @@ impl<R> Recovering<R> {
             merges: Merges::default(),
             inbox: Inbox::default(),
             window: Window::default(),
+            streams: Streams::default(),
             outbox: Outbox::default(),
             maps,
             resync: Resync::default(),
@@ -173,6 +176,7 @@ impl<R> Recovering<R> {
             replica,
             durable,
             replay_from,
+            postponed: Vec::new(),
             broken: None,
             lost,
             short,
@@ -225,6 +229,36 @@ impl<R> Recovering<R> {
         if lsn < self.replay_from || self.broken.is_some() || self.lost {
             return;
         }
+        if self.postponed.is_empty() && decode_placed(record).is_none() {
+            self.replay_whole(record);
+        } else {
+            self.postponed.push(record.clone());
+        }
+    }
+
+    /// The journal is read to its end: replays what has waited for the disk.
+    ///
+    /// # Errors
+    /// Blocks that a record names can't be read, or are not what it says. Nothing is to be believed of this replica then.
+    pub fn replay_postponed<D: Disk>(&mut self, disk: &mut D) -> Result<(), String> {
+        for mut record in std::mem::take(&mut self.postponed) {
+            if let Some((place, range, head)) = decode_placed(&record) {
+                let (replica, mut whole) = (&mut self.replica, head.to_vec());
+                (replica.store.read_staged(place, range, disk, &mut whole))
+                    .map_err(|error| error.to_string())?;
+                record = whole.into();
+                decode_record(&record, replica.volume).map_err(|error| error.0)?;
+                // It frees their slots.
+                replica.want_checkpoint();
+            }
+            if self.broken.is_none() {
+                self.replay_whole(&record);
+            }
+        }
+        Ok(())
+    }
+
+    fn replay_whole(&mut self, record: &Bytes) {
         let replayed = if wire::is_record(record) {
             self.replay_record(record)
         } else {
@@ -246,6 +280,8 @@ impl<R> Recovering<R> {
                 head,
                 held_is_enough: record.held_is_enough,
                 ordered: None,
+                staged: None,
+                place: None,
             });
             replica.maps.note_replayed(record.entry.range);
         }

@@ -148,6 +148,7 @@ impl<R> Replica<R> {
         if !self.works.take_busy() {
             return false;
         }
+        let has_journalled = self.step_streams(context, disk);
         let mut events = Vec::new();
         self.step_store_in_its_space(disk, &mut events);
         let any = !events.is_empty();
@@ -158,7 +159,7 @@ impl<R> Replica<R> {
         }
         self.look_at_survey(context);
         self.look_at_trimmed_space(context.now);
-        any || self.works.is_busy()
+        any || has_journalled || self.works.is_busy()
     }
 
     /// One of the store's disk operations has completed.

@@ -152,6 +152,7 @@ impl Replicas {
         .with_context(|| format!("can't open the replicas in {}", config.data_dir.display()))?;
         host.set_scrub(scrub);
         host.set_keeps_older_copies(true);
+        host.set_writes_streams_once(true);
         let peers = config
             .members
             .iter()

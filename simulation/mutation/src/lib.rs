@@ -134,6 +134,12 @@ pub enum Mutation {
     MergeKeepsOlder,
     /// A restore leaves blocks as they are that are empty in the image.
     RestoreSkipsZeroes,
+    /// A record names the place of its blocks before they are durable there.
+    NameBlocksTooEarly,
+    /// A checkpoint frees a successor that records in doubt name.
+    ReuseNamedSuccessor,
+    /// Recovery takes the successors that it has read for free slots.
+    ReuseReplayedSuccessor,
 }
 
 impl Mutation {

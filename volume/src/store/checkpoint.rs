@@ -132,6 +132,31 @@ impl Checkpoints {
         self.waiting.is_empty() && self.running.is_none() && self.punches.is_empty()
     }
 
+    /// Whether one waits that was submitted after this operation.
+    pub(super) fn waits_for(&self, ticket: u64) -> bool {
+        self.waiting.back().is_some_and(|last| last.ticket > ticket)
+    }
+
+    /// Whether one syncs the data file, or is about to.
+    pub(super) fn is_syncing(&self) -> bool {
+        self.running
+            .as_ref()
+            .is_some_and(|it| it.phase == Phase::Syncing)
+    }
+
+    /// A sync that was not a checkpoint's has failed.
+    pub(super) fn note_broken(&mut self) {
+        self.broken = true;
+        if let Some(running) = self
+            .running
+            .as_mut()
+            .filter(|it| it.phase == Phase::Writing)
+        {
+            (running.failure)
+                .get_or_insert_with(|| io::Error::other("a sync of the data has failed"));
+        }
+    }
+
     pub(super) fn released_count(&self) -> usize {
         self.released.len()
     }
@@ -188,6 +213,7 @@ impl VolumeStore {
         self.checkpoints
             .waiting
             .push_back(Waiting { ticket, op, state });
+        self.spill_for_checkpoint();
         // It waits for the changes before it.
         self.hurried = true;
     }
@@ -216,7 +242,7 @@ impl VolumeStore {
     pub(super) fn step_checkpoint<D: Disk>(&mut self, disk: &mut D) {
         loop {
             let Some(running) = &mut self.checkpoints.running else {
-                match self.next_ready() {
+                match self.next_ready(disk) {
                     Some(waiting) => self.begin_checkpoint(waiting, disk),
                     None => break,
                 }
@@ -236,7 +262,8 @@ impl VolumeStore {
                 self.outbox.push_back((id, op));
                 self.hurried |= running.pending.is_empty();
             }
-            if running.in_flight > 0 {
+            let is_beside = running.phase == Phase::Writing && self.staging.is_syncing();
+            if running.in_flight > 0 || is_beside {
                 break;
             }
             match (running.failure.take(), running.phase) {
@@ -267,10 +294,13 @@ impl VolumeStore {
         }
     }
 
-    /// The first waiting checkpoint, when all changes before it are applied.
-    fn next_ready(&mut self) -> Option<Waiting> {
+    /// The first waiting checkpoint, when all changes before it are applied, or will be by its swaps.
+    fn next_ready<D: Disk>(&mut self, disk: &mut D) -> Option<Waiting> {
         let ticket = self.checkpoints.waiting.front()?.ticket;
-        if self.changes.first().is_some_and(|change| *change < ticket) {
+        if !self.changes.range(..ticket).all(|it| self.is_held(*it))
+            || !self.are_successors_at_rest()
+            || !self.make_pages_for_successors(disk)
+        {
             return None;
         }
         self.checkpoints.waiting.pop_front()
@@ -288,6 +318,7 @@ impl VolumeStore {
             });
             return;
         }
+        self.swap_successors();
         let generation = self.checkpoints.next;
         let mut pending = VecDeque::new();
         let headers = self.cut_headers(generation, &mut pending);
@@ -443,6 +474,7 @@ impl VolumeStore {
         self.checkpoints.durable = running.superblock.generation;
         self.checkpoints.next = running.superblock.generation + 1;
         self.checkpoints.queue_punches(running.releasing);
+        self.retire_successors();
         self.events
             .push(StoreEvent::Checkpointed { op: running.op });
     }
@@ -454,7 +486,10 @@ impl VolumeStore {
             .running
             .take()
             .expect("a checkpoint that fails is running");
-        self.checkpoints.broken |= phase != Phase::Writing;
+        if phase != Phase::Writing {
+            self.checkpoints.broken = true;
+            self.staging.fail_for_good();
+        }
         for cut in &running.headers {
             self.headers.end_checkpoint(cut.slot, false);
             if let Some((layer, _)) = self.map.find(cut.extent, cut.slot) {
@@ -471,6 +506,7 @@ impl VolumeStore {
         for page in running.pages {
             self.map.become_dirty(page);
         }
+        self.take_swaps_back();
         // The same parity, so the same copies; another number, so that what this attempt wrote is never taken for the next one's.
         self.checkpoints.next += 2;
         self.checkpoints.released.append(&mut running.releasing);

@@ -90,6 +90,15 @@ impl ExtentQueue {
         self.running.len() == 1
     }
 
+    /// Whether so many parts run, and nothing else goes on.
+    pub(super) fn runs_only(&self, parts: usize) -> bool {
+        self.running.len() == parts && self.loading == 0
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Whether a read waits for a change that runs.
     pub(super) fn holds_up_a_read(&self) -> bool {
         let is_read = |part: &Part| matches!(part.kind, PartKind::Read | PartKind::Status);

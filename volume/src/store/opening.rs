@@ -131,6 +131,8 @@ impl VolumeStore {
             live: Layers::default(),
             merging: BTreeMap::new(),
             starving: Default::default(),
+            staging: Default::default(),
+            successors: Default::default(),
             spec,
             files,
             ids: OpIds::new(tag),

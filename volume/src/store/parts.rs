@@ -34,6 +34,9 @@ impl VolumeStore {
             }
         }
         self.queue(extent).listed = false;
+        if self.active[&extent].has_waiting() {
+            self.spill_extent(extent);
+        }
         if self.active[&extent].holds_up_a_read() {
             self.hurried = true;
         }
@@ -56,6 +59,9 @@ impl VolumeStore {
         expected: &dyn Fn(u64) -> Steps,
         disk: &mut D,
     ) {
+        if part.kind == PartKind::Write && self.hold(extent, part) {
+            return;
+        }
         if self.active[&extent].loading > 0 {
             return self.queue(extent).pause(part);
         }

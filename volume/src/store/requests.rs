@@ -28,6 +28,8 @@ pub(super) struct Request {
     range: BlockRange,
     work: Work,
     parts_left: usize,
+    /// Those of them that successors hold.
+    parts_held: usize,
     /// A part of it has failed, and its event is out.
     has_failed: bool,
 }
@@ -371,6 +373,7 @@ impl VolumeStore {
                 range,
                 work,
                 parts_left,
+                parts_held: 0,
                 has_failed: false,
             },
         );
@@ -445,6 +448,17 @@ impl VolumeStore {
         &mut request
             .expect("a request lives until its last part is over")
             .work
+    }
+
+    pub(super) fn parts_held(&mut self, ticket: u64) -> &mut usize {
+        let request = self.requests.get_mut(&ticket);
+        &mut request.expect("a held part is not over").parts_held
+    }
+
+    /// Whether successors hold all that is left of a change.
+    pub(super) fn is_held(&self, ticket: u64) -> bool {
+        let request = &self.requests[&ticket];
+        request.parts_held == request.parts_left
     }
 
     /// What the read of this ticket has so far.

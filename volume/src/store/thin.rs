@@ -66,7 +66,7 @@ pub(super) struct Reserved {
 }
 
 impl Reserved {
-    fn get(&self, slot: u32) -> Steps {
+    pub(super) fn get(&self, slot: u32) -> Steps {
         self.steps.get(slot as usize).copied().unwrap_or_default()
     }
 

@@ -94,6 +94,8 @@ impl<R> Replica<R> {
                 head,
                 held_is_enough,
                 ordered: Some(context.now),
+                staged: None,
+                place: None,
             });
         }
         self.taken_or_failed(context, op, taken.map(|_| ()), effects);

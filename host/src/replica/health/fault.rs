@@ -128,6 +128,7 @@ impl<R> Replica<R> {
     pub fn fail(&mut self, context: &mut Context<'_, R>, reason: Inability) {
         let kind = reason.kind();
         self.note_image_news();
+        self.give_streams_up();
         if kind == FaultKind::Full {
             self.images.note_full();
         }
@@ -316,6 +317,7 @@ impl<R> Replica<R> {
 
     /// Whatever this replica holds may be old: everything is to be compared.
     fn forget(&mut self) {
+        self.streams.forget_waiting();
         self.engine.forget();
         self.window.forget();
         self.maps.forget();

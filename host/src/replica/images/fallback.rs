@@ -21,6 +21,7 @@ impl<R> Replica<R> {
             && self.maps.todo().is_none()
             && !self.health.was_unable_lately(context.now)
             // They go into the extents now, so no crash may forget them.
+            && self.streams.waiting() == 0
             && self.outbox.is_all_durable()
     }
 

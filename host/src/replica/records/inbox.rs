@@ -68,6 +68,8 @@ impl Inbox {
             head: staged.head,
             held_is_enough: staged.held_is_enough,
             ordered: None,
+            staged: None,
+            place: None,
         })
     }
 }

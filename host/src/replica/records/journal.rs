@@ -3,7 +3,8 @@
 use crate::event::Inability;
 use crate::replica::{Context, Replica};
 use crate::wire::{TAG_CHANGE, TAG_IMAGES, encode_value};
-use isthmus_engine::{Change, Entry, RecordKind, Token};
+use bytes::Bytes;
+use isthmus_engine::{Change, Entry, RecordKind, Time, Token};
 use isthmus_journal::Lsn;
 use serde::{Deserialize, Serialize};
 
@@ -40,17 +41,30 @@ impl<R> Replica<R> {
             doubtful.entry.position, entry.position,
             "records reach the journal in order"
         );
-        let parts = [doubtful.head.clone(), doubtful.payload.data.clone()];
+        let (parts, held_is_enough) = (doubtful.parts(), doubtful.held_is_enough);
+        if !self.joins_stream(context, token) {
+            self.journal_waiting(context);
+            self.append_record(context, (token, context.now), &parts, held_is_enough);
+        }
+    }
+
+    #[inline]
+    pub(super) fn append_record(
+        &mut self,
+        context: &mut Context<'_, R>,
+        (token, since): (Token, Time),
+        parts: &[Bytes],
+        held_is_enough: bool,
+    ) {
         // Room was looked for when the record was let in; parts of blocks are read first, so they may come when there is less.
-        let held_is_enough = doubtful.held_is_enough;
         let appended = match held_is_enough {
-            true => context.journal.append_to_be_held(self.stream(), &parts),
-            false => context.journal.append(self.stream(), &parts),
+            true => context.journal.append_to_be_held(self.stream(), parts),
+            false => context.journal.append(self.stream(), parts),
         };
-        let appended = appended.or_else(|_| context.journal.append_reserved(self.stream(), &parts));
+        let appended = appended.or_else(|_| context.journal.append_reserved(self.stream(), parts));
         match appended {
             Ok(lsn) => {
-                self.journalled_as(context, lsn, token);
+                self.journalled_as(context, lsn, token, since);
                 if held_is_enough {
                     context.unwritten.push_back((lsn, self.volume));
                 }
@@ -65,6 +79,7 @@ impl<R> Replica<R> {
         token: Token,
         change: Change,
     ) {
+        self.journal_waiting(context);
         self.tell_what_is_overwritten(context, &change);
         let mut journalled = JournalledChange { change, todo: None };
         let was_sound = self.maps.todo().is_none();
@@ -93,13 +108,14 @@ impl<R> Replica<R> {
         let record = std::iter::once(encode_value(TAG_CHANGE, &journalled));
         let parts: Vec<_> = record.chain(images).collect();
         match context.journal.append_reserved(self.stream(), &parts) {
-            Ok(lsn) => self.journalled_as(context, lsn, token),
+            Ok(lsn) => self.journalled_as(context, lsn, token, context.now),
             Err(_) => self.journal_refused(context),
         }
     }
 
     /// This process may end before the next checkpoint is made: a change that changes nothing says at once that everything is to be compared.
     pub(in crate::replica) fn journal_distrust(&mut self, context: &mut Context<'_, R>) {
+        self.journal_waiting(context);
         let to = self.engine.log().end();
         let journalled = JournalledChange {
             change: Change::Rewind { to },
@@ -110,8 +126,8 @@ impl<R> Replica<R> {
         let _ = context.journal.append_reserved(self.stream(), &[record]);
     }
 
-    fn journalled_as(&mut self, context: &mut Context<'_, R>, lsn: Lsn, token: Token) {
-        self.outbox.note_journalled(lsn, token, context.now);
+    fn journalled_as(&mut self, context: &mut Context<'_, R>, lsn: Lsn, token: Token, since: Time) {
+        self.outbox.note_journalled(lsn, token, since);
         context.unsettled.push_back((lsn, self.volume));
     }
 

@@ -4,7 +4,7 @@ use super::unapplied::Unapplied;
 use crate::wire::Payload;
 use bytes::Bytes;
 use isthmus_engine::{Entry, RecordKind, Seq, Time};
-use isthmus_volume::{Layers, StoreOp};
+use isthmus_volume::{Layers, Place, Staged, StoreOp};
 use std::collections::VecDeque;
 
 /// With so few records under way, builds for tests count them again at each look.
@@ -21,11 +21,20 @@ pub(in crate::replica) struct Doubtful {
     pub held_is_enough: bool,
     /// When this replica ordered it; none for what it was given.
     pub ordered: Option<Time>,
+    /// Where some of its blocks have gone ahead.
+    pub staged: Option<Staged>,
+    /// What the journal has instead of them.
+    pub place: Option<Place>,
 }
 
 impl Doubtful {
     #[inline]
-    fn bytes(&self) -> u64 {
+    pub fn parts(&self) -> [Bytes; 2] {
+        [self.head.clone(), self.payload.data.clone()]
+    }
+
+    #[inline]
+    pub fn bytes(&self) -> u64 {
         (self.head.len() + self.payload.data.len()) as u64
     }
 }
@@ -85,6 +94,22 @@ impl Window {
         let first = self.first_in_doubt()?;
         self.doubtful
             .get(usize::try_from(seq.0.checked_sub(first.0)?).ok()?)
+    }
+
+    fn doubtful_mut(&mut self, seq: Seq) -> &mut Doubtful {
+        let at = self
+            .first_in_doubt()
+            .and_then(|first| seq.0.checked_sub(first.0));
+        let record = at.and_then(|at| self.doubtful.get_mut(at as usize));
+        record.expect("a record is in doubt until it is journalled")
+    }
+
+    pub fn note_staged(&mut self, seq: Seq, staged: Staged) {
+        self.doubtful_mut(seq).staged = Some(staged);
+    }
+
+    pub fn note_placed(&mut self, seq: Seq, place: Option<Place>) {
+        self.doubtful_mut(seq).place = place;
     }
 
     /// A record joins the window.
