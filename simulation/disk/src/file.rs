@@ -94,8 +94,8 @@ fn torn_write(offset: u64, data: &[u8], random: &mut Random) -> Vec<Change> {
 pub struct SimulatedFile {
     /// Bytes. A growth by `resize` is durable with the next sync, every other change of it at once.
     pub length: u64,
-    /// A growth that no sync has covered: the change after which it came, and the length before it.
-    grown: Option<(u64, u64)>,
+    /// The growths that no sync has covered, in order: the change after which each came, and the length before it.
+    grown: Vec<(u64, u64)>,
     /// What readers see.
     current: Pages,
     /// What a crash leaves, before it picks from `unsynced`.
@@ -260,7 +260,7 @@ impl SimulatedFile {
 
     /// Makes the changes up to number `mark` stable.
     pub fn sync(&mut self, mark: u64) {
-        self.grown = self.grown.filter(|(after, _)| *after > mark);
+        self.grown.retain(|(after, _)| *after > mark);
         let later = self.unsynced.partition_point(|(number, _)| *number <= mark);
         let synced: Vec<Change> = self
             .unsynced
@@ -312,7 +312,7 @@ impl SimulatedFile {
             }
         }
         self.current = self.stable.clone();
-        if let Some((_, before)) = self.grown.take()
+        if let Some(&(_, before)) = std::mem::take(&mut self.grown).first()
             && random.chance(1, 2)
         {
             self.shrink(before);
@@ -328,8 +328,7 @@ impl SimulatedFile {
             self.count_loose_pages();
         } else if bytes > self.length {
             self.changes += 1;
-            let before = self.grown.map_or(self.length, |(_, before)| before);
-            self.grown = Some((self.changes, before));
+            self.grown.push((self.changes, self.length));
             self.length = bytes;
         }
     }

@@ -407,3 +407,18 @@ fn the_next_read_or_sync_of_a_file_takes_longer_once_and_no_other_one() {
     assert_eq!(seen, [false, true, false, true, false]);
     assert_eq!((disk.held_reads, disk.held_syncs), (1, 1));
 }
+
+#[test]
+fn a_sync_keeps_the_growth_before_it_though_the_file_grows_again_meanwhile() {
+    for seed in 0..20 {
+        let mut disk = SimulatedDisk::new(seed);
+        let file = disk.create("a", 0, false).unwrap();
+        disk.resize(file, 4096, false).unwrap();
+        let id = isthmus_journal::OpIds::new(1).next_id();
+        disk.submit(id, DiskOp::Sync { file }).unwrap();
+        disk.resize(file, 8192, false).unwrap();
+        disk.advance(disk.next_event().unwrap());
+        disk.crash();
+        assert!(disk.dump("a").unwrap().len() >= 4096, "seed {seed}");
+    }
+}
