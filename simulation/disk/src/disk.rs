@@ -71,6 +71,8 @@ pub struct SimulatedDisk {
     pub held_reads: u64,
     /// Syncs that were held ([`SimulatedDisk::hold_next_sync`]), from when they were begun.
     pub held_syncs: u64,
+    /// Bytes that writes have brought to any file.
+    pub written_bytes: u64,
     tempers: Vec<Temper>,
 }
 
@@ -99,6 +101,7 @@ impl SimulatedDisk {
             delays: Delays::default(),
             held_reads: 0,
             held_syncs: 0,
+            written_bytes: 0,
             tempers: Vec::new(),
         }
     }
@@ -298,6 +301,11 @@ impl SimulatedDisk {
         }
     }
 
+    /// The next read of a file whose path begins with `path` fails because the system is short of memory.
+    pub fn find_no_memory(&mut self, path: &str) {
+        self.failures.no_memory.push(path.to_owned());
+    }
+
     /// Whether everything that changes anything fails, as on a file system that was remounted read-only.
     pub fn set_read_only(&mut self, read_only: bool) {
         self.failures.read_only = read_only;
@@ -452,6 +460,9 @@ impl SimulatedDisk {
             }
         }
         let file = self.files.get_mut(path).ok_or(io::ErrorKind::NotFound)?;
+        if let Change::Write { parts, .. } = &change {
+            self.written_bytes += parts.iter().map(|part| part.len() as u64).sum::<u64>();
+        }
         match durable {
             Some(mark) => file.change_durably(change, mark),
             None => file.change(change),

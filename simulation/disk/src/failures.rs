@@ -21,6 +21,8 @@ pub struct Failures {
     pub next: Vec<(Operation, String, u32)>,
     /// Writes that find no space, and how often still.
     pub no_space: Vec<(String, u32)>,
+    /// Reads that find no memory.
+    pub no_memory: Vec<String>,
     /// Writes that are lost.
     pub lost: Vec<String>,
     /// Writes that land elsewhere, and how far off.
@@ -47,6 +49,12 @@ impl Failures {
                 self.no_space.remove(at);
             }
             return Err(io::ErrorKind::StorageFull.into());
+        }
+        if kind == Operation::Read
+            && let Some(at) = (self.no_memory.iter()).position(|begin| path.starts_with(begin))
+        {
+            self.no_memory.remove(at);
+            return Err(io::ErrorKind::OutOfMemory.into());
         }
         let hit = self
             .next
