@@ -151,11 +151,10 @@ impl VolumeStore {
         Ok(())
     }
 
-    /// Free slots that get their space at once. Thin slots leave many bare ones behind, so it follows what is in use.
+    /// Free slots that get their space at once. Thin slots and successors leave many bare ones behind, so it follows what is in use.
     fn run_slots_max(&self) -> u32 {
-        match self.is_small() {
-            _ if self.is_layered => BALLAST_SLOTS,
-            true => GROWTH_SLOTS_MAX,
+        match self.is_layered {
+            true => BALLAST_SLOTS,
             false => self.map.mapped().clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX),
         }
     }
