@@ -190,6 +190,12 @@ impl VolumeStore {
         }
     }
 
+    /// How many successors of an earlier process were read.
+    #[must_use]
+    pub fn successors_replayed(&self) -> u64 {
+        self.staging.named.len() as u64
+    }
+
     /// Appends the blocks that an earlier process has staged to `out`, unchecked, and keeps their slots until the next checkpoint. To be called
     /// before the first step.
     ///

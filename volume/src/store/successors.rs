@@ -33,6 +33,9 @@ pub(super) struct Successors {
     newest: BTreeMap<u32, u32>,
     /// Slots that successors have replaced. To punch them and allocate others would cost more than a second write.
     spares: Vec<u32>,
+    /// None has begun since all were given up: their slots give their space back, and become no spares.
+    are_given_up: bool,
+    swapped: u64,
 }
 
 #[derive(Debug)]
@@ -112,6 +115,7 @@ impl VolumeStore {
             held: Vec::new(),
             is_spoilt: false,
         };
+        self.successors.are_given_up = false;
         self.successors.by_slot.insert(slot, successor);
         self.successors.newest.insert(extent, slot);
         Some(slot)
@@ -214,6 +218,12 @@ impl VolumeStore {
     /// Holds nothing that is staged so far, and gives the space of spare slots back.
     pub fn give_successors_up(&mut self) {
         self.spill_where(|_, _| true);
+        // Slots have stood ready for writes that never took them.
+        self.may_have_spare_space |= !std::mem::replace(&mut self.successors.are_given_up, true);
+        self.punch_spares();
+    }
+
+    fn punch_spares(&mut self) {
         let spares = std::mem::take(&mut self.successors.spares);
         self.checkpoints.queue_punches(spares);
     }
@@ -222,6 +232,12 @@ impl VolumeStore {
     #[must_use]
     pub fn has_successors(&self) -> bool {
         !self.successors.by_slot.is_empty()
+    }
+
+    /// How many have taken their extents over since the store was opened.
+    #[must_use]
+    pub fn successors_swapped(&self) -> u64 {
+        self.successors.swapped
     }
 
     /// The owner has fixed where the replay of its next checkpoint starts. The records from there on name these slots, and those of successors
@@ -312,12 +328,16 @@ impl VolumeStore {
                 self.successors.spares.push(slot);
                 continue;
             };
+            self.successors.swapped += 1;
             (self.successors.spares).extend(before.map(|entry| entry.slot));
             for part in successor.held {
                 *self.parts_held(part.ticket) -= 1;
                 self.end_part(extent, part.ticket, None);
             }
             self.list(extent);
+        }
+        if self.successors.are_given_up {
+            self.punch_spares();
         }
     }
 
