@@ -548,6 +548,7 @@ impl<D: Disk, R> Host<D, R> {
 
     /// No write is refused for the sake of streams, or of what returning replicas held before.
     fn give_space_up(&mut self, now: Time, outputs: &mut Outputs<R>) {
+        self.streaming.note_full(now);
         for (volume, replica) in &mut self.replicas {
             if replica.give_streams_up() | replica.give_fallback_up(context!(self, now, outputs)) {
                 self.schedule.wake(*volume);

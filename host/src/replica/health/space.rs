@@ -227,7 +227,7 @@ impl<R> Replica<R> {
         context.now.since(since) < ANSWER_WITHIN
             && (self.store.wants_checkpoint()
                 || self.store.is_giving_space_back()
-                || self.store.has_successors()
+                || context.streaming.may_hold_space(context.now)
                 || self.resync.is_surveying()
                 || self.checkpoint.is_running())
     }

@@ -26,6 +26,10 @@ const ENDS_MAX: usize = 8;
 const VOLUMES_MAX: usize = 4;
 /// A stream that has paused so long is over.
 const OVER_AFTER: Duration = Duration::from_secs(1);
+/// For so long after the disk was found full, streams take no space.
+const YIELD_FOR: Duration = Duration::from_secs(60);
+/// For so long, writes wait for what they give back.
+const GIVE_BACK_WITHIN: Duration = Duration::from_secs(1);
 
 /// What the streams of one node share.
 #[derive(Debug, Default)]
@@ -33,12 +37,33 @@ pub(crate) struct Streaming {
     pub is_on: bool,
     /// Bytes that wait, for which the journal keeps room. A replica with a stream holds a clone.
     waiting_bytes: Arc<AtomicU64>,
+    gave_up_at: Option<Time>,
 }
 
 impl Streaming {
     #[inline]
     pub fn waiting_bytes(&self) -> u64 {
         self.waiting_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Some replica has found the disk full.
+    pub fn note_full(&mut self, now: Time) {
+        if self.takes_space(now) {
+            self.gave_up_at = Some(now);
+        }
+    }
+
+    /// Whether streams may have taken space that a write misses.
+    pub fn may_hold_space(&self, now: Time) -> bool {
+        self.takes_space(now) || (self.gave_up_at).is_some_and(|at| now < at + GIVE_BACK_WITHIN)
+    }
+
+    fn takes_space(&self, now: Time) -> bool {
+        Arc::strong_count(&self.waiting_bytes) > 1 && !self.yields(now)
+    }
+
+    fn yields(&self, now: Time) -> bool {
+        self.gave_up_at.is_some_and(|at| now < at + YIELD_FOR)
     }
 }
 
@@ -150,6 +175,7 @@ impl<R> Replica<R> {
         }
         let may_stage = record.entry.kind == RecordKind::Write
             && context.streaming.is_on
+            && !context.streaming.yields(context.now)
             && context.catalog.level >= LEVEL
             && self.engine.is_whole()
             && self.space.short_since().is_none();
@@ -229,6 +255,13 @@ impl<R> Replica<R> {
                     None => record.parts(),
                 };
                 self.append_record(context, (token, since), &parts, false);
+            }
+        }
+        if context.streaming.yields(context.now) || !self.health.is_able() {
+            // Also those that were in doubt, or not yet staged, when the others were given up.
+            self.store.give_successors_up();
+            if self.store.has_successors() && self.window.in_doubt().all(|it| it.staged.is_none()) {
+                self.let_journal_recycle();
             }
         }
         self.streams.waiting() < before
