@@ -110,6 +110,11 @@ impl<R> Replica<R> {
             }
         }
         self.images.is_unseen |= self.store.is_layered();
+        if self.store.is_layered() && self.streams.is_active() {
+            // What a stream has written is in its layer only now.
+            self.images.merging.stir();
+            self.images.sizes.stir();
+        }
     }
 
     fn spans_to_merge(&self) -> impl Iterator<Item = (Layers, u32)> + '_ {

@@ -135,6 +135,10 @@ impl Streams {
         first.is_some_and(|it| it.record.entry.position.seq <= through)
     }
 
+    pub fn is_active(&self) -> bool {
+        self.active.is_some()
+    }
+
     pub fn forget_waiting(&mut self) {
         while self.active.as_mut().and_then(Active::pop).is_some() {}
     }
