@@ -211,8 +211,13 @@ impl<R> Folders<R> {
             let Some(Err(error)) = replica.map(|it| it.replay_postponed(disk)) else {
                 continue;
             };
-            tracing::error!(%volume, %error, "RECORDS LOST: their blocks can't be read");
             self.recovering.remove(&volume.0);
+            if is_shortage(&error) {
+                let reason = format!("the blocks of its records can't be read: {error}");
+                self.closed.insert(*volume, reason);
+                continue;
+            }
+            tracing::error!(%volume, %error, "RECORDS LOST: their blocks can't be read");
             let (me, settings) = self.who;
             let marked = mark_as_lost(disk, *volume).map_err(|error| error.to_string());
             let reopened = marked.and_then(|()| {
@@ -230,18 +235,17 @@ impl<R> Folders<R> {
 /// Whether the replica has to be made anew. What can't be read is as good as damaged: no later start can be relied on to read it. Not where the
 /// system was short of something: then it is whole, and the next start opens it.
 fn is_damage(error: &ReplicaError) -> bool {
-    let was_short = |error: &io::Error| {
-        let code = error.raw_os_error();
-        [libc::EMFILE, libc::ENFILE, libc::ENOMEM]
-            .map(Some)
-            .contains(&code)
-            || error.kind() == io::ErrorKind::OutOfMemory
-    };
     match error {
         ReplicaError::Store(StoreError::Damaged(_)) => true,
-        ReplicaError::Store(StoreError::Io { source, .. }) => !was_short(source),
+        ReplicaError::Store(StoreError::Io { source, .. }) => !is_shortage(source),
         _ => false,
     }
+}
+
+/// Whether the system was short of files or memory, which says nothing about the disk.
+fn is_shortage(error: &io::Error) -> bool {
+    let codes = [libc::EMFILE, libc::ENFILE, libc::ENOMEM].map(Some);
+    codes.contains(&error.raw_os_error()) || error.kind() == io::ErrorKind::OutOfMemory
 }
 
 fn volumes<D: Disk>(disk: &mut D) -> io::Result<Vec<u64>> {

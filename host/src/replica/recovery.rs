@@ -25,6 +25,7 @@ use isthmus_engine::{
 use isthmus_journal::{Disk, Lsn};
 use isthmus_mutation::Mutation;
 use isthmus_volume::{BLOCKS_MAX, RegionMap, StoreError, VolumeSpec, VolumeStore};
+use std::io;
 
 /// Why a replica can't be opened. It stays closed then; others are not affected.
 #[derive(Debug, thiserror::Error)]
@@ -239,15 +240,15 @@ impl<R> Recovering<R> {
     /// The journal is read to its end: replays what has waited for the disk.
     ///
     /// # Errors
-    /// Blocks that a record names can't be read, or are not what it says. Nothing is to be believed of this replica then.
-    pub fn replay_postponed<D: Disk>(&mut self, disk: &mut D) -> Result<(), String> {
+    /// Blocks that a record names can't be read, or are not what it says (`InvalidData`). This value is of no use then.
+    pub fn replay_postponed<D: Disk>(&mut self, disk: &mut D) -> io::Result<()> {
         for mut record in std::mem::take(&mut self.postponed) {
             if let Some((place, range, head)) = decode_placed(&record) {
                 let (replica, mut whole) = (&mut self.replica, head.to_vec());
-                (replica.store.read_staged(place, range, disk, &mut whole))
-                    .map_err(|error| error.to_string())?;
+                replica.store.read_staged(place, range, disk, &mut whole)?;
                 record = whole.into();
-                decode_record(&record, replica.volume).map_err(|error| error.0)?;
+                decode_record(&record, replica.volume)
+                    .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.0))?;
                 // It frees their slots.
                 replica.want_checkpoint();
             }
