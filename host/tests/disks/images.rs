@@ -208,6 +208,8 @@ fn on_full_disks_snapshots_and_new_blocks_are_refused_and_deleting_makes_room() 
     for mib in 4..24 {
         (world.write(0, 1, mib * BLOCKS_A_MIB, BLOCKS_A_MIB, 1)).unwrap();
     }
+    // The stream gives back what it has borrowed.
+    world.run_for(Duration::from_secs(8));
     let old = cut(&mut world, "old");
     for node in 0..2 {
         let full = world.disk(node).allocated_bytes();
@@ -237,7 +239,12 @@ fn on_full_disks_snapshots_and_new_blocks_are_refused_and_deleting_makes_room() 
 
 #[test]
 fn bad_blocks_of_an_image_are_repaired_when_they_are_read_and_by_the_scrub() {
-    let mut world = world(8, &[8]);
+    let mut world = World::new(8, &[8]);
+    // So the blocks are at their own offsets in the file.
+    (0..2).for_each(|node| world.host(node).set_writes_streams_once(false));
+    world.finish_upgrade();
+    world.attach(0, 1);
+    world.write(0, 1, 0, 4 * BLOCKS_A_MIB, 1).unwrap();
     let old = cut(&mut world, "old");
     world.write(0, 1, 0, 4 * BLOCKS_A_MIB, 2).unwrap();
     world.run_for(Duration::from_secs(2));

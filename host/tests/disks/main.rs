@@ -24,6 +24,7 @@ mod resync;
 mod scattered;
 mod sick;
 mod space;
+mod streams;
 mod thin;
 mod waiting;
 mod world;

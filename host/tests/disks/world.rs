@@ -215,6 +215,7 @@ impl World {
         let mut host = Host::open(disk, identity, settings, shape, Time(self.now)).unwrap();
         host.set_scrub(node.scrub);
         host.set_keeps_older_copies(true);
+        host.set_writes_streams_once(true);
         self.nodes[index].host = Some(host);
         let ReplicaId { node, incarnation } = me(index);
         // The one before ended by a loss of power.
