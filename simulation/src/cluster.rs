@@ -2,7 +2,7 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `operator` (domains go and come), `snapshots` (and clones, and restores), `images` (who reads them), `control` (what the leader does by itself), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `operator` (domains go and come), `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `settling` (everything heals, and must become well).
 
@@ -22,6 +22,7 @@ mod outlet;
 mod rollbacks;
 mod settling;
 mod snapshots;
+mod streams;
 mod versions;
 mod waiting;
 
@@ -165,6 +166,12 @@ pub struct Summary {
     pub changes_listed: u64,
     /// Replicas that went on from their older copies.
     pub fallen_back: u64,
+    /// Extents that streams have written once.
+    pub swapped: u64,
+    /// Slots that a start has read because the journal names them.
+    pub replayed: u64,
+    /// Runs that ended early because such a slot had rotted at a volume's only member.
+    pub rotted: u64,
 }
 
 impl Summary {
@@ -192,6 +199,9 @@ impl Summary {
             (&mut self.renewed, other.renewed),
             (&mut self.forked, other.forked),
             (&mut self.fallen_back, other.fallen_back),
+            (&mut self.swapped, other.swapped),
+            (&mut self.replayed, other.replayed),
+            (&mut self.rotted, other.rotted),
             (&mut self.snapshots, other.snapshots),
             (&mut self.groups, other.groups),
             (&mut self.voided, other.voided),
@@ -321,6 +331,9 @@ impl Simulation {
             && let Err((rule, what)) = self.checkers.at_the_end()
         {
             self.fail(rule, what);
+        }
+        for index in self.nodes.indexes() {
+            self.count_successors(index);
         }
         self.summary.answered = self.checkers.answered;
         self.summary.hash = self.timeline.hash();

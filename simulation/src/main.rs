@@ -34,6 +34,9 @@ enum Command {
         /// Add snapshots, groups, clones and restores.
         #[arg(long)]
         snapshots: bool,
+        /// Add long writes in a row, and to some seeds snapshots.
+        #[arg(long, conflicts_with = "snapshots")]
+        streams: bool,
         /// Print everything as it happens, not only the end.
         #[arg(long)]
         trace: bool,
@@ -72,16 +75,18 @@ fn main() -> ExitCode {
             seed,
             prompt,
             snapshots,
+            streams,
             trace,
             write: None,
-        } => run::run(seed, run::style(snapshots), prompt, trace),
+        } => run::run(seed, run::style(snapshots, streams), prompt, trace),
         Command::Run {
             seed,
             prompt,
             snapshots,
+            streams,
             write: Some(file),
             ..
-        } => run::write(seed, run::style(snapshots), prompt, &file),
+        } => run::write(seed, run::style(snapshots, streams), prompt, &file),
         Command::Search(options) => search::search(&options),
         Command::Replay {
             file,

@@ -3,7 +3,7 @@
 //!
 //! Written down, so that a failure can be made smaller by leaving things out (`shrink`), and kept as a transcript that people can read
 //! (`scenarios/`). Modules: `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
-//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `text` (as lines of text, and back).
+//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `streams` (long writes in a row), `text` (as lines of text, and back).
 
 mod drawing;
 mod edges;
@@ -11,6 +11,7 @@ mod late;
 mod rollbacks;
 mod sites;
 mod snapshots;
+mod streams;
 mod text;
 mod troubles;
 mod versions;
@@ -101,6 +102,9 @@ pub struct World {
     /// Whether a returning replica keeps its old content until it is in sync, as in `isthmusd`. Transcripts from before that do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_older_copies: bool,
+    /// Whether long writes in a row bypass the journal, as in `isthmusd`. Transcripts from before that do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writes_streams_once: bool,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.
@@ -318,6 +322,8 @@ pub enum Fault {
         commit: bool,
         for_us: Micros,
     },
+    /// A node makes a checkpoint of every volume, as it does by itself after more writes than a run has.
+    Checkpoint { node: usize },
     /// A node is killed when so many of its frames of resyncs have arrived, from now on.
     KillInResync {
         node: usize,
@@ -399,6 +405,7 @@ impl Fault {
             | Fault::KvdbUnreachable { node, .. }
             | Fault::CutWitness { node, .. }
             | Fault::PowerLossInCheckpoint { node, .. }
+            | Fault::Checkpoint { node }
             | Fault::KillInResync { node, .. }
             | Fault::FlipBits { node, .. }
             | Fault::StrayWrites { node, .. }

@@ -23,6 +23,7 @@ const LATE_FROM: u64 = 60_000_000;
 const VERSIONS_FROM: u64 = 90_000_000;
 const ROLLBACKS_FROM: u64 = 1_100;
 const SNAPSHOTS_FROM: u64 = 70_000_000;
+const STREAMS_FROM: u64 = 80_000_000;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -178,6 +179,21 @@ fn seeds_with_snapshots_clones_and_restores_break_no_rule() {
         totals.images_read > 500 && totals.changes_listed > 200,
         "{totals:?}"
     );
+}
+
+#[test]
+fn seeds_with_streams_break_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = (STREAMS_FROM..)
+        .map(|seed| {
+            let name = format!("seed {seed} (`run --streams`)");
+            (name, Scenario::drawn(seed, Style::Streams))
+        })
+        .take(short_or_long(8, 80))
+        .collect();
+    let totals = run_all(&scenarios);
+    println!("{totals:?}");
+    assert!(totals.swapped > 20 && totals.replayed > 10, "{totals:?}");
+    assert!(totals.snapshots > 0, "{totals:?}");
 }
 
 fn transcripts() -> Vec<PathBuf> {

@@ -144,7 +144,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 63] = [
+    pub const ALL: [Mutation; 66] = [
         Mutation::AcknowledgeBeforePeers,
         Mutation::ShrinkWithoutCommit,
         Mutation::AcknowledgeDuringShrink,
@@ -208,6 +208,9 @@ impl Mutation {
         Mutation::ClearLeavesNoWhiteout,
         Mutation::MergeKeepsOlder,
         Mutation::RestoreSkipsZeroes,
+        Mutation::NameBlocksTooEarly,
+        Mutation::ReuseNamedSuccessor,
+        Mutation::ReuseReplayedSuccessor,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

@@ -98,6 +98,7 @@ impl Simulation {
                     self.nodes[node].dies_in_resync = Some((frames, for_us));
                 }
             }
+            Fault::Checkpoint { node } => self.ask_for_checkpoints(node),
             Fault::FlipBits { node, count } => self.flip_bits(node, count),
             Fault::StrayWrites {
                 node,

@@ -1,6 +1,7 @@
 //! A data node: its process with the host in it, or its disk while no process runs; and everything that passes between the two and
 //! the rest of the world.
 
+use super::streams::lost_marks;
 use super::{Event, NAMES, Simulation};
 use crate::checkers::{Broken, Held, Image, check_bounds};
 use crate::clock::NodeClock;
@@ -246,6 +247,7 @@ impl Simulation {
             node: node.id,
             incarnation: node.store.incarnation,
         };
+        let marks = lost_marks(&disk);
         let opened = Host::open(
             disk,
             identity,
@@ -268,6 +270,8 @@ impl Simulation {
                     });
                 }
                 host.set_keeps_older_copies(self.scenario.world.keeps_older_copies);
+                host.set_writes_streams_once(self.scenario.world.writes_streams_once);
+                self.check_records_are_kept(index, &marks, host.disk_mut());
                 let closed = format!("{:?}", host.closed());
                 if !host.closed().is_empty() {
                     self.fail(
@@ -305,6 +309,7 @@ impl Simulation {
     /// Ends the node's process; with `power_lost` also the machine, with what no sync covered.
     pub(super) fn stop(&mut self, index: usize, power_lost: bool) {
         let now = self.schedule.now();
+        self.count_successors(index);
         let random_start = self.random.below(1000 * SECOND);
         let node = &mut self.nodes[index];
         if let Some(host) = node.host.take() {
@@ -635,6 +640,7 @@ impl Simulation {
         for index in self.nodes.indexes() {
             self.send_marks(index);
             self.look_at_images(index);
+            self.end_after_rot(index);
             self.check_standing(index);
             if let Err((rule, what)) = self.check_node(index) {
                 let id = self.nodes[index].id;
@@ -644,6 +650,7 @@ impl Simulation {
     }
 
     fn check_node(&mut self, index: usize) -> Result<(), Broken> {
+        let rotted = self.rotted_volumes(index);
         let node = &mut self.nodes[index];
         let (id, incarnation) = (node.id, node.store.incarnation);
         let Some(host) = &mut node.host else {
@@ -659,7 +666,7 @@ impl Simulation {
             // Nothing is left of an earlier one, so it can't be one that forgot (seed 797496240165).
             if epoch == Epoch::ZERO && engine.log().end() == Seq::ZERO && !engine.is_whole() {
                 progress.is_made_anew(id, incarnation, *volume);
-            } else if engine.configuration_is_durable() {
+            } else if engine.configuration_is_durable() && !rotted.contains(volume) {
                 progress
                     .epoch_is_durable(id, incarnation, *volume, epoch)
                     .map_err(|what| ("progress", what))?;

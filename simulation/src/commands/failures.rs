@@ -80,10 +80,10 @@ pub fn explain(found: &Found, shrink_for: Duration) {
     println!(
         "the whole run: cargo run --profile quick -p simulation -- run --seed {}{} --trace",
         found.seed,
-        if found.style == Style::Snapshots {
-            " --snapshots"
-        } else {
-            ""
+        match found.style {
+            Style::Snapshots => " --snapshots",
+            Style::Streams => " --streams",
+            Style::Swarm | Style::Speed => "",
         }
     );
 }

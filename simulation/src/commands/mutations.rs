@@ -163,11 +163,21 @@ mod searching {
         )
     }
 
+    fn needs_streams(mutation: Mutation) -> bool {
+        matches!(
+            mutation,
+            Mutation::NameBlocksTooEarly
+                | Mutation::ReuseNamedSuccessor
+                | Mutation::ReuseReplayedSuccessor
+        )
+    }
+
     fn search_in_a_process(mutation: Mutation, options: &Options) -> Option<(u64, String, String)> {
         let output = Command::new(std::env::current_exe().ok()?)
             .args(["search", "--jobs", "1", "--shrink-s", "0", "--mutation"])
             .arg(mutation.name())
             .args(needs_snapshots(mutation).then_some("--snapshots"))
+            .args(needs_streams(mutation).then_some("--streams"))
             .args(["--from", &options.from.to_string()])
             .args(["--seeds", &options.seeds.to_string()])
             .stderr(Stdio::null())
@@ -201,7 +211,7 @@ mod searching {
         };
         let found = Found {
             seed: options.from + seeds - 1,
-            style: style(needs_snapshots(row.mutation)),
+            style: style(needs_snapshots(row.mutation), needs_streams(row.mutation)),
             rule: rule.clone(),
             what: what.clone(),
             mutation: Some(row.mutation.name()),

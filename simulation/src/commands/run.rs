@@ -15,11 +15,12 @@ pub fn run(seed: u64, style: Style, is_prompt: bool, trace: bool) -> ExitCode {
     run_scenario(scenario(seed, style, is_prompt), trace, "seed")
 }
 
-/// The style that `--snapshots` asks for.
-pub fn style(has_snapshots: bool) -> Style {
-    match has_snapshots {
-        true => Style::Snapshots,
-        false => Style::Swarm,
+/// The style that `--snapshots` or `--streams` asks for.
+pub fn style(has_snapshots: bool, has_streams: bool) -> Style {
+    match (has_snapshots, has_streams) {
+        (_, true) => Style::Streams,
+        (true, false) => Style::Snapshots,
+        (false, false) => Style::Swarm,
     }
 }
 
@@ -102,7 +103,7 @@ pub fn headline(failure: &Failure) -> String {
 /// A run's numbers.
 pub fn describe(summary: &Summary) -> String {
     format!(
-        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, {} snapshots, {} of groups, {} cut again, {} clones, {} origins deleted, {} restores, {} reads of images, {} lists of changes, {} older copies used, hash {:016x}",
+        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, {} snapshots, {} of groups, {} cut again, {} clones, {} origins deleted, {} restores, {} reads of images, {} lists of changes, {} older copies used, {} successors swapped, {} replayed, {} runs ended by rot in one, hash {:016x}",
         summary.nanoseconds as f64 / 1e9,
         summary.events,
         summary.answered,
@@ -131,6 +132,9 @@ pub fn describe(summary: &Summary) -> String {
         summary.images_read,
         summary.changes_listed,
         summary.fallen_back,
+        summary.swapped,
+        summary.replayed,
+        summary.rotted,
         summary.hash
     )
 }

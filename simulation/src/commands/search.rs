@@ -34,6 +34,9 @@ pub struct Options {
     /// Add snapshots, groups, clones and restores to each.
     #[arg(long)]
     pub snapshots: bool,
+    /// Add long writes in a row to each, and snapshots to some.
+    #[arg(long, conflicts_with = "snapshots")]
+    pub streams: bool,
     /// Go on after a broken rule, and show one line for each; nothing is made small.
     #[arg(long)]
     pub all: bool,
@@ -132,7 +135,7 @@ pub fn search(options: &Options) -> ExitCode {
 /// A panic in any thread is a broken rule, too: it names its seed, and is made small, before the process ends.
 fn report_panics(options: &Options) {
     let (all, shrink_s, mutation) = (options.all, options.shrink_s, options.mutation.clone());
-    let style = style(options.snapshots);
+    let style = style(options.snapshots, options.streams);
     std::panic::set_hook(Box::new(move |panic| {
         let found = Found {
             seed: SEED.get(),
@@ -157,7 +160,7 @@ fn report_panics(options: &Options) {
 impl Search<'_> {
     fn work(&self) {
         turn_on(self.options.mutation.as_deref());
-        let style = style(self.options.snapshots);
+        let style = style(self.options.snapshots, self.options.streams);
         while !self.stop.load(Ordering::Relaxed) {
             let seed = self.from + self.next.fetch_add(1, Ordering::Relaxed);
             SEED.set(seed);

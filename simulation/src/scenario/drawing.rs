@@ -4,7 +4,7 @@
 use super::troubles::Troubles;
 use super::{
     ClientPlan, Fault, KvdbKind, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
-    Visit, VolumePlan, Wish, World, edges, late, rollbacks, sites, snapshots, versions,
+    Visit, VolumePlan, Wish, World, edges, late, rollbacks, sites, snapshots, streams, versions,
 };
 use crate::checkers::Kind;
 use crate::clock::DRIFT_MILLIONTHS_MAX;
@@ -62,6 +62,8 @@ pub enum Style {
     Swarm,
     /// The same, with snapshots, groups, clones and restores on top.
     Snapshots,
+    /// The same, with long writes in a row on larger volumes, and in some with snapshots.
+    Streams,
     /// For measuring the simulator's speed: 60 s with three volumes, 200 operations a second of 4 KiB on average, and a fault every
     /// few seconds.
     Speed,
@@ -84,6 +86,9 @@ impl Scenario {
     pub fn drawn(seed: u64, style: Style) -> Scenario {
         if style == Style::Snapshots {
             return Scenario::drawn(seed, Style::Swarm).with_snapshots();
+        }
+        if style == Style::Streams {
+            return Scenario::drawn(seed, Style::Swarm).with_streams();
         }
         let mut scenario = Scenario::prompt(seed, style);
         if style == Style::Swarm {
@@ -115,11 +120,23 @@ impl Scenario {
         self
     }
 
+    fn with_streams(mut self) -> Scenario {
+        let mut random = Random::new(self.seed ^ 0x7374_7265);
+        streams::add(&mut self, &mut random);
+        match random.chance(1, 3) {
+            true => self.with_snapshots(),
+            false => self,
+        }
+    }
+
     /// The scenario of a seed without what is late and does not fail.
     #[must_use]
     pub fn prompt(seed: u64, style: Style) -> Scenario {
         if style == Style::Snapshots {
             return Scenario::prompt(seed, Style::Swarm).with_snapshots();
+        }
+        if style == Style::Streams {
+            return Scenario::prompt(seed, Style::Swarm).with_streams();
         }
         let mut random = Random::new(seed);
         let mut world = draw_world(&mut random);
@@ -129,7 +146,7 @@ impl Scenario {
             world.drift_millionths = vec![-400, 100, 900];
         }
         let count = match style {
-            Style::Swarm | Style::Snapshots => pick(&mut random, &[1, 1, 2, 3]),
+            Style::Swarm | Style::Snapshots | Style::Streams => pick(&mut random, &[1, 1, 2, 3]),
             Style::Speed => 3,
         };
         let mut volumes: Vec<VolumePlan> = (0..count).map(|_| draw_volume(&mut random)).collect();
@@ -164,7 +181,7 @@ impl Scenario {
             faults.sort_by_key(|planned| planned.at_us);
         }
         let load = match style {
-            Style::Swarm | Style::Snapshots => Load {
+            Style::Swarm | Style::Snapshots | Style::Streams => Load {
                 operations_max: pick(&mut random, &[400, 1_000, 2_500]),
                 sectors_max: pick(&mut random, &[8, 32, 128, 400]),
                 reads_percent: pick(&mut random, &[10, 30, 60]),
@@ -212,6 +229,7 @@ impl Scenario {
                 versions::add(&mut scenario, &mut random_of_versions);
             }
             scenario.world.keeps_older_copies = seed >= UNPINNED_FROM;
+            scenario.world.writes_streams_once = seed >= UNPINNED_FROM;
             if Random::new(seed ^ 0x7363_7275).chance(1, 3) {
                 scenario.world.scrub_pause_us = Some(1_000_000);
             }
@@ -256,6 +274,7 @@ fn draw_world(random: &mut Random) -> World {
         scrub_pause_us: None,
         level: Some(Level::NEWEST),
         keeps_older_copies: false,
+        writes_streams_once: false,
     }
 }
 
@@ -284,7 +303,7 @@ fn draw_faults(random: &mut Random, end: Micros, style: Style) -> Vec<PlannedFau
     }
     let total: u64 = kinds.iter().map(|(_, weight)| weight).sum();
     let every = match style {
-        Style::Swarm | Style::Snapshots => pick(random, &[300, 1_000, 3_000]) * MS,
+        Style::Swarm | Style::Snapshots | Style::Streams => pick(random, &[300, 1_000, 3_000]) * MS,
         Style::Speed => 3 * SECOND,
     };
     let mut faults = Vec::new();
@@ -403,7 +422,9 @@ fn draw_wishes(random: &mut Random, end: Micros, style: Style) -> Vec<PlannedWis
         return wishes;
     }
     let every = match style {
-        Style::Swarm | Style::Snapshots => pick(random, &[1_000, 4_000, 10_000]) * MS,
+        Style::Swarm | Style::Snapshots | Style::Streams => {
+            pick(random, &[1_000, 4_000, 10_000]) * MS
+        }
         Style::Speed => 10 * SECOND,
     };
     let mut at_us = random.below(2 * every) + 1;

@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_scenario_survives_being_written_down() {
         for seed in 0..20 {
-            let style = [Style::Swarm, Style::Snapshots][seed as usize % 2];
+            let style = [Style::Swarm, Style::Snapshots, Style::Streams][seed as usize % 3];
             let scenario = Scenario::drawn(seed, style);
             let text = scenario.to_text();
             assert_eq!(Scenario::parse(&text).unwrap(), scenario);
