@@ -2,7 +2,7 @@
 
 use crate::aligned::{ALIGNMENT, AlignedBuffer};
 use bytes::Bytes;
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fdatasync};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, fdatasync};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -113,10 +113,10 @@ impl OpenFile {
                 format!("{} is not a regular file", path.display()),
             ));
         }
-        let direct_flags = OFlags::DIRECT | OFlags::DSYNC;
         let direct = File::options()
             .write(true)
-            .custom_flags(direct_flags.bits().cast_signed())
+            // Not rustix's `OFlags::DSYNC`: that is `O_SYNC`, which also makes the time of each write durable.
+            .custom_flags(libc::O_DIRECT | libc::O_DSYNC)
             .open(path)
             .ok();
         Ok(OpenFile {
@@ -450,6 +450,16 @@ fn retry_interrupted(mut call: impl FnMut() -> rustix::io::Result<()>) -> rustix
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_durable_write_syncs_its_data_and_not_the_time_of_the_file() {
+        let named = tempfile::NamedTempFile::new().unwrap();
+        let file = OpenFile::open(named.path()).unwrap();
+        // Older kernels have no direct writes in memory.
+        let Some(direct) = file.direct else { return };
+        let flags = rustix::fs::fcntl_getfl(direct).unwrap().bits();
+        assert_eq!(flags.cast_signed() & libc::O_SYNC, libc::O_DSYNC);
+    }
 
     #[test]
     fn a_cached_read_of_nothing_is_the_end_only_at_the_end_of_the_file() {
