@@ -147,7 +147,27 @@ impl Job {
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
+    /// The files that workers are changing through the page cache. The kernel lets one change a file at a time, and has the others spin.
+    changing: Vec<Arc<OpenFile>>,
     stopping: bool,
+}
+
+impl Queue {
+    fn may_begin(&self, job: &Job) -> bool {
+        !self
+            .changing
+            .iter()
+            .any(|file| Arc::ptr_eq(file, &job.file))
+    }
+
+    fn begin(&mut self) -> Option<Job> {
+        let at = self.jobs.iter().position(|job| self.may_begin(job))?;
+        let job = self.jobs.remove(at)?;
+        if matches!(job.work, Work::Write { .. } | Work::Punch { .. }) {
+            self.changing.push(Arc::clone(&job.file));
+        }
+        Some(job)
+    }
 }
 
 struct Shared {
@@ -196,8 +216,9 @@ impl Workers {
     /// Queues jobs. The bound on what may be queued is the disk's bound on operations in flight.
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) {
         let mut queue = self.shared.queue.lock();
+        let before = queue.jobs.len();
         queue.jobs.extend(jobs);
-        let any = !queue.jobs.is_empty();
+        let any = queue.jobs.range(before..).any(|job| queue.may_begin(job));
         drop(queue);
         if any {
             self.shared.filled.notify_one();
@@ -235,14 +256,17 @@ fn work(shared: &Shared) {
             if queue.stopping {
                 return;
             }
-            match queue.jobs.pop_front() {
+            match queue.begin() {
                 Some(job) => break job,
                 None if done.is_empty() => shared.filled.wait(&mut queue),
                 None => MutexGuard::unlocked(&mut queue, || shared.completions.push_all(&mut done)),
             }
         };
         drop(queue);
+        let file = Arc::as_ptr(&job.file);
         done.push(job.run(&mut buffer));
+        // Before the job is said to be done: then its file may be closed.
+        (shared.queue.lock().changing).retain(|it| Arc::as_ptr(it) != file);
         if done.len() >= shared.together {
             shared.completions.push_all(&mut done);
         }
