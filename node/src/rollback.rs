@@ -83,9 +83,14 @@ impl Lookout {
     /// One line for the operator, where no other process is to follow.
     pub async fn watch(mut self) -> anyhow::Result<Sequel> {
         let mut stamping = tokio::task::JoinSet::new();
-        let mut stands_apart = false;
+        let (mut stands_apart, mut news) = (false, self.kvdb.watch());
         loop {
-            tokio::time::sleep(LOOK_PERIOD).await;
+            let pause = self.accepted.map_or(LOOK_PERIOD, |_| STAMP_PERIOD / 2);
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                Ok(()) = news.changed() => {}
+                () = self.alarms.is_raised(), if self.alarms.raised().is_none() => {}
+            }
             let catalog = self.kvdb.catalog();
             let name = || catalog.node_name(self.store.node);
             anyhow::ensure!(

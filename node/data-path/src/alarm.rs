@@ -24,6 +24,12 @@ impl Alarms {
             .send_modify(|raised| *raised = raised.or(Some(alarm)));
     }
 
+    /// Returns once one is.
+    pub async fn is_raised(&self) {
+        // Fails only without a sender, and this is one.
+        let _ = self.0.subscribe().wait_for(Option::is_some).await;
+    }
+
     /// The first one that was raised.
     pub fn raised(&self) -> Option<Alarm> {
         *self.0.borrow()

@@ -26,10 +26,15 @@ pub fn limit_reached() -> Option<u64> {
     let limit = limit()?;
     let high = limit.saturating_sub(FREE_MIN);
     // Counting takes long where there are many; while none of the highest numbers is in use, enough are free.
-    (high..limit).find(|number| fs::read_link(format!("/proc/self/fd/{number}")).is_ok())?;
+    (high..limit).find(|number| is_open(*number))?;
     let is_reached = match fs::read_dir("/proc/self/fd") {
         Ok(open) => open.count() as u64 > high,
         Err(error) => Errno::from_io_error(&error) == Some(Errno::MFILE),
     };
     is_reached.then_some(limit)
+}
+
+fn is_open(number: u64) -> bool {
+    // SAFETY: it only asks; a number that is no descriptor gives an error.
+    i32::try_from(number).is_ok_and(|number| unsafe { libc::fcntl(number, libc::F_GETFD) } >= 0)
 }
