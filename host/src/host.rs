@@ -204,7 +204,7 @@ impl<D: Disk, R> Host<D, R> {
         self.keeps_older_copies = keeps;
     }
 
-    /// Whether long writes in a row bypass the journal (decision 55). Not until this is said.
+    /// Whether long writes in a row bypass the journal (decision 28). Not until this is said.
     pub fn set_writes_streams_once(&mut self, once: bool) {
         self.streaming.is_on = once;
     }

@@ -4,7 +4,7 @@
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
 //! `holes`, `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
 //! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin` and `ballast` (space),
-//! `checkpoint`, `opening`, `staging` and `successors` (streams). The format and its rules are in decisions 3, 52 and 55.
+//! `checkpoint`, `opening`, `staging` and `successors` (streams). The format and its rules are in decisions 3, 28 and 52.
 //!
 //! Invariants:
 //! * A block is never read while it is written: conflicting parts of operations run in the order of their submission.

@@ -1,4 +1,4 @@
-//! Streams are written once (decision 55): an extent that is being overwritten as a whole gets a *successor*, a slot that is in no map.
+//! Streams are written once (decision 28): an extent that is being overwritten as a whole gets a *successor*, a slot that is in no map.
 //!
 //! ```text
 //!  a write is staged there ──▶ it is committed, and held ──▶ all blocks are held ──▶ a checkpoint swaps the slots

@@ -1,4 +1,4 @@
-//! Long writes in a row are written once (decision 55): their blocks go to the store at once, and the journal only names the place.
+//! Long writes in a row are written once (decision 28): their blocks go to the store at once, and the journal only names the place.
 //!
 //! Such a record *waits* until its blocks are durable there, and later records wait behind it. A change of the log takes all that wait into
 //! the journal at once, each with its blocks.
