@@ -89,6 +89,39 @@ fn row_10_after_a_power_loss_at_both_sites_every_acknowledged_write_is_there_and
     );
 }
 
+/// Their blocks are in no journal.
+#[test]
+fn row_10_a_power_loss_at_both_sites_takes_no_acknowledged_write_of_whole_extents() {
+    let options = Options::with_volume(64 << 20).on_lossy_disks(DISK_BYTES);
+    let mut cluster = Cluster::start(&options);
+    let history = history(0x90e8);
+    for round in 0..short_or_long(2, 12) {
+        let pattern = Pattern {
+            connections: 1,
+            depth: 2,
+            sectors: (2048, 2048),
+            align_sectors: 2048,
+            ..steady(REGION_SECTORS, round)
+        };
+        let count = Random::new(400 + round).between(6, short_or_long(12, 60));
+        let load = load_at(&cluster, Node::A1, &history, &pattern, count);
+        let lost = cluster.cut_power(&Node::DATA, round);
+        println!("round {round}: {:?}, {lost:?}", load.join());
+        Node::DATA
+            .into_iter()
+            .for_each(|node| cluster.start_node(node));
+        cluster.until_in_sync(SOON);
+        check_at(
+            &cluster,
+            Node::DATA[round as usize % 2],
+            &history,
+            REGION_SECTORS,
+        );
+        cluster.until_in_sync(SOON);
+        assert_replicas_identical(&cluster, REGION_SECTORS);
+    }
+}
+
 /// Cuts until one has found the journal half written. On a machine that is busy with other things the load may just have been waiting.
 const TEARS_MAX: u64 = 16;
 
