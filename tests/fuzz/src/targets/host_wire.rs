@@ -115,6 +115,11 @@ impl Target for Records {
 
     fn run(&mut self, input: &[u8], _: Expect) -> Verdict {
         let bytes = Bytes::copy_from_slice(input);
+        if let Some((place, range, head)) = wire::decode_placed(input) {
+            assert!(range.fits(BLOCKS_MAX));
+            let again = wire::placed_record(place, &Bytes::copy_from_slice(head));
+            assert_eq!(again.concat(), input);
+        }
         let Ok(record) = decode_record(&bytes, VOLUME) else {
             return Verdict::Refused;
         };
