@@ -132,13 +132,10 @@ impl<D: Disk, R> Host<D, R> {
     pub(super) fn forget_origin(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.origins.clones.remove(&volume);
         self.origins.is_unseen = true;
-        let is_over = |_: &u64, it: &mut Asked| it.clone == volume || it.origin == volume;
-        for (_, asked) in self
-            .origins
-            .asked
-            .extract_if(.., is_over)
-            .collect::<Vec<_>>()
-        {
+        let (over, others) = (std::mem::take(&mut self.origins.asked).into_iter())
+            .partition(|(_, it)| it.clone == volume || it.origin == volume);
+        self.origins.asked = others;
+        for asked in over.into_values() {
             self.answer_clone(now, asked, None, outputs);
         }
     }

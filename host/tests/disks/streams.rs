@@ -48,7 +48,10 @@ impl Stream {
             (self.under_way).push_back(world.submit(0, self.volume, request));
         }
         world.step();
-        while let Some(first) = self.under_way.pop_front_if(|it| world.is_answered(*it)) {
+        while let Some(first) = self.under_way.front().copied()
+            && world.is_answered(first)
+        {
+            self.under_way.pop_front();
             let outcome = world.finish(first);
             assert!(outcome.is_ok(), "{outcome:?}: {:#?}", world.events);
         }

@@ -315,10 +315,9 @@ impl VolumeStore {
 
     /// That checkpoint is durable.
     pub(super) fn retire_successors(&mut self) {
-        let is_over = |_: &u32, it: &mut Successor| {
-            matches!(it.course, Course::Leaving | Course::Replacing(..))
-        };
-        let over: Vec<_> = self.successors.by_slot.extract_if(.., is_over).collect();
+        let (over, others) = (std::mem::take(&mut self.successors.by_slot).into_iter())
+            .partition(|(_, it)| matches!(it.course, Course::Leaving | Course::Replacing(..)));
+        self.successors.by_slot = others;
         for (slot, successor) in over {
             let extent = successor.extent;
             if self.successors.newest.get(&extent) == Some(&slot) {

@@ -142,9 +142,11 @@ impl<R> Replica<R> {
             self.check_image(snapshot, extent * EXTENT_BLOCKS);
         }
         let questions = &mut self.images.repairs.questions;
-        if !questions.is_empty() {
-            let overdue = questions.extract_if(.., |_, it| context.now >= it.due);
-            for (_, mut question) in overdue.collect::<Vec<_>>() {
+        if questions.values().any(|it| context.now >= it.due) {
+            let overdue;
+            (overdue, *questions) =
+                (std::mem::take(questions).into_iter()).partition(|(_, it)| context.now >= it.due);
+            for mut question in overdue.into_values() {
                 question.peers.pop();
                 self.ask_for_image(context, question);
             }

@@ -135,8 +135,8 @@ impl Stack {
             self.durable = (at as usize, top as u32);
         }
         self.top = self.durable.1;
-        for step in self.log[self.durable.0..].to_vec() {
-            self.submit(step);
+        for at in self.durable.0..self.log.len() {
+            self.submit(self.log[at]);
         }
     }
 
