@@ -62,6 +62,11 @@ impl KvdbConfig {
         }
     }
 
+    /// No voter stands for election by itself sooner after it has heard its leader.
+    pub(crate) fn election_wait_min(&self) -> Duration {
+        self.election_timeout / 2
+    }
+
     pub(crate) fn member(&self) -> MemberId {
         MemberId::of(self.node, self.incarnation, &self.lineage)
     }

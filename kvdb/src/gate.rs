@@ -44,9 +44,6 @@ impl<R: Runtime> Shared<R> {
             tracing::debug!(?admission, "kvdb's roll call");
             gate.admission = admission;
             (self.raft.runtime_config()).elect(admission == Admission::Current);
-            // A leader that is behind lets the others elect another.
-            (self.raft.runtime_config())
-                .heartbeat(matches!(admission, Admission::Calling | Admission::Current));
         }
     }
 

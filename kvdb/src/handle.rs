@@ -15,7 +15,7 @@ use crate::log_store::LogStore;
 use crate::machine::Raft;
 use crate::metrics::KvdbMetrics;
 use crate::peers::Peers;
-use crate::runtime::{self, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
+use crate::runtime::{self, InstantOf, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
 use crate::storage::Storage;
 use crate::watch::CatalogWatch;
 
@@ -39,6 +39,8 @@ pub(crate) struct Shared<R: Runtime> {
     pub(crate) log: LogStore<R>,
     pub(crate) assembly: Mutex<Option<Assembly>>,
     pub(crate) gate: Mutex<Gate<R>>,
+    /// When the last append came that Raft took from a leader.
+    pub(crate) leader_heard: Mutex<Option<InstantOf<R>>>,
     pub(crate) storage: Storage<R>,
     pub(crate) published: WatchReceiverOf<R, Arc<Catalog>>,
     pub(crate) requests: AtomicU64,

@@ -14,7 +14,7 @@
 //!
 //! 1. `start`; `serve` (what peers are answered).
 //! 2. `roll_call` (whether this member may take part), `succession` (the leader's process is gone), `detour` (how news comes while the
-//!    leader can't be reached), `membership`, `compaction`.
+//!    leader can't be reached), `membership`, `compaction`, `pulse` (when Raft's timers run).
 //! 3. `ask` (how a command reaches the leader); `gate` (what is let through before the roll call is over).
 //! 4. [`handle`], and the state that it holds: `admission`, `assembly`.
 //! 5. What openraft asks for: `network`, `log_store`, `machine`.
@@ -41,6 +41,7 @@ mod membership;
 mod metrics;
 mod network;
 pub mod peers;
+mod pulse;
 mod roll_call;
 mod runtime;
 mod serve;

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
+use openraft::raft::AppendEntriesResponse;
 use std::time::Duration;
 
 use crate::assembly::assemble;
 use crate::group::{MemberId, Snapshot};
 use crate::handle::{Kvdb, Shared};
-use crate::runtime::{Runtime, WatchReceiver as _};
+use crate::runtime::{self, Runtime, WatchReceiver as _};
 use crate::wire::{self, Message, Protocol, Reply, SnapshotChunk};
 
 impl<R: Runtime> Kvdb<R> {
@@ -63,11 +64,16 @@ impl<R: Runtime> Shared<R> {
         }
         let failed = |error: &dyn std::fmt::Display| Reply::Failed(error.to_string());
         match protocol {
-            Protocol::Append(request) => self
-                .raft
-                .append_entries(request)
-                .await
-                .map_or_else(|error| failed(&error), Reply::Append),
+            Protocol::Append(request) => {
+                let came = runtime::now::<R>();
+                let answer = self.raft.append_entries(request).await;
+                if let Ok(answer) = &answer
+                    && !matches!(answer, AppendEntriesResponse::HigherVote(_))
+                {
+                    *self.leader_heard.lock() = Some(came);
+                }
+                answer.map_or_else(|error| failed(&error), Reply::Append)
+            }
             Protocol::Vote(request) => self
                 .raft
                 .vote(request)

@@ -25,7 +25,7 @@ use crate::network::Network;
 use crate::peers::Peers;
 use crate::runtime::{self, Runtime, Tokio, WatchReceiver as _};
 use crate::storage::{DiskOwner, Storage};
-use crate::{compaction, roll_call};
+use crate::{compaction, pulse, roll_call};
 
 /// Entries in one message at most; bytes are bounded apart from that.
 const ENTRIES_MAX: u64 = 256;
@@ -68,7 +68,7 @@ impl Kvdb {
 /// What begins the owner of a disk.
 pub type Own<R> = Box<dyn FnOnce(DiskOwner<R>) -> io::Result<()> + Send>;
 
-/// What every member does by itself: the roll call, and keeping its log small. It ends with kvdb.
+/// What every member does by itself: the roll call, its timers, and keeping its log small. It ends with kvdb.
 pub type Upkeep = BoxFuture<()>;
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -107,17 +107,19 @@ impl<R: Runtime> Kvdb<R> {
             peers,
             log,
             assembly: Mutex::new(None),
+            leader_heard: Mutex::new(None),
             storage,
             published,
             requests: AtomicU64::new(0),
         });
         let roll_call = roll_call::attend(Arc::downgrade(&shared));
+        let pulse = pulse::keep(Arc::downgrade(&shared));
         let (raft, log) = (shared.raft.clone(), shared.log.clone());
         let kvdb = Kvdb { shared };
         let compaction = compaction::run(raft, log, kvdb.watch());
-        // Either ends only when this member takes no more entries.
+        // Each ends only when this member takes no more entries.
         let upkeep = async move {
-            select(pin!(roll_call), pin!(compaction)).await;
+            select(pin!(roll_call), select(pin!(pulse), pin!(compaction))).await;
         };
         Ok((kvdb, Box::pin(upkeep)))
     }
@@ -169,7 +171,7 @@ fn raft_config(config: &KvdbConfig) -> Result<Config, openraft::ConfigError> {
         cluster_name: "isthmus".to_owned(),
         heartbeat_interval: ms(config.heartbeat),
         // openraft adds a time between these two to the longer one: nobody votes for another leader before that is over.
-        election_timeout_min: ms(config.election_timeout / 2),
+        election_timeout_min: ms(config.election_wait_min()),
         election_timeout_max: ms(config.election_timeout),
         install_snapshot_timeout: INSTALL_MS_MAX,
         max_payload_entries: ENTRIES_MAX,
@@ -180,6 +182,8 @@ fn raft_config(config: &KvdbConfig) -> Result<Config, openraft::ConfigError> {
         // A leader sends entries on while its own disk still writes them, and a crash may lose them there. Leading on in the same
         // term it would give their places to others, which members that hold the first ones could not tell from these.
         enable_leader_restore: Some(false),
+        // `pulse` sends them.
+        enable_heartbeat: false,
         // The roll call switches it on.
         enable_elect: false,
         // A member that went back gets the log again.
