@@ -282,6 +282,17 @@ fn a_stream_that_fits_a_disk_only_once_is_not_refused() {
 }
 
 #[test]
+fn a_primary_waits_for_a_slow_disk_to_give_borrowed_space_back() {
+    let mut world = served(6, &[64]);
+    limit(&mut world, 25);
+    world.disk(1).set_capacity_bytes(None);
+    world.disk(0).set_slow_kind(Some(Operation::Write));
+    world.disk(0).set_slowness(2000);
+    stream(&mut world, 0..24, 0);
+    assert!(world.has_event(0, "no space") && world.demoted.is_empty());
+}
+
+#[test]
 fn a_stream_leaves_the_last_space_to_another_volume() {
     let mut world = served(7, &[64, 64]);
     stream(&mut world, 0..12, 0);

@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// How long members have to say whether they have room.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// How long a primary waits for the space that streams have borrowed: that takes a checkpoint, on a disk that may be slow.
+const BORROWED_WITHIN: Duration = Duration::from_secs(10);
 /// Slots that a primary's question may make a member reserve, beyond its own needs.
 const SLOTS_ASKED_MAX: u32 = 1024;
 /// For how long their answers are believed.
@@ -37,6 +39,8 @@ pub(in crate::replica) struct Space {
     waits_for_own: bool,
     /// Since when they can't be.
     short_since: Option<Time>,
+    /// At the last try, streams had not given all space back.
+    is_borrowed: bool,
     next_try: Time,
     /// A primary's question to its members, and who answered that it is short.
     asked: Option<(Time, BTreeMap<NodeId, bool>)>,
@@ -52,6 +56,7 @@ impl Space {
     /// There is room.
     pub fn found(&mut self) {
         self.short_since = None;
+        self.is_borrowed = false;
         self.asked = None;
     }
 
@@ -64,6 +69,10 @@ impl Space {
         if let Some((_, answers)) = &mut self.asked {
             answers.insert(from, short);
         }
+    }
+
+    fn awaits_borrowed(&self, now: Time) -> bool {
+        self.is_borrowed && (self.short_since).is_some_and(|at| now.since(at) < BORROWED_WITHIN)
     }
 
     pub fn next_look(&self) -> Option<Time> {
@@ -274,6 +283,8 @@ impl<R> Replica<R> {
             Ok(()) => {}
             Err(error) if kind_of(&error) == FaultKind::Full => {
                 self.space.next_try = context.now + AGAIN;
+                self.space.is_borrowed = context.streaming.has_streams()
+                    || (self.space.is_borrowed && self.store.is_giving_space_back());
                 if self.space.short_since.is_none() {
                     self.space.short_since = Some(context.now);
                     self.images.note_full();
@@ -313,7 +324,7 @@ impl<R> Replica<R> {
             )),
             Verdict::StepDown => {
                 self.fail(context, Inability::FullAsPrimary);
-Some(ClientError::NotServed(Inability::FullAsPrimary.to_string()))
+                Some(ClientError::NotServed(Inability::FullAsPrimary.to_string()))
             }
         }
     }
@@ -323,7 +334,10 @@ Some(ClientError::NotServed(Inability::FullAsPrimary.to_string()))
             self.want_space_for(ranges);
             return Verdict::Wait;
         }
-        if self.space_may_come(context) || self.looks_up_space_for(ranges) {
+        if self.space_may_come(context)
+            || self.space.awaits_borrowed(context.now)
+            || self.looks_up_space_for(ranges)
+        {
             return Verdict::Wait;
         }
         let members = self.engine.members_in_reach();

@@ -58,8 +58,12 @@ impl Streaming {
         self.takes_space(now) || (self.gave_up_at).is_some_and(|at| now < at + GIVE_BACK_WITHIN)
     }
 
+    pub fn has_streams(&self) -> bool {
+        Arc::strong_count(&self.waiting_bytes) > 1
+    }
+
     fn takes_space(&self, now: Time) -> bool {
-        Arc::strong_count(&self.waiting_bytes) > 1 && !self.yields(now)
+        self.has_streams() && !self.yields(now)
     }
 
     fn yields(&self, now: Time) -> bool {
