@@ -276,7 +276,13 @@ impl Replica {
         let waits_since = self.waits_since(primary, member);
         let is_overdue = waits_since.is_some_and(|since| now.since(since) >= timeout + extra);
         // One that makes clients wait for most of the time, and never that long, is as good as lost, too.
-        silent || is_overdue || member.kept_waiting >= (timeout + extra) * 2
+        let is_slow = member.kept_waiting >= (timeout + extra) * 2;
+        // One whose journal has no room for this log still gives its grants.
+        let holds_opening_up = primary.phase == Phase::Promoting
+            && member.stage == Stage::Aligned
+            && member.durable < self.log.durable()
+            && now.since(member.could_since.max(member.prepared)) >= (timeout + extra) * 2;
+        silent || is_overdue || is_slow || holds_opening_up
     }
 
     /// Since when clients wait for a write, or a sync, that this replica's own journal has done and the member has not. What that has not done

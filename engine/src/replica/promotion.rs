@@ -54,7 +54,7 @@ impl Member {
 
     /// Time was lost here: its silence is ours.
     pub(super) fn excuse(&mut self, now: Time) {
-        self.heard = now;
+        (self.heard, self.could_since) = (now, now);
         if let Some(joiner) = &mut self.joiner {
             joiner.excuse(now);
         }

@@ -371,3 +371,48 @@ fn extents_whose_map_is_damaged_are_made_anew_once_the_set_is_without_them() {
     world.attach(1, 1);
     assert!(world.holds(1, 1, 0, BLOCKS_A_MIB, 7));
 }
+
+/// The second node's checkpoint is slow, so its journal fills while much is in doubt. Then both lose power.
+fn crashed_with_a_full_journal(seed: u64) -> World {
+    let mut world = World::new(seed, &[64]);
+    world.attach(0, 1);
+    (world.disk(1)).hold_next_sync("volumes/1/root", 60_000_000_000);
+    let bytes = (100 + 37 * seed % 150) << 12;
+    let write = |number: u64| {
+        let (offset, data) = (number * 7 % 40 * bytes, vec![1; bytes as usize].into());
+        world.submit(0, 1, isthmus_host::ClientRequest::Write { offset, data })
+    };
+    let writes: Vec<u64> = (0..40).map(write).collect();
+    let last = writes[(((9 + seed % 6) << 20) / bytes) as usize];
+    let end = world.since_start() + Duration::from_millis(500);
+    world.run_until("it is about full", |world| {
+        world.is_answered(last) || world.since_start() > end
+    });
+    (0..seed % 5).for_each(|_| world.step());
+    (0..2).for_each(|node| world.crash(node));
+    (0..2).for_each(|node| world.start(node));
+    world
+}
+
+#[test]
+fn a_full_journal_takes_what_a_new_primary_has_in_doubt() {
+    for seed in [1, 25, 49] {
+        let mut world = crashed_with_a_full_journal(seed);
+        world.try_attach(0, 1).unwrap();
+        world.write(0, 1, 0, BLOCKS_A_MIB, 2).unwrap();
+        assert!(world.is_in_set(1, 1), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_member_whose_journal_cannot_take_that_leaves_the_set_and_comes_back() {
+    for seed in [20, 26] {
+        let mut world = crashed_with_a_full_journal(seed);
+        world.try_attach(0, 1).unwrap();
+        assert!(!world.is_in_set(1, 1), "seed {seed}");
+        world.run_until("it is back", |world| world.is_in_set(1, 1));
+        world.detach(0, 1);
+        world.attach(1, 1);
+        assert!(world.holds(1, 1, 0, 100, 1), "seed {seed}");
+    }
+}

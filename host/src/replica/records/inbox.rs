@@ -134,8 +134,9 @@ impl<R> Replica<R> {
             _ if !self.health.is_able() => false,
             Arrival::Record(record) => {
                 self.inbox.has_deferred()
-                    || !self.has_room_to_follow(context)
-                    || !self.has_space_to_follow(&record.0)
+                    || (self.engine.is_aligned_with(from, record.0.epoch)
+                        && !(self.has_room_to_follow(context, &record.0)
+                            && self.has_space_to_follow(&record.0)))
             }
             Arrival::Message(
                 Message::GrantRequest { .. } | Message::Grant { .. } | Message::GiveUp { .. },
@@ -151,9 +152,12 @@ impl<R> Replica<R> {
 
     /// Takes what waited, as far as there is room now.
     pub fn take_deferred(&mut self, context: &mut Context<'_, R>) {
-        while let Some((_, arrival)) = self.inbox.deferred.front() {
-            if let Arrival::Record(record) = arrival {
-                if !self.has_room_to_follow(context) {
+        while let Some((from, arrival)) = self.inbox.deferred.front() {
+            // One that the engine will refuse needs no room, and must not hold up what a newer epoch has to say.
+            if let Arrival::Record(record) = arrival
+                && self.engine.is_aligned_with(*from, record.0.epoch)
+            {
+                if !self.has_room_to_follow(context, &record.0) {
                     return;
                 }
                 if !self.has_space_to_follow(&record.0) {
@@ -218,8 +222,20 @@ impl<R> Replica<R> {
     }
 
     /// A follower takes what its primary let in, so it goes on a little longer than a primary does.
-    fn has_room_to_follow(&self, context: &Context<'_, R>) -> bool {
-        context.journal_room() >= context.journal_reserve / 2
+    fn has_room_to_follow(&self, context: &Context<'_, R>, record: &Record) -> bool {
+        let (room, reserve) = (context.journal_room(), context.journal_reserve);
+        room >= reserve / 2
+            || (self.is_needed_to_make_room(context, record)
+                && room >= record.payload.data.len() as u64 + reserve / 16)
+    }
+
+    /// A new primary commits nothing before its members have what earlier epochs left in doubt, and without a commit there may be no checkpoint.
+    fn is_needed_to_make_room(&self, context: &Context<'_, R>, record: &Record) -> bool {
+        let log = self.engine.log();
+        record.entry.position.epoch < record.epoch
+            && log.committed() >= record.committed.min(log.end())
+            && !self.checkpoint.is_running()
+            && !self.has_room_to_carry(context)
     }
 
     fn on_copying(
