@@ -37,14 +37,14 @@ pub fn serve(file: &Path, bytes: u64, port: u16, peer: Option<u16>) -> io::Resul
 }
 
 /// A file that is written round and round, and the batch that goes there next.
-struct Log {
+pub(super) struct Log {
     file: File,
     at: usize,
     memory: Vec<u8>,
 }
 
 impl Log {
-    fn create(path: &Path) -> io::Result<Log> {
+    pub(super) fn create(path: &Path) -> io::Result<Log> {
         let mut options = File::options();
         options.write(true).create(true);
         let mut log = Log {
@@ -58,12 +58,12 @@ impl Log {
         Ok(log)
     }
 
-    fn batch(&mut self) -> &mut [u8] {
+    pub(super) fn batch(&mut self) -> &mut [u8] {
         let start = self.memory.as_ptr().align_offset(PAGE_BYTES);
         &mut self.memory[start..start + BATCH_BYTES]
     }
 
-    fn append(&mut self, bytes: usize) -> io::Result<()> {
+    pub(super) fn append(&mut self, bytes: usize) -> io::Result<()> {
         let bytes = bytes.next_multiple_of(PAGE_BYTES);
         if self.at + bytes > FILE_BYTES {
             self.at = 0;

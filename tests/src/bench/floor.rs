@@ -1,6 +1,7 @@
 //! What a durable mirrored write costs at least here: an empty NBD request, a round trip between two nodes, and a synced append; and how
 //! fast link and disk are.
 
+use super::bare::Log;
 use crate::link::namespace;
 use crate::nbd::{Session as Client, request};
 use anyhow::{Context, bail};
@@ -47,19 +48,68 @@ fn median(mut times: Vec<Duration>) -> f64 {
     times[times.len() / 2].as_secs_f64() * 1e6
 }
 
+fn connect(from: &str, to: &str, address: IpAddr) -> anyhow::Result<(TcpStream, TcpStream)> {
+    let listener = namespace::within(to, || TcpListener::bind((address, 0)))??;
+    let address = listener.local_addr()?;
+    let client = namespace::within(from, || TcpStream::connect_timeout(&address, WITHIN))??;
+    let (server, _) = listener.accept()?;
+    for end in [&client, &server] {
+        end.set_nodelay(true)?;
+        end.set_read_timeout(Some(WITHIN))?;
+    }
+    Ok((client, server))
+}
+
+/// Blocks a second, `depth` at a time, that plain TCP takes from one namespace to an address in another, where all that have come are appended
+/// to a synced file before they are answered. No client, no local copy, no encryption.
+///
+/// # Errors
+/// The namespaces are not linked, or what the file system says.
+pub fn durable_over_link(
+    (from, to, address): (&str, &str, IpAddr),
+    depth: usize,
+    time: Duration,
+) -> anyhow::Result<f64> {
+    const BLOCK_BYTES: usize = 4096;
+    let folder = tempfile::tempdir()?;
+    let mut log = Log::create(&folder.path().join("log"))?;
+    let (mut client, mut server) = connect(from, to, address)?;
+    let far = thread::spawn(move || -> std::io::Result<()> {
+        let (answers, mut bytes) = (vec![1; depth], 0);
+        loop {
+            match server.read(&mut log.batch()[..depth * BLOCK_BYTES])? {
+                0 => return Ok(()),
+                more => bytes += more,
+            }
+            let blocks = bytes / BLOCK_BYTES;
+            if blocks > 0 {
+                log.append(blocks * BLOCK_BYTES)?;
+                server.write_all(&answers[..blocks])?;
+                bytes %= BLOCK_BYTES;
+            }
+        }
+    });
+    let (blocks, mut answers) = (vec![7; depth * BLOCK_BYTES], vec![0; depth]);
+    let (start, mut free, mut done) = (Instant::now(), depth, 0);
+    while start.elapsed() < time {
+        client.write_all(&blocks[..free * BLOCK_BYTES])?;
+        free = client.read(&mut answers)?;
+        anyhow::ensure!(free > 0, "the other end has failed: {:?}", far.join());
+        done += free;
+    }
+    let per_second = done as f64 / start.elapsed().as_secs_f64();
+    drop(client);
+    // It may find the connection reset.
+    drop(far.join());
+    Ok(per_second)
+}
+
 /// How long 4 KiB take from one namespace to an address in another, and a short answer back, over plain TCP: what a link costs anybody.
 ///
 /// # Errors
 /// The namespaces are not linked.
 pub fn over_link(from: &str, to: &str, address: IpAddr, time: Duration) -> anyhow::Result<f64> {
-    let listener = namespace::within(to, || TcpListener::bind((address, 0)))??;
-    let address = listener.local_addr()?;
-    let mut client = namespace::within(from, || TcpStream::connect_timeout(&address, WITHIN))??;
-    let (mut server, _) = listener.accept()?;
-    for end in [&client, &server] {
-        end.set_nodelay(true)?;
-        end.set_read_timeout(Some(WITHIN))?;
-    }
+    let (mut client, mut server) = connect(from, to, address)?;
     let echo = thread::spawn(move || {
         let mut block = [0; 4096];
         while server.read_exact(&mut block).is_ok() && server.write_all(&block[..64]).is_ok() {}

@@ -46,9 +46,9 @@ fn main() -> anyhow::Result<()> {
     };
     fio::fill(&place)?;
     println!(
-        "| round trip ms | 4 KiB over plain TCP µs | job | requests/s | p50 µs | beyond plain TCP µs | p99 µs | of depth / round trip |"
+        "| round trip ms | 4 KiB over plain TCP µs | job | requests/s | p50 µs | beyond plain TCP µs | p99 µs | of depth / round trip | plain TCP and one sync, the same |"
     );
-    println!("| ---: | ---: | --- | ---: | ---: | ---: | ---: | ---: |");
+    println!("| ---: | ---: | --- | ---: | ---: | ---: | ---: | ---: | ---: |");
     let namespaces = (cluster.namespace(Node::A1)).zip(cluster.namespace(Node::B1));
     let (here, there) = namespaces.context("the nodes are in namespaces")?;
     let address = cluster.addresses(Node::B1).peer().ip();
@@ -58,20 +58,24 @@ fn main() -> anyhow::Result<()> {
         let plain_us = floor::over_link(here, there, address, Duration::from_secs(1))?;
         for job in JOBS.iter().filter(|job| writes_blocks(job)) {
             let figures = fio::run(&place, job, Some(Duration::from_secs(seconds)))?;
-            let round_trip_us = *milliseconds as f64 * 1000.0;
-            let share = figures.per_second * round_trip_us / 1e6 / f64::from(job.depth);
+            let way = (here, there, address);
+            let plain = floor::durable_over_link(way, job.depth as usize, Duration::from_secs(1))?;
+            let share = |per_second: f64| match milliseconds {
+                0 => String::new(),
+                _ => {
+                    let share = per_second * *milliseconds as f64 / 1000.0 / f64::from(job.depth);
+                    format!("{:.0} %", share * 100.0)
+                }
+            };
             println!(
-                "| {milliseconds} | {plain_us:.0} | {} | {:.0} | {:.0} | {:.0} | {:.0} | {} |",
+                "| {milliseconds} | {plain_us:.0} | {} | {:.0} | {:.0} | {:.0} | {:.0} | {} | {} |",
                 job.name,
                 figures.per_second,
                 figures.median_us,
                 figures.median_us - plain_us,
                 figures.high_us,
-                if *milliseconds == 0 {
-                    String::new()
-                } else {
-                    format!("{:.0} %", share * 100.0)
-                }
+                share(figures.per_second),
+                share(plain)
             );
         }
     }
