@@ -139,6 +139,11 @@ impl Model {
         self.pages_max = self.pages + bytes / PAGE_BYTES;
     }
 
+    /// From now on it holds so much in all.
+    pub fn set_size(&mut self, bytes: u64) {
+        self.pages_max = bytes / PAGE_BYTES;
+    }
+
     /// What is known about it.
     ///
     /// # Errors

@@ -76,6 +76,11 @@ impl LossyDisk {
         self.served.state().model.set_free(bytes);
     }
 
+    /// From now on it holds so much in all.
+    pub fn set_size(&self, bytes: u64) {
+        self.served.state().model.set_size(bytes);
+    }
+
     /// Bytes that are free.
     #[must_use]
     pub fn free(&self) -> u64 {

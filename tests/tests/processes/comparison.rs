@@ -16,7 +16,10 @@ fn a_difference_in_an_idle_volume_is_an_alarm_until_the_operator_answers() {
     let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
     let written = vec![7; 1 << 20];
     let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
-    session.write(0, &written).unwrap();
+    // In short writes, which go to the first slot.
+    for (number, piece) in (0..).zip(written.chunks(32 << 10)) {
+        session.write(number << 15, piece).unwrap();
+    }
     session.write(8 << 20, &[8; 4096]).unwrap();
     session.close();
     wait_until("it is idle", SOON, || {

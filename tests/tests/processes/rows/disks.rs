@@ -302,8 +302,10 @@ fn row_14_with_both_disks_full_writes_get_enospc_reads_and_trims_work_and_space_
     let history = history(0x1401);
     let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
     assert_eq!(fill(&mut session, &history, 0..8).1, None);
+    // The two have taken more or less for the time being: it is their sizes that are to be equal.
+    let [one, other] = Node::DATA.map(|node| DISK_BYTES - cluster.disk(node).free());
     for node in Node::DATA {
-        cluster.disk(node).set_free(8 << 20);
+        cluster.disk(node).set_size(one.max(other) + (8 << 20));
     }
     let (written, error) = fill(&mut session, &history, 8..256);
     assert_eq!(error, Some(NO_SPACE), "after {written} MiB more");
