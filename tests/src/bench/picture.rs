@@ -8,6 +8,7 @@ const LEFT: f64 = 270.0;
 const BAR_LONGEST: f64 = 420.0;
 const BAR: f64 = 13.0;
 const GAP: f64 = 16.0;
+const LETTER: f64 = 6.0;
 const TOP: f64 = 64.0;
 const WIDTH: f64 = 860.0;
 /// Ours first.
@@ -27,8 +28,8 @@ pub fn svg(title: &str, jobs: &[Job], columns: &[Column]) -> String {
          <text x=\"10\" y=\"36\" fill=\"#555\">{}</text>\n",
         escaped(title)
     );
+    let mut x = 10.0;
     for (place, column) in columns.iter().enumerate() {
-        let x = 10.0 + place as f64 * 165.0;
         // Writing to a String can't fail.
         let _ = writeln!(
             text,
@@ -38,6 +39,7 @@ pub fn svg(title: &str, jobs: &[Job], columns: &[Column]) -> String {
             escaped(&column.name),
             escaped(&column.promise)
         );
+        x += 40.0 + LETTER * (column.name.len() + column.promise.len()) as f64;
     }
     for (index, job) in jobs.iter().enumerate() {
         let top = TOP + index as f64 * group + GAP / 2.0;
