@@ -1,6 +1,6 @@
 //! `drill DOMAIN`: clones of one point in time are served at a site, looked at, and removed (decision 54).
 //!
-//! Reading order: [`site`] (where clones are opened), [`point`] (what is cloned), [`run`] (the names of what a drill makes), [`trial`] (what is
+//! Reading order: [`site`] (where clones are opened), [`point`] (what is cloned), [`mod@run`] (the names of what a drill makes), [`trial`] (what is
 //! done to each clone) with [`reading`], [`device`] and [`check`]; then [`removal`], [`report`] and [`interruption`].
 
 mod check;
