@@ -612,6 +612,8 @@ impl Cluster {
     /// When that takes longer than `limit`.
     #[track_caller]
     pub fn until_in_sync(&self, limit: Duration) {
+        // Beside a client that never pauses, a resync on lossy disks gets under 1 MB/s on a busy machine.
+        let limit = limit * if self.disks.is_empty() { 1 } else { 4 };
         let mut last = None;
         let done = patience::within(limit, || {
             last = self.status();
