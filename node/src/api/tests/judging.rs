@@ -81,6 +81,18 @@ async fn idle_and_served_volumes_are_ok() {
 }
 
 #[tokio::test]
+async fn a_new_cluster_is_not_ok_before_it_can_take_a_volume() {
+    let memory = healthy().await;
+    {
+        let mut catalog = memory.catalog.lock();
+        catalog.volumes = Catalog::default().volumes;
+        catalog.nodes.get_mut(&NodeId(2)).unwrap().incarnation = None;
+        assert!(catalog.place(1).is_err());
+    }
+    expect(&memory, "WARNING: node b1 is still joining", "check again").await;
+}
+
+#[tokio::test]
 async fn a_failover_is_advised_for_a_dead_site_and_not_for_a_cut_link() {
     let memory = healthy().await;
     serve(&memory, 2, VolumeRole::Primary, "");

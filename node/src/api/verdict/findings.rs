@@ -55,6 +55,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     findings.extend(doubted_disks(facts, status));
     findings.extend(broken_links(facts));
     findings.extend(slow_links(facts, status));
+    findings.extend(joining_nodes(facts));
     findings.extend(risks);
     if findings.is_empty() {
         findings.extend(unsafe_sites(status));
@@ -166,6 +167,19 @@ fn silent_nodes(facts: &Facts, silences: &Silences) -> Vec<Finding> {
     // The loss of data nodes matters more than that of a witness or of a worker.
     findings.sort_by_key(|finding| finding.node.is_some());
     findings
+}
+
+/// A node answers before the catalog knows its store. Until then, no volume can be placed on it.
+fn joining_nodes(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let nodes = facts.catalog.nodes.iter();
+    let joining = nodes.filter(|(id, node)| {
+        node.incarnation.is_none() && !node.is_diskless && facts.answers(**id)
+    });
+    joining.map(|(_, node)| {
+        let text = format!("node {} is still joining the cluster", node.name);
+        let next = "check again in a few seconds; if it stays so, the node's log says why";
+        about(facts, &node.name, Finding::new(Warning, text, next))
+    })
 }
 
 fn inactive_domains(facts: &Facts) -> impl Iterator<Item = Finding> {
