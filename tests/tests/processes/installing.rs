@@ -66,8 +66,7 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
         host.run(&page("install", "node").replace("a1", host.name));
     }
     check_the_installed_files(b1);
-    a1.until(HEALTHY);
-    a1.run(&page("install", "status"));
+    a1.until(&format!("{} | grep ^OK", page("install", "status").trim()));
     a1.run(&page("install", "volume"));
     a1.run("systemd-run --unit load sh -ec 'for n in $(seq 999999); do echo $n >> /srv/db/numbers; sync /srv/db/numbers; sleep 0.02; done'");
     a1.run(&page("install", "token"));
