@@ -7,7 +7,7 @@ use super::storage::{Access, VOLUMES};
 use super::writer::Writer;
 use isthmus_api::DomainState;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -29,12 +29,13 @@ impl Kubelet {
             let writers =
                 VOLUMES.map(|volume| (volume, Writer::new(access.clone(), ledger.clone(), volume)));
             let site = access.node;
-            let rounds = Rounds {
+            let mut rounds = Rounds {
                 client,
                 site,
                 judge,
                 ledger: ledger.clone(),
                 writers: writers.into(),
+                terminating: BTreeSet::new(),
             };
             while stopped.recv_timeout(ROUND_EVERY) == Err(RecvTimeoutError::Timeout) {
                 // While the API does not answer, pods run on.
@@ -63,10 +64,12 @@ struct Rounds {
     judge: Access,
     ledger: Ledger,
     writers: BTreeMap<&'static str, Writer>,
+    /// Pods that were told to stop. As in Kubernetes, they end even if their workload wants them back; it gets new ones.
+    terminating: BTreeSet<String>,
 }
 
 impl Rounds {
-    fn one(&self) -> Result<(), Refusal> {
+    fn one(&mut self) -> Result<(), Refusal> {
         let wanted = self.wanted()?;
         let running = self.ledger.lock().pods[self.site.index()].clone();
         for (name, volumes) in wanted
@@ -77,14 +80,17 @@ impl Rounds {
         }
         for pod in self.client.list("Pod", "blue")? {
             let name = pod["metadata"]["name"].as_str().unwrap();
-            if wanted.contains_key(name) || self.ledger.lock().stuck.contains(name) {
+            let stays = wanted.contains_key(name) || self.ledger.lock().stuck.contains(name);
+            if stays && !self.terminating.contains(name) {
                 continue;
             }
+            self.terminating.insert(name.to_owned());
             if running
                 .get(name)
                 .and_then(Option::as_deref)
                 .is_none_or(|volume| self.writers[volume].stop())
             {
+                self.terminating.remove(name);
                 self.ledger.lock().pods[self.site.index()].remove(name);
                 self.client.delete("Pod", "blue", name)?;
             }
