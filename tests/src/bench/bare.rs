@@ -1,16 +1,16 @@
-//! The least that a server can do for a write to be durable at two sites: one thread at each, plain TCP, and one synced append of all that has come.
+//! The least that a server can do for a write to be durable at two sites: plain TCP, and at each site one sync for all that has come.
 //! It has no encryption, checksums or index, and reads give zeroes. For short writes, what it reaches is about what the machine allows.
 
-use std::fs::File;
+mod site;
+
+pub use site::Layout;
+pub(super) use site::Log;
+
+use site::{BATCH_BYTES, PAGE_BYTES, Site};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-const FILE_BYTES: usize = 256 << 20;
-/// The longest batch, and so the longest request.
-const BATCH_BYTES: usize = 4 << 20;
-const PAGE_BYTES: usize = 4096;
 const REQUEST_BYTES: usize = 28;
 const READ: u8 = 0;
 const WRITE: u8 = 1;
@@ -19,76 +19,65 @@ const DISCONNECT: u8 = 2;
 /// Serves NBD clients on a port of loopback, one after the other, and mirrors their writes to the port `peer`. Without one, it is that mirror.
 ///
 /// # Errors
-/// The file can't be made, or the port is taken.
-pub fn serve(file: &Path, bytes: u64, port: u16, peer: Option<u16>) -> io::Result<()> {
-    let mut log = Log::create(file)?;
+/// The files can't be made, or the port is taken.
+pub fn serve(
+    layout: Layout,
+    file: &Path,
+    bytes: u64,
+    port: u16,
+    peer: Option<u16>,
+) -> io::Result<()> {
+    let mut site = Site::create(layout, file)?;
     for client in TcpListener::bind((Ipv4Addr::LOCALHOST, port))?.incoming() {
         let mut client = client?;
         client.set_nodelay(true)?;
         // Each connection ends with an error, if only that of its end.
         let _ = match peer {
-            None => mirror(&mut client, &mut log),
+            None => mirror(&mut client, &mut site),
             Some(peer) => {
-                greet(&mut client, bytes).and_then(|()| lead(&mut client, peer, &mut log))
+                greet(&mut client, bytes).and_then(|()| lead(&mut client, peer, &mut site))
             }
         };
+        site.places.clear();
     }
     Ok(())
 }
 
-/// A file that is written round and round, and the batch that goes there next.
-pub(super) struct Log {
-    file: File,
-    at: usize,
-    memory: Vec<u8>,
-}
-
-impl Log {
-    pub(super) fn create(path: &Path) -> io::Result<Log> {
-        let mut options = File::options();
-        options.write(true).create(true);
-        let mut log = Log {
-            file: options
-                .custom_flags(libc::O_DIRECT | libc::O_DSYNC)
-                .open(path)?,
-            at: 0,
-            memory: vec![0; BATCH_BYTES + PAGE_BYTES],
-        };
-        (0..FILE_BYTES / BATCH_BYTES).try_for_each(|_| log.append(BATCH_BYTES))?;
-        Ok(log)
-    }
-
-    pub(super) fn batch(&mut self) -> &mut [u8] {
-        let start = self.memory.as_ptr().align_offset(PAGE_BYTES);
-        &mut self.memory[start..start + BATCH_BYTES]
-    }
-
-    pub(super) fn append(&mut self, bytes: usize) -> io::Result<()> {
-        let bytes = bytes.next_multiple_of(PAGE_BYTES);
-        if self.at + bytes > FILE_BYTES {
-            self.at = 0;
-        }
-        let start = self.memory.as_ptr().align_offset(PAGE_BYTES);
-        (self.file).write_all_at(&self.memory[start..start + bytes], self.at as u64)?;
-        self.at += bytes;
-        Ok(())
-    }
-}
-
-/// A batch comes as its length and its bytes.
-fn mirror(primary: &mut TcpStream, log: &mut Log) -> io::Result<()> {
+/// A batch comes as the number of its writes, the offset and length of each, and their bytes.
+fn mirror(primary: &mut TcpStream, site: &mut Site) -> io::Result<()> {
     let mut primary = io::BufReader::with_capacity(2 * PAGE_BYTES, primary);
     loop {
-        let mut length = [0; 4];
-        primary.read_exact(&mut length)?;
-        let bytes = (u32::from_be_bytes(length) as usize).min(BATCH_BYTES);
-        primary.read_exact(&mut log.batch()[..bytes])?;
-        log.append(bytes)?;
+        let mut number = || {
+            let mut word = [0; 8];
+            primary
+                .read_exact(&mut word)
+                .map(|()| u64::from_be_bytes(word))
+        };
+        for _ in 0..number()? {
+            site.places.push((number()?, number()? as usize));
+        }
+        let bytes = site.bytes();
+        primary.read_exact(&mut site.log.batch()[..bytes])?;
+        site.commit()?;
         primary.get_mut().write_all(&[1])?;
     }
 }
 
-fn lead(client: &mut TcpStream, peer: u16, log: &mut Log) -> io::Result<()> {
+fn send(peer: &mut TcpStream, site: &mut Site) -> io::Result<()> {
+    let places = site
+        .places
+        .iter()
+        .flat_map(|&(offset, length)| [offset, length as u64]);
+    let numbers = [site.places.len() as u64].into_iter().chain(places);
+    let head: Vec<u8> = numbers.flat_map(u64::to_be_bytes).collect();
+    let bytes = site.bytes();
+    let batch = &site.log.batch()[..bytes];
+    let sent = peer.write_vectored(&[io::IoSlice::new(&head), io::IoSlice::new(batch)])?;
+    peer.write_all(&head[sent.min(head.len())..])?;
+    peer.write_all(&batch[sent.saturating_sub(head.len())..])
+}
+
+fn lead(client: &mut TcpStream, peer: u16, site: &mut Site) -> io::Result<()> {
     let mut peer = TcpStream::connect((Ipv4Addr::LOCALHOST, peer))?;
     peer.set_nodelay(true)?;
     let (mut came, mut filled, mut replies) = (vec![0; BATCH_BYTES], 0, Vec::new());
@@ -113,7 +102,11 @@ fn lead(client: &mut TcpStream, peer: u16, log: &mut Log) -> io::Result<()> {
             if request[7] == DISCONNECT {
                 return Ok(());
             }
-            log.batch()[bytes..bytes + payload.len()].copy_from_slice(payload);
+            if request[7] == WRITE {
+                let offset = u64::from_be_bytes(std::array::from_fn(|at| request[16 + at]));
+                site.places.push((offset, payload.len()));
+                site.log.batch()[bytes..bytes + payload.len()].copy_from_slice(payload);
+            }
             (rest, bytes) = (behind, bytes + payload.len());
             replies.extend(0x6744_6698_0000_0000_u64.to_be_bytes());
             replies.extend(&request[8..16]);
@@ -123,13 +116,8 @@ fn lead(client: &mut TcpStream, peer: u16, log: &mut Log) -> io::Result<()> {
         came.copy_within(taken..filled, 0);
         filled -= taken;
         if bytes > 0 {
-            let length = (bytes as u32).to_be_bytes();
-            let batch = &log.batch()[..bytes];
-            let sent =
-                peer.write_vectored(&[io::IoSlice::new(&length), io::IoSlice::new(batch)])?;
-            peer.write_all(&length[sent.min(length.len())..])?;
-            peer.write_all(&batch[sent.saturating_sub(length.len())..])?;
-            log.append(bytes)?;
+            send(&mut peer, site)?;
+            site.commit()?;
             peer.read_exact(&mut [0])?;
         }
         client.write_all(&std::mem::take(&mut replies))?;

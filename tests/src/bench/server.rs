@@ -1,5 +1,6 @@
 //! The servers that are compared, each a few processes whose CPU time is counted.
 
+use crate::bench::bare::Layout;
 use crate::bench::ceph;
 use crate::cluster::{Cluster, Node};
 use crate::patience;
@@ -32,19 +33,21 @@ pub enum Rival {
     OneDurable,
     /// `nbdkit`: one copy, in the page cache.
     OneCached,
-    /// Nothing but two synced appends: [`bare`](crate::bench::bare).
-    Bare,
+    /// Nothing but a sync at each site: [`bare`](crate::bench::bare).
+    Bare(Layout),
 }
 
 impl Rival {
     /// All of them.
-    pub const ALL: [Rival; 6] = [
+    pub const ALL: [Rival; 8] = [
         Rival::QuorumDurable,
         Rival::QuorumCached,
         Rival::Ceph,
         Rival::OneDurable,
         Rival::OneCached,
-        Rival::Bare,
+        Rival::Bare(Layout::Log),
+        Rival::Bare(Layout::Journal),
+        Rival::Bare(Layout::InPlace),
     ];
 
     /// For people, and on the command line.
@@ -56,7 +59,9 @@ impl Rival {
             Rival::Ceph => "ceph",
             Rival::OneDurable => "qemu-nbd-ds",
             Rival::OneCached => "nbdkit",
-            Rival::Bare => "bare",
+            Rival::Bare(Layout::Log) => "bare-log",
+            Rival::Bare(Layout::Journal) => "bare-journal",
+            Rival::Bare(Layout::InPlace) => "bare-in-place",
         }
     }
 
@@ -68,7 +73,7 @@ impl Rival {
             Rival::QuorumCached => "in the caches of both",
             Rival::OneDurable => "durable, one copy",
             Rival::OneCached => "in the cache, one copy",
-            Rival::Bare => "durable at both; reads give zeroes",
+            Rival::Bare(_) => "durable at both; reads give zeroes",
         }
     }
 
@@ -80,7 +85,7 @@ impl Rival {
             Rival::Ceph => &["ceph-mon", "ceph-mgr", "ceph-osd", "ceph", "rbd"],
             Rival::OneDurable => &["qemu-nbd"],
             Rival::OneCached => &["nbdkit"],
-            Rival::Bare => &[],
+            Rival::Bare(_) => &[],
         }
     }
 }
@@ -128,7 +133,8 @@ impl Server {
     /// # Errors
     /// The programs can't be run or do not come up.
     pub fn rival(rival: Rival, folder: &Path, bytes: u64) -> anyhow::Result<Server> {
-        let base = PORTS_FROM + 10 * rival as u16;
+        let before = Rival::ALL.into_iter().take_while(|other| *other != rival);
+        let base = PORTS_FROM + 10 * before.count() as u16;
         let [first, second, front] = [base, base + 1, base + 2];
         let image = |name: &str| -> anyhow::Result<PathBuf> {
             let image = folder.join(name);
@@ -160,11 +166,12 @@ impl Server {
                 let uri = format!("nbd+unix:///?socket={}", socket.display());
                 (vec![process], uri)
             }
-            Rival::Bare => {
+            Rival::Bare(_) => {
                 let site = |name: &str, ports: &[u16]| {
                     let program = std::env::current_exe()?.with_file_name("bench-bare");
                     let mut command = Command::new(program);
-                    command.arg(folder.join(name)).arg(bytes.to_string());
+                    command.arg(rival.name()).arg(folder.join(name));
+                    command.arg(bytes.to_string());
                     spawn(command.args(ports.iter().map(u16::to_string)), || {
                         listens(ports[0])
                     })

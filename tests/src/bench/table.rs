@@ -43,6 +43,7 @@ impl Row {
 }
 
 /// One server: its name, what it promises when it answers a write, and its rows, a job each.
+#[derive(Clone)]
 pub struct Column {
     /// Its name.
     pub name: String,

@@ -1,19 +1,19 @@
-//! One site of the server `bare`, which `bench-compare` starts: `bench-bare FILE BYTES PORT [MIRROR-PORT]`.
+//! One site of a bare server, which `bench-compare` starts: `bench-bare SERVER FILE BYTES PORT [MIRROR-PORT]`.
 
 use anyhow::bail;
 use std::path::Path;
+use tests::bench::bare;
+use tests::bench::server::Rival;
 
 fn main() -> anyhow::Result<()> {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let [file, bytes, port, mirror @ ..] = &words[..] else {
-        bail!("usage: bench-bare FILE BYTES PORT [MIRROR-PORT]");
+    let [name, file, bytes, port, mirror @ ..] = &words[..] else {
+        bail!("usage: bench-bare SERVER FILE BYTES PORT [MIRROR-PORT]");
+    };
+    let Some(Rival::Bare(layout)) = Rival::ALL.into_iter().find(|it| it.name() == name) else {
+        bail!("there is no bare server {name}");
     };
     let mirror = mirror.first().map(|port| port.parse()).transpose()?;
     let (bytes, port) = (bytes.parse()?, port.parse()?);
-    Ok(tests::bench::bare::serve(
-        Path::new(file),
-        bytes,
-        port,
-        mirror,
-    )?)
+    Ok(bare::serve(layout, Path::new(file), bytes, port, mirror)?)
 }

@@ -257,7 +257,10 @@ fn print(
     );
     println!("{}", table::markdown(&wishes.jobs, columns));
     if let Some(file) = &wishes.picture {
-        fs::write(file, picture::svg(&title, &wishes.jobs, columns))
+        // A bare server is an experiment, and no choice for a user.
+        let usable = columns.iter().filter(|it| !it.name.starts_with("bare"));
+        let usable: Vec<Column> = usable.cloned().collect();
+        fs::write(file, picture::svg(&title, &wishes.jobs, &usable))
             .with_context(|| format!("can't write {}", file.display()))?;
     }
     Ok(())
