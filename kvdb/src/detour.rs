@@ -97,7 +97,7 @@ impl<R: Runtime> Detour<R> {
     ) {
         let mut newest = 0;
         loop {
-            runtime::sleep::<R>(PERIOD).await;
+            runtime::sleep::<R>(R::to_beat(PERIOD)).await;
             if !self.is_cut_off() || self.kvdb.shared.may_ask().is_err() {
                 continue;
             }

@@ -18,13 +18,14 @@
 //! 3. `ask` (how a command reaches the leader); `gate` (what is let through before the roll call is over).
 //! 4. [`handle`], and the state that it holds: `admission`, `assembly`.
 //! 5. What openraft asks for: `network`, `log_store`, `machine`.
-//! 6. `wire` and [`peers`] (the seam to the network); `storage`; `group` (openraft's types).
+//! 6. `wire` and [`peers`] (the seam to the network); `storage`; `group` (openraft's types); `beat` (when periods end).
 //!
 //! [`decoders`] is the way in for tests that feed them anything.
 
 mod admission;
 mod ask;
 mod assembly;
+mod beat;
 mod compaction;
 #[cfg(not(test))]
 mod compiled;
@@ -52,6 +53,7 @@ mod watch;
 mod wire;
 
 pub use admission::Admission;
+pub use beat::to_beat;
 #[cfg(not(test))]
 #[doc(hidden)]
 pub use compiled::on_tokio;

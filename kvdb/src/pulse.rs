@@ -18,7 +18,7 @@ pub(crate) async fn keep<R: Runtime>(shared: Weak<Shared<R>>) {
     while let Some(kvdb) = shared.upgrade() {
         let leads = role.borrow_and_update().state.is_leader();
         let rest = match leads {
-            true => Some(kvdb.config.heartbeat),
+            true => Some(R::to_beat(kvdb.config.heartbeat)),
             false => kvdb.loyal_for(),
         };
         kvdb.raft.runtime_config().tick(rest.is_none());

@@ -1,4 +1,4 @@
-//! The asynchronous runtime that kvdb runs on: openraft's `AsyncRuntime` and one question more. tokio is named here and nowhere
+//! The asynchronous runtime that kvdb runs on: openraft's `AsyncRuntime` and two questions more. tokio is named here and nowhere
 //! else: what ships runs on [`Tokio`], and the simulator runs the same code on an executor of its own.
 
 use openraft::impls::TokioRuntime;
@@ -17,6 +17,12 @@ pub trait Runtime: Copy + Debug + Default + Ord + Send + Sync + 'static {
 
     /// Whether a task can be begun here and now: not while the runtime itself ends.
     fn is_running() -> bool;
+
+    /// How long to wait for the next round of something that is done every `period`: no longer than that.
+    #[must_use]
+    fn to_beat(period: Duration) -> Duration {
+        period
+    }
 }
 
 /// tokio, on which kvdb ships.
@@ -28,6 +34,10 @@ impl Runtime for Tokio {
 
     fn is_running() -> bool {
         tokio::runtime::Handle::try_current().is_ok()
+    }
+
+    fn to_beat(period: Duration) -> Duration {
+        crate::beat::to_beat(period)
     }
 }
 

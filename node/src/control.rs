@@ -11,7 +11,7 @@ use isthmus_catalog::Catalog;
 use isthmus_catalog::members::Step;
 use isthmus_control::agenda::PAUSE_MAX;
 use isthmus_control::{Agenda, Detail, Reports, Settings, Topic, Turn, View};
-use isthmus_kvdb::Kvdb;
+use isthmus_kvdb::{Kvdb, to_beat};
 use isthmusd_data_path::clock;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
@@ -57,7 +57,7 @@ pub async fn run<A: ClusterAccess>(
         is_stepping &= !matches!(progress, Some(Progress::Stepped(_)));
         let metrics = kvdb.metrics();
         if metrics.leader != Some(cluster.this_node()) {
-            (leading, pause) = (None, PAUSE_MAX);
+            (leading, pause) = (None, to_beat(PAUSE_MAX));
             waiting.set(&BTreeMap::new());
             continue;
         }

@@ -4,10 +4,9 @@ use crate::series::{
     EVENTS, KVDB_COMMIT_SECONDS, KVDB_COMMITS_FAILED, KVDB_ELECTIONS, Kind, LOG_LEFT_OUT, Series,
     event_kinds,
 };
-use isthmus_kvdb::Kvdb;
+use isthmus_kvdb::{Kvdb, to_beat};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use std::time::Duration;
-use tokio::time::MissedTickBehavior;
 
 /// Bounds of the buckets of a commit's time, in seconds: from a loopback's to a time-out's.
 const COMMIT_BOUNDS: [f64; 12] = [
@@ -76,10 +75,8 @@ pub fn start(node: &str) -> anyhow::Result<PrometheusHandle> {
 /// Counts kvdb's elections, as this node sees them, until kvdb ends.
 pub async fn count_elections(kvdb: Kvdb) {
     let mut known = kvdb.metrics().term;
-    let mut period = tokio::time::interval(LOOK);
-    period.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        period.tick().await;
+        tokio::time::sleep(to_beat(LOOK)).await;
         let term = kvdb.metrics().term;
         if term > known {
             metrics::counter!(KVDB_ELECTIONS.name).increment(term - known);

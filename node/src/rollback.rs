@@ -5,7 +5,7 @@
 use crate::store::Store;
 use crate::store::knows_this_start;
 use isthmus_catalog::{Finding, Renewal};
-use isthmus_kvdb::Kvdb;
+use isthmus_kvdb::{Kvdb, to_beat};
 use isthmusd_data_path::alarm::{Alarm, Alarms};
 use isthmusd_data_path::clock::now_ms;
 use std::fs::File;
@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 const STAMP_FILE: &str = "in-use";
 const STAMP_PERIOD: Duration = Duration::from_millis(500);
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
+const LOOK_PERIOD_ACCEPTED: Duration = Duration::from_millis(200);
 /// What is found so soon after kvdb accepted a start is put down to the disk that the node started on. Later, its memory may have gone back, too.
 const YOUTH: Duration = Duration::from_secs(60);
 
@@ -85,7 +86,9 @@ impl Lookout {
         let mut stamping = tokio::task::JoinSet::new();
         let (mut stands_apart, mut news) = (false, self.kvdb.watch());
         loop {
-            let pause = self.accepted.map_or(LOOK_PERIOD, |_| STAMP_PERIOD / 2);
+            let pause = self
+                .accepted
+                .map_or(LOOK_PERIOD, |_| to_beat(LOOK_PERIOD_ACCEPTED));
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 Ok(()) = news.changed() => {}
@@ -187,6 +190,6 @@ async fn keep_stamping(path: PathBuf) {
             }
             tracing::debug!(%error, "the data directory was not stamped");
         }
-        tokio::time::sleep(STAMP_PERIOD).await;
+        tokio::time::sleep(to_beat(STAMP_PERIOD)).await;
     }
 }

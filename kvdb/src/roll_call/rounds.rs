@@ -61,7 +61,7 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
                     let tally = Box::pin(kvdb.shared.call_the_roll()).await;
                     rounds.count_latecomers(&kvdb.shared, &tally);
                 }
-                heartbeat
+                R::to_beat(heartbeat)
             }
         };
         drop(kvdb);

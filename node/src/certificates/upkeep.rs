@@ -6,6 +6,7 @@ use super::term::Term;
 use super::{report, rotation, signing};
 use isthmus_api::SeenKind;
 use isthmus_engine::NodeId;
+use isthmus_kvdb::to_beat;
 use isthmus_transport::Certificate;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -46,7 +47,7 @@ async fn keep_watch(keeper: &Keeper) {
             present.insert(key);
         }
         warned = present;
-        sleep(PERIOD).await;
+        sleep(to_beat(PERIOD)).await;
     }
 }
 
@@ -70,7 +71,7 @@ async fn keep_files(keeper: &Arc<Keeper>) {
                 }
             }
         }
-        sleep(PERIOD).await;
+        sleep(to_beat(PERIOD)).await;
     }
 }
 

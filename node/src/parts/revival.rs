@@ -6,6 +6,7 @@ use crate::limits::clients;
 use crate::limits::needs::KVDB_SEGMENT_BYTES;
 use crate::own_state::OwnState;
 use isthmus_api::FaultKind;
+use isthmus_kvdb::to_beat;
 use isthmusd_data_path::pages::Span;
 use std::fs::{self, File};
 use std::io;
@@ -27,7 +28,7 @@ const PROBE: &str = "probe.creating";
 /// Looks at the limits and at kvdb, and logs what is wrong. Returns when a new start would mend what has stopped.
 pub async fn due(own: Arc<OwnState>) {
     loop {
-        tokio::time::sleep(LOOK_PERIOD).await;
+        tokio::time::sleep(to_beat(LOOK_PERIOD)).await;
         own.needs.measure();
         clients::fit_payload();
         for problem in own.troubles() {

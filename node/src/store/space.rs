@@ -3,6 +3,7 @@
 //! It is asked once a second, apart from whoever wants to know: a disk that hangs must not hold up what a node says about itself
 //! (fences are proven by that). A figure that has become old is not told.
 
+use isthmus_kvdb::to_beat;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -56,7 +57,7 @@ impl StoreSpace {
                 }
                 Err(_) => return,
             }
-            tokio::time::sleep(PERIOD).await;
+            tokio::time::sleep(to_beat(PERIOD)).await;
         }
     }
 }
