@@ -9,7 +9,9 @@ use crate::wire::{
 };
 use bytes::{Bytes, BytesMut};
 use quinn::{RecvStream, SendStream, VarInt};
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
 
@@ -138,5 +140,7 @@ async fn read(session: &Session, stream: &mut RecvStream) -> Result<Body, Violat
             _ => return Ok(Body::Cut),
         }
     }
+    // Its end has nearly always come with the body. Dropped before that is read, the stream would send a packet that asks the peer to stop.
+    let _ = poll_fn(|context| Poll::Ready(stream.poll_read(context, &mut [0]))).await;
     Ok(Body::Whole(service, body.freeze()))
 }
