@@ -7,14 +7,21 @@ pub use site::Layout;
 pub(super) use site::Log;
 
 use site::{BATCH_BYTES, PAGE_BYTES, Site};
-use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::io::{self, BufReader, Read, Write};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+use std::{array, thread};
 
 const REQUEST_BYTES: usize = 28;
 const READ: u8 = 0;
 const WRITE: u8 = 1;
 const DISCONNECT: u8 = 2;
+const BUFFER_BYTES: usize = 256 << 10;
+/// From this length on, a write is a batch of its own, and another lane reads on meanwhile.
+const LONG_BYTES: usize = 64 << 10;
+/// Threads at each site, each with its own connection and log. Short writes use only one.
+const LANES: usize = 8;
 
 /// Serves NBD clients on a port of loopback, one after the other, and mirrors their writes to the port `peer`. Without one, it is that mirror.
 ///
@@ -27,26 +34,48 @@ pub fn serve(
     port: u16,
     peer: Option<u16>,
 ) -> io::Result<()> {
-    let mut site = Site::create(layout, file)?;
-    for client in TcpListener::bind((Ipv4Addr::LOCALHOST, port))?.incoming() {
-        let mut client = client?;
-        client.set_nodelay(true)?;
-        // Each connection ends with an error, if only that of its end.
-        let _ = match peer {
-            None => mirror(&mut client, &mut site),
-            Some(peer) => {
-                greet(&mut client, bytes).and_then(|()| lead(&mut client, peer, &mut site))
+    let sites = (0..LANES).map(|lane| Site::create(layout, file, lane));
+    let mut sites = sites.collect::<io::Result<Vec<Site>>>()?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    let accept = || {
+        let (stream, _) = listener.accept()?;
+        stream.set_nodelay(true).map(|()| stream)
+    };
+    // Each connection ends with an error, if only that of its end.
+    let Some(peer) = peer else {
+        thread::scope(|scope| {
+            for site in &mut sites {
+                scope.spawn(|| {
+                    while let Ok(mut primary) = accept() {
+                        drop(mirror(&mut primary, site));
+                    }
+                });
             }
-        };
-        site.places.clear();
+        });
+        return Err(io::Error::other("no connection can be accepted"));
+    };
+    loop {
+        let mut client = accept()?;
+        if greet(&mut client, bytes).is_err() {
+            continue;
+        }
+        let requests = Mutex::new(BufReader::with_capacity(BUFFER_BYTES, &client));
+        thread::scope(|scope| {
+            for site in &mut sites {
+                scope.spawn(|| {
+                    drop(lead(&requests, &client, peer, site));
+                    drop(client.shutdown(Shutdown::Both));
+                });
+            }
+        });
     }
-    Ok(())
 }
 
 /// A batch comes as the number of its writes, the offset and length of each, and their bytes.
 fn mirror(primary: &mut TcpStream, site: &mut Site) -> io::Result<()> {
-    let mut primary = io::BufReader::with_capacity(2 * PAGE_BYTES, primary);
+    let mut primary = BufReader::with_capacity(2 * PAGE_BYTES, primary);
     loop {
+        site.places.clear();
         let mut number = || {
             let mut word = [0; 8];
             primary
@@ -77,50 +106,60 @@ fn send(peer: &mut TcpStream, site: &mut Site) -> io::Result<()> {
     peer.write_all(&batch[sent.saturating_sub(head.len())..])
 }
 
-fn lead(client: &mut TcpStream, peer: u16, site: &mut Site) -> io::Result<()> {
+fn lead(
+    requests: &Mutex<BufReader<&TcpStream>>,
+    mut client: &TcpStream,
+    peer: u16,
+    site: &mut Site,
+) -> io::Result<()> {
     let mut peer = TcpStream::connect((Ipv4Addr::LOCALHOST, peer))?;
     peer.set_nodelay(true)?;
-    let (mut came, mut filled, mut replies) = (vec![0; BATCH_BYTES], 0, Vec::new());
+    let (mut replies, mut turn) = (Vec::new(), None);
     loop {
-        match client.read(&mut came[filled..])? {
-            0 => return Ok(()),
-            bytes => filled += bytes,
+        let reader =
+            turn.get_or_insert_with(|| requests.lock().unwrap_or_else(PoisonError::into_inner));
+        if read_batch(reader, site, &mut replies)? >= LONG_BYTES {
+            turn = None;
         }
-        let (mut rest, mut bytes) = (&came[..filled], 0);
-        while let Some((request, behind)) = rest.split_first_chunk::<REQUEST_BYTES>() {
-            let length = u32::from_be_bytes([request[24], request[25], request[26], request[27]]);
-            let length_if = |kind| {
-                if request[7] == kind {
-                    length as usize
-                } else {
-                    0
-                }
-            };
-            let Some((payload, behind)) = behind.split_at_checked(length_if(WRITE)) else {
-                break;
-            };
-            if request[7] == DISCONNECT {
-                return Ok(());
-            }
-            if request[7] == WRITE {
-                let offset = u64::from_be_bytes(std::array::from_fn(|at| request[16 + at]));
-                site.places.push((offset, payload.len()));
-                site.log.batch()[bytes..bytes + payload.len()].copy_from_slice(payload);
-            }
-            (rest, bytes) = (behind, bytes + payload.len());
-            replies.extend(0x6744_6698_0000_0000_u64.to_be_bytes());
-            replies.extend(&request[8..16]);
-            replies.resize(replies.len() + length_if(READ).min(BATCH_BYTES), 0);
-        }
-        let taken = filled - rest.len();
-        came.copy_within(taken..filled, 0);
-        filled -= taken;
-        if bytes > 0 {
+        if !site.places.is_empty() {
             send(&mut peer, site)?;
             site.commit()?;
             peer.read_exact(&mut [0])?;
         }
-        client.write_all(&std::mem::take(&mut replies))?;
+        client.write_all(&replies)?;
+        replies.clear();
+    }
+}
+
+/// Takes the requests that have come, up to a long write, and prepares their replies. Returns the length of the last payload.
+fn read_batch(
+    reader: &mut BufReader<&TcpStream>,
+    site: &mut Site,
+    replies: &mut Vec<u8>,
+) -> io::Result<usize> {
+    site.places.clear();
+    let mut bytes = 0;
+    loop {
+        let mut request = [0; REQUEST_BYTES];
+        reader.read_exact(&mut request)?;
+        let offset = u64::from_be_bytes(array::from_fn(|at| request[16 + at]));
+        let length = u32::from_be_bytes(array::from_fn(|at| request[24 + at])) as usize;
+        if request[7] == DISCONNECT || length > BATCH_BYTES / 2 {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        replies.extend(0x6744_6698_0000_0000_u64.to_be_bytes());
+        replies.extend(&request[8..16]);
+        let payload = if request[7] == WRITE { length } else { 0 };
+        if request[7] == READ {
+            replies.resize(replies.len() + length, 0);
+        } else if payload > 0 {
+            reader.read_exact(&mut site.log.batch()[bytes..bytes + payload])?;
+            site.places.push((offset, payload));
+            bytes += payload;
+        }
+        if payload >= LONG_BYTES || bytes >= BATCH_BYTES / 2 || reader.buffer().is_empty() {
+            return Ok(payload);
+        }
     }
 }
 

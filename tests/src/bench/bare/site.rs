@@ -11,7 +11,7 @@ use std::{mem, thread};
 /// The longest batch, and so the longest request.
 pub(super) const BATCH_BYTES: usize = 4 << 20;
 pub(super) const PAGE_BYTES: usize = 4096;
-const LOG_BYTES: usize = 256 << 20;
+const LOG_BYTES: usize = 64 << 20;
 /// Bytes for which the thread that places blocks is woken, and how many such handfuls may wait for it.
 const HANDFUL_BYTES: usize = 128 << 10;
 const HANDFULS_MAX: usize = 256;
@@ -32,7 +32,7 @@ pub enum Layout {
 /// Where in the volume a write goes, and its length.
 pub(super) type Place = (u64, usize);
 
-/// One site's files, and the batch that goes there next.
+/// The files of one lane of a site, and the batch that goes there next.
 pub(super) struct Site {
     pub(super) log: Log,
     pub(super) places: Vec<Place>,
@@ -52,7 +52,7 @@ struct Handful {
 }
 
 impl Site {
-    pub(super) fn create(layout: Layout, path: &Path) -> io::Result<Site> {
+    pub(super) fn create(layout: Layout, path: &Path, lane: usize) -> io::Result<Site> {
         let file = || File::create(path.with_extension("volume"));
         let volume = match layout {
             Layout::Log => Volume::None,
@@ -65,7 +65,7 @@ impl Site {
             }
         };
         Ok(Site {
-            log: Log::create(path)?,
+            log: Log::create(&path.with_extension(format!("log{lane}")))?,
             places: Vec::new(),
             volume,
         })
@@ -76,7 +76,7 @@ impl Site {
         self.places.iter().map(|(_, length)| length).sum()
     }
 
-    /// Makes the batch durable, and begins an empty one.
+    /// Makes the batch durable.
     pub(super) fn commit(&mut self) -> io::Result<()> {
         let bytes = self.bytes();
         match &mut self.volume {
@@ -94,7 +94,6 @@ impl Site {
                 }
             }
         }
-        self.places.clear();
         Ok(())
     }
 }
