@@ -227,6 +227,7 @@ pub struct Timing {
     /// How long a replica may be silent before it is treated as lost: 100 to 60,000.
     pub replica_timeout_ms: u64,
     /// Interval between the kvdb leader's heartbeats: 10 to 10,000. Raised to three times `link.max_rtt_ms` if that is longer.
+    /// While kvdb is idle, the interval is doubled if the election timeout is at least five heartbeats.
     pub heartbeat_ms: u64,
     /// How long a voter keeps following kvdb's leader after a heartbeat: at least three heartbeats, and less than half a lease. The voter starts an
     /// election after a further 50 to 100% of this time, or immediately if the leader's process has exited.
