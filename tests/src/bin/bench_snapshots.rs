@@ -25,7 +25,7 @@ const TIMED: u32 = 21;
 const BETWEEN: Duration = Duration::from_millis(100);
 const GROUP_VOLUMES: usize = 16;
 /// The size of the volume whose space is measured.
-const SPACE_MIB: u64 = 128;
+const SPACE_MIB: u64 = 512;
 const SOON: Duration = Duration::from_secs(120);
 
 /// What is measured, and a server's figure for it.
@@ -203,6 +203,8 @@ fn speeds(subject: &mut dyn Subject, bytes: u64, time: Duration) -> anyhow::Resu
 /// With all that comes with the blocks: the snapshot itself, maps and checksums.
 fn space(subject: &mut dyn Subject) -> anyhow::Result<Rows> {
     let mut rows = Rows::new();
+    // Ours gives the spare space of the filling back after five seconds.
+    patience::pass(Duration::from_secs(7));
     settle(subject);
     for (number, blocks, stride, what) in [
         // Ours keeps some MiB ready for writes from its first snapshot on.
