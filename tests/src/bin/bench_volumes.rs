@@ -17,6 +17,8 @@ use tests::cluster::{Cluster, Node, Options};
 use tests::patience;
 
 const WRITERS: usize = 64;
+/// One volume and many take turns so often, and the median counts.
+const ROUNDS: usize = 5;
 /// What is written to, of each of the volumes that are written side by side, and of the one that is compared with them.
 const SHARE_BYTES: u64 = 16 << 20;
 const TOGETHER_BYTES: u64 = SHARE_BYTES * WRITERS as u64;
@@ -103,8 +105,15 @@ fn side_by_side(time: Duration) -> anyhow::Result<Vec<Row>> {
             time,
         )
     };
-    rows.push(job("one volume, 64 connections", &one, TOGETHER_BYTES)?);
-    rows.push(job("64 volumes, a connection each", &each, SHARE_BYTES)?);
+    let mut runs = [Vec::new(), Vec::new()];
+    for _ in 0..ROUNDS {
+        runs[0].push(job("one volume, 64 connections", &one, TOGETHER_BYTES)?);
+        runs[1].push(job("64 volumes, a connection each", &each, SHARE_BYTES)?);
+    }
+    for mut runs in runs {
+        runs.sort_by(|one, other| one.seen.per_second.total_cmp(&other.seen.per_second));
+        rows.push(runs.swap_remove(ROUNDS / 2));
+    }
     Ok(rows)
 }
 
