@@ -54,10 +54,8 @@ impl View {
     /// kvdb's grant.
     #[must_use]
     pub fn in_one_domain(&self, replicas: &BTreeSet<ReplicaId>) -> bool {
-        let domains: BTreeSet<_> = replicas
-            .iter()
-            .map(|replica| self.domains.get(&replica.node))
-            .collect();
-        domains.len() <= 1
+        let mut domains = replicas.iter().map(|it| self.domains.get(&it.node));
+        let first = domains.next();
+        domains.all(|domain| Some(domain) == first)
     }
 }

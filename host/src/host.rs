@@ -29,7 +29,7 @@ use isthmus_catalog::Catalog;
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Lsn, OpId};
 use marks::Marking;
-use schedule::Schedule;
+use schedule::{Needs, Schedule};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -426,19 +426,14 @@ impl<D: Disk, R> Host<D, R> {
 
     /// Who has nothing to do for now is left alone until something is handed to it, or its time comes.
     fn let_sleep(&mut self) {
-        for volume in self.schedule.take_awake() {
-            let Some(replica) = self.replicas.get(&volume) else {
-                continue;
-            };
-            self.schedule.ticks.set(volume, replica.deadline());
-            let is_urgent = replica.awaits_first_comparison();
-            self.schedule
-                .scrubs
-                .set(volume, replica.next_scrub().map(|at| (at, is_urgent)));
-            if replica.is_awake() {
-                self.schedule.wake(volume);
-            }
-        }
+        self.schedule.let_sleep(|volume| {
+            let replica = self.replicas.get(&volume)?;
+            Some(Needs {
+                stays_awake: replica.is_awake(),
+                tick: replica.deadline(),
+                scrub: (replica.next_scrub()).map(|at| (at, replica.awaits_first_comparison())),
+            })
+        });
     }
 
     fn take_completions(&mut self, now: Time, outputs: &mut Outputs<R>) -> bool {
@@ -586,14 +581,11 @@ impl<D: Disk, R> Host<D, R> {
     }
 }
 
-/// Takes what is up to `lsn`, and says which volumes' it is.
-fn settled(queue: &mut VecDeque<(Lsn, VolumeId)>, lsn: Lsn) -> BTreeSet<VolumeId> {
-    let mut volumes = BTreeSet::new();
-    while let Some((theirs, volume)) = queue.front().copied()
-        && theirs <= lsn
-    {
-        volumes.insert(volume);
-        queue.pop_front();
-    }
+/// Takes what is up to `lsn`, and says which volumes' it is, in their order.
+fn settled(queue: &mut VecDeque<(Lsn, VolumeId)>, lsn: Lsn) -> Vec<VolumeId> {
+    let count = queue.iter().take_while(|(it, _)| *it <= lsn).count();
+    let mut volumes: Vec<VolumeId> = queue.drain(..count).map(|(_, volume)| volume).collect();
+    volumes.sort_unstable();
+    volumes.dedup();
     volumes
 }

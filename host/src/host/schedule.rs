@@ -3,13 +3,13 @@
 use super::scrub::ScrubQueue;
 use isthmus_engine::{Time, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 /// Who is to be looked at.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     /// Something was handed to these, or they wait for what nobody announces (room in the journal, a disk that takes more).
-    awake: BTreeSet<VolumeId>,
+    /// Ascending, each once. Not a tree: it is filled and emptied for every batch of requests.
+    awake: Vec<VolumeId>,
     /// When time matters to whom.
     pub(super) ticks: Alarms,
     /// When an extent of whom may be read to find bad blocks.
@@ -30,28 +30,38 @@ pub(super) struct Unseen {
     pub(super) by_marks: BTreeSet<VolumeId>,
 }
 
+/// When a volume has to be looked at again.
+pub(super) struct Needs {
+    pub(super) stays_awake: bool,
+    pub(super) tick: Option<Time>,
+    /// With whether it is urgent.
+    pub(super) scrub: Option<(Time, bool)>,
+}
+
 impl Schedule {
     /// This volume is to be looked at in the next round.
     pub(super) fn wake(&mut self, volume: VolumeId) {
-        self.awake.insert(volume);
+        if let Err(at) = self.awake.binary_search(&volume) {
+            self.awake.insert(at, volume);
+        }
     }
 
     /// These are to be looked at in the next round.
     pub(super) fn wake_all(&mut self, volumes: impl Iterator<Item = VolumeId>) {
-        self.awake.extend(volumes);
+        add(&mut self.awake, volumes);
     }
 
     /// Those whose time has come are to be looked at.
     pub(super) fn wake_due(&mut self, now: Time) {
         let due = self.ticks.by_time.iter();
         let due = due.take_while(|(at, _)| *at <= now);
-        self.awake.extend(due.map(|(_, volume)| *volume));
+        add(&mut self.awake, due.map(|(_, volume)| *volume));
     }
 
     /// The first that is awake after `last`.
     pub(super) fn next_awake(&self, last: Option<VolumeId>) -> Option<VolumeId> {
-        let after = last.map_or(Bound::Unbounded, Bound::Excluded);
-        self.awake.range((after, Bound::Unbounded)).next().copied()
+        let at = self.awake.partition_point(|volume| Some(*volume) <= last);
+        self.awake.get(at).copied()
     }
 
     /// All that are awake.
@@ -59,16 +69,22 @@ impl Schedule {
         self.awake.iter().copied()
     }
 
-    /// Takes all that are awake: each is to be put back or given its alarms.
-    pub(super) fn take_awake(&mut self) -> BTreeSet<VolumeId> {
+    /// Ends a round: each that is awake gets its alarms, and stays awake only if it says so.
+    pub(super) fn let_sleep(&mut self, needs_of: impl Fn(VolumeId) -> Option<Needs>) {
         self.looks += self.awake.len() as u64;
         self.stirred.extend(&self.awake);
-        std::mem::take(&mut self.awake)
+        self.awake.retain(|volume| {
+            needs_of(*volume).is_some_and(|needs| {
+                self.ticks.set(*volume, needs.tick);
+                self.scrubs.set(*volume, needs.scrub);
+                needs.stays_awake
+            })
+        });
     }
 
     /// Who may have changed, up to now.
     pub(super) fn unseen(&mut self) -> &mut Unseen {
-        for volume in std::mem::take(&mut self.stirred).union(&self.awake) {
+        for volume in std::mem::take(&mut self.stirred).iter().chain(&self.awake) {
             self.unseen.by_catalog.insert(*volume);
             self.unseen.by_marks.insert(*volume);
         }
@@ -77,9 +93,18 @@ impl Schedule {
 
     /// The volume is gone.
     pub(super) fn forget(&mut self, volume: VolumeId) {
-        self.awake.remove(&volume);
+        self.awake.retain(|awake| *awake != volume);
         self.ticks.set(volume, None);
         self.scrubs.set(volume, None);
+    }
+}
+
+fn add(awake: &mut Vec<VolumeId>, more: impl Iterator<Item = VolumeId>) {
+    let before = awake.len();
+    awake.extend(more);
+    if awake.len() > before {
+        awake.sort();
+        awake.dedup();
     }
 }
 
@@ -126,7 +151,9 @@ mod tests {
     #[test]
     fn each_that_is_awake_comes_once_whatever_its_number() {
         let mut schedule = Schedule::default();
-        schedule.wake_all([u64::MAX, 0, 7].map(VolumeId).into_iter());
+        schedule.wake_all([u64::MAX, 0, 0].map(VolumeId).into_iter());
+        schedule.wake(VolumeId(7));
+        schedule.wake(VolumeId(7));
         let (mut seen, mut last) = (Vec::new(), None);
         while let Some(volume) = schedule.next_awake(last) {
             seen.push(volume.0);
@@ -143,7 +170,7 @@ mod tests {
         schedule.ticks.set(VolumeId(1), Some(Time(9)));
         assert_eq!(schedule.ticks.first(), Some(Time(3)));
         schedule.wake_due(Time(5));
-        assert_eq!(schedule.take_awake(), BTreeSet::from([VolumeId(2)]));
+        assert_eq!(Vec::from_iter(schedule.awake()), [VolumeId(2)]);
         schedule.forget(VolumeId(2));
         assert_eq!(schedule.ticks.first(), Some(Time(9)));
         schedule.ticks.set(VolumeId(1), None);
