@@ -203,6 +203,11 @@ impl Gathered {
     async fn write_to<W: AsyncWrite + Unpin>(&mut self, write: &mut W) -> io::Result<()> {
         // What was written of the segment `first`; those before it are out.
         let (mut first, mut written) = (0, 0);
+        // Replies to writes are only headers: they need no list of slices.
+        if let [only] = &self.segments[..] {
+            write.write_all(self.bytes_of(only)).await?;
+            first = 1;
+        }
         while first < self.segments.len() {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
             let mut count = 0;
