@@ -23,6 +23,7 @@ pub fn all() -> Vec<Box<dyn Target>> {
         Box::new(catalog::CatalogBytes),
         Box::new(catalog::Requests::new()),
         Box::new(catalog::Answers),
+        Box::new(catalog::Histories),
         Box::new(host_wire::Records),
         Box::new(host_wire::Messages),
         Box::new(host_wire::Copies),

@@ -2,6 +2,9 @@
 //! every node (I10).
 
 mod evidence;
+mod points;
+
+pub use points::Histories;
 
 use isthmus_catalog::{
     Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainCommand, DomainRecord,
@@ -119,18 +122,22 @@ impl Target for Requests {
         assert_eq!(Request::decode(&again).as_ref(), Ok(&request));
         // Which one it meets follows from the input, so that a replay meets the same.
         let choice = crc32fast::hash(input) as usize % self.catalogs.len();
-        let before = &self.catalogs[choice];
-        let mut after = before.clone();
-        let answer = after.apply(&request);
-        assert_eq!(after.broken_rules(), Vec::<String>::new());
-        if matches!(answer, Answer::Refused(_)) {
-            assert_eq!(before, &after, "a refusal changes nothing");
-        }
-        assert!(after.revision <= before.revision + 1);
-        let bytes = after.encode().expect("a catalog within its bounds fits");
-        assert_eq!(Catalog::decode(&bytes).as_ref(), Ok(&after));
+        apply_checked(&self.catalogs[choice], &request);
         Verdict::Accepted
     }
+}
+
+fn apply_checked(before: &Catalog, request: &Request) -> Catalog {
+    let mut after = before.clone();
+    let answer = after.apply(request);
+    assert_eq!(after.broken_rules(), Vec::<String>::new());
+    if matches!(answer, Answer::Refused(_)) {
+        assert_eq!(before, &after, "a refusal changes nothing");
+    }
+    assert!(after.revision <= before.revision + 1);
+    let bytes = after.encode().expect("a catalog within its bounds fits");
+    assert_eq!(Catalog::decode(&bytes).as_ref(), Ok(&after));
+    after
 }
 
 /// [`Answer::decode`].

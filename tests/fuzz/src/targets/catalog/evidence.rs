@@ -19,19 +19,7 @@ pub(super) fn command(
     random: &mut Random,
 ) -> Command {
     if catalog.level == Level::FIRST {
-        let reports = catalog.nodes.iter().map(|(id, node)| {
-            (
-                *id,
-                NodeReport {
-                    starts: starts_counted(node.starts),
-                    terms: TERMS,
-                },
-            )
-        });
-        return Command::Cluster(ClusterCommand::RaiseLevel {
-            to: Level::NEWEST,
-            reports: reports.collect(),
-        });
+        return raise_level(catalog);
     }
     let node = NodeId(random.below(6) as u32);
     let known = catalog.nodes.get(&node).and_then(|node| node.incarnation);
@@ -76,6 +64,22 @@ pub(super) fn command(
         5 => Command::Node(NodeCommand::Agrees { node }),
         _ => start(replica, random),
     }
+}
+
+pub(super) fn raise_level(catalog: &Catalog) -> Command {
+    let reports = catalog.nodes.iter().map(|(id, node)| {
+        (
+            *id,
+            NodeReport {
+                starts: starts_counted(node.starts),
+                terms: TERMS,
+            },
+        )
+    });
+    Command::Cluster(ClusterCommand::RaiseLevel {
+        to: Level::NEWEST,
+        reports: reports.collect(),
+    })
 }
 
 fn start(mut replica: ReplicaId, random: &mut Random) -> Command {
