@@ -25,7 +25,7 @@ spec:
         - operator: Exists
       initContainers:
         - name: program
-          image: isthmus-csi:0.2.0
+          image: isthmus-csi:0.3.0
           # As a whole: what runs keeps the old one.
           command:
             - sh
@@ -35,7 +35,7 @@ spec:
             - {name: program, mountPath: /program}
       containers:
         - name: isthmus-csi
-          image: isthmus-csi:0.2.0
+          image: isthmus-csi:0.3.0
           args:
             - run
             - --node

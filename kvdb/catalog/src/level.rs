@@ -15,8 +15,12 @@ pub struct Level(pub u16);
 impl Level {
     /// That of the first release, whose nodes do not speak of levels.
     pub const FIRST: Level = Level(1);
+    /// The level of version 0.2.
+    pub const SECOND: Level = Level(2);
+    /// The level of version 0.3.
+    pub const THIRD: Level = Level(3);
     /// The newest that this version knows.
-    pub const NEWEST: Level = Level(2);
+    pub const NEWEST: Level = Level::THIRD;
 
     /// The one after it.
     #[must_use]

@@ -27,7 +27,7 @@ fn data_directories_of_the_first_release_killed_at_work_open_whole() {
     assert_eq!(updates.len(), 2, "its past is there: {updates:?}");
     // What is written now is read by the release that wrote it first, until the level rises.
     let status = cluster.status().expect("the API answers");
-    assert_eq!((status.level, status.level_newest), (1, 2));
+    assert_eq!((status.level, status.level_newest), (1, 3));
     cluster.done(&["upgrade", "finish"]);
     // From here on each start says more of the node.
     cluster.stop_node(Node::B1);

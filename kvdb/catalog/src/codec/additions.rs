@@ -40,7 +40,12 @@ pub(super) struct Additions {
     restores: BTreeMap<VolumeId, Restore>,
     schedules: BTreeMap<String, ScheduleRecord>,
     last_restores: BTreeMap<VolumeId, RestoreEnd>,
+    third: ThirdLevel,
 }
+
+/// Schema 12. `THIRD_LEVEL_FIELDS` in `earlier.rs` counts these fields.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct ThirdLevel {}
 
 impl Additions {
     pub(super) fn of(catalog: &Catalog) -> Additions {
@@ -78,6 +83,7 @@ impl Additions {
             restores: column(volumes, |it| it.restore),
             last_restores: column(volumes, |it| it.last_restore.clone()),
             schedules: catalog.schedules.clone().into_iter().collect(),
+            third: ThirdLevel {},
         }
     }
 
@@ -124,6 +130,10 @@ impl Additions {
 impl Catalog {
     /// Whether the schema of its level has a place for all that it holds.
     pub(crate) fn fits_its_level(&self) -> bool {
-        self.level != Level::FIRST || Additions::of(self) == Additions::default()
+        match self.level {
+            Level::FIRST => Additions::of(self) == Additions::default(),
+            Level::SECOND => Additions::of(self).third == ThirdLevel::default(),
+            _ => true,
+        }
     }
 }

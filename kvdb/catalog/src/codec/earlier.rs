@@ -1,20 +1,27 @@
 //! Catalogs of earlier schemas: how they are read, and how one is written as long as nodes may be there that read no newer one.
 //!
-//! Since schema 2, the oldest that is read, each one added maps, lists and numbers at the end: two in 3, four in 4, four in 5, one in 6, two in 7, eight in 8, eight in 9, two in 10, six in 11. So an
-//! older catalog with the end of [`ADDED`] behind it is one of today's.
+//! Each schema since 2, the oldest that is read, appended maps, lists and numbers. So an older catalog followed by the
+//! empty values of the later schemas is one of today's.
 
 use crate::level::Level;
 use crate::record::Catalog;
 
 /// The schema of catalogs.
-pub(super) const NEWEST: u16 = 11;
+pub(super) const NEWEST: u16 = 12;
 /// That of the first release, which all nodes read at the first level.
 const FIRST_LEVEL: u16 = 6;
-/// What was added since the oldest schema, where there is nothing in it: empty maps and lists, and behind them the first level, no leases, no evidence, rulings, credentials, attachments, evacuations, labels, deletions, snapshots or schedules.
-const ADDED: [u8; 37] = [
-    0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
-    0, 0, 0, 0, 0,
-];
+/// The schema of version 0.2, which all nodes read at level 2.
+const SECOND_LEVEL: u16 = 11;
+/// Bytes that schemas 3 to 11 appended, when their fields are empty: one for each field.
+const UP_TO_SECOND_LEVEL: usize = 37;
+/// Fields that schema 12 appended.
+const THIRD_LEVEL_FIELDS: usize = 0;
+/// The fields added since the oldest schema, all empty. Only the level, the first field of schema 7, is not zero.
+const ADDED: [u8; UP_TO_SECOND_LEVEL + THIRD_LEVEL_FIELDS] = {
+    let mut added = [0; _];
+    added[11] = 1;
+    added
+};
 
 /// What a catalog of this schema lacks at its end; none where the schema is unknown.
 pub(super) fn missing(schema: u16) -> Option<&'static [u8]> {
@@ -28,6 +35,7 @@ pub(super) fn missing(schema: u16) -> Option<&'static [u8]> {
         8 => 21,
         9 => 29,
         10 => 31,
+        SECOND_LEVEL => UP_TO_SECOND_LEVEL,
         NEWEST => ADDED.len(),
         _ => return None,
     };
@@ -38,6 +46,7 @@ pub(super) fn missing(schema: u16) -> Option<&'static [u8]> {
 pub(super) fn schema_for(catalog: &Catalog) -> u16 {
     match catalog.level {
         Level::FIRST => FIRST_LEVEL,
+        Level::SECOND => SECOND_LEVEL,
         _ => NEWEST,
     }
 }
