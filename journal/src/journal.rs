@@ -8,6 +8,7 @@
 //!
 //! Records may be *written* (in the kernel's memory, so that the end of this process leaves them) before they are durable: `syncing`.
 
+mod doubling;
 mod syncing;
 
 use crate::disk::{Disk, DiskOp, Done, FileId, OpId, OpIds};

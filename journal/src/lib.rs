@@ -13,7 +13,7 @@
 //! * A segment is overwritten only after it is *durably* known that no stream needs anything in it.
 //!
 //! Reading order: [`error`], [`shape`], [`layout`] (bytes on disk), `segments` (what is still needed), [`journal`],
-//! `journal/syncing` (written and not durable), `recovery`. The format and its reasons are in `docs/decisions/0002-journal-format.md`.
+//! `journal/syncing` (written and not durable), `journal/doubling`, `recovery`. The format and its reasons are in `docs/decisions/0002-journal-format.md`.
 
 pub mod disk;
 pub mod error;

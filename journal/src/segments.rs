@@ -67,6 +67,13 @@ impl Segments {
         });
     }
 
+    /// Adds `by` to the sequence of every occupied segment.
+    pub fn shift(&mut self, by: u64) {
+        for segment in &mut self.occupied {
+            segment.sequence += by;
+        }
+    }
+
     /// Notes a record in the newest segment.
     pub fn note(&mut self, stream: StreamId, lsn: Lsn) {
         let places = self.newest().streams.entry(stream).or_insert((lsn, lsn));

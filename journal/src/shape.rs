@@ -1,7 +1,7 @@
 //! How many segments of which size, and the file that describes the journal.
 //!
-//! `<folder>/description` holds the same page twice: magic, version, identity, shape, CRC-32. It is written once, last
-//! of all, by formatting, so that a journal with a description is whole. The *identity* is a random number that clients
+//! `<folder>/description` holds the same page twice: magic, version, identity, shape, CRC-32. It is written last
+//! of all, by formatting or doubling, so that a journal with a description is whole. The *identity* is a random number that clients
 //! can't know; it is part of every group header, so that no payload that a client writes can pass for a group.
 
 use crate::disk::Disk;
@@ -175,6 +175,20 @@ impl Description {
             }),
             None => Err(JournalError::BadDescription { path }),
         }
+    }
+
+    /// Overwrites the description of the journal in `folder`. After a crash, either the old or the new one is read.
+    pub fn replace<D: Disk>(self, disk: &mut D, folder: &str) -> Result<(), JournalError> {
+        let (path, page) = (description_path(folder), self.encode());
+        let written = disk.open(&path).and_then(|file| {
+            disk.write_now(file, 0, &page)?;
+            disk.write_now(file, PAGE_BYTES, &page)
+        });
+        written.map_err(|source| JournalError::Io {
+            action: "write",
+            path,
+            source,
+        })
     }
 
     /// Makes an empty journal in `folder`. A format that was interrupted is started again from nothing.

@@ -3,6 +3,7 @@
 mod crash;
 mod damage;
 mod decoder;
+mod doubling;
 mod failed_sync;
 #[path = "../../../tests/src/length.rs"]
 mod length;
