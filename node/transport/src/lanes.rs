@@ -37,9 +37,20 @@ pub(crate) struct Queue {
     filled: Notify,
 }
 
+/// A frame in the queue of a connection that carries many lanes.
+#[derive(Clone, Copy)]
+pub(crate) struct Queued {
+    pub(crate) lane: Lane,
+    /// How many of the queue's chunks it has.
+    pub(crate) chunks: usize,
+    /// What it counts for.
+    pub(crate) counted: usize,
+}
+
 #[derive(Default)]
 struct Waiting {
     chunks: Vec<Bytes>,
+    frames: Vec<Queued>,
     /// What the frames count for.
     bytes: usize,
     ended: bool,
@@ -103,14 +114,22 @@ impl Lanes {
         if waiting.ended {
             return Err(SendError::SessionOver);
         }
-        let first = waiting.chunks.is_empty();
+        let before = waiting.chunks.len();
         waiting.chunks.push(header);
         waiting
             .chunks
             .extend(parts.into_iter().filter(|part| !part.is_empty()));
         waiting.bytes += counted;
+        if mixed.is_some() {
+            let chunks = waiting.chunks.len() - before;
+            waiting.frames.push(Queued {
+                lane,
+                chunks,
+                counted,
+            });
+        }
         drop(waiting);
-        if first {
+        if before == 0 {
             queue.filled.notify_one();
         }
         Ok(bytes)
@@ -161,11 +180,22 @@ impl Lanes {
 impl Queue {
     /// Moves what waits to the end of `chunks`; gives what it counts for, nothing once the session is over.
     pub(crate) fn take(&self, chunks: &mut impl Extend<Bytes>) -> Option<usize> {
+        self.take_frames(chunks, &mut Vec::new())
+    }
+
+    /// The same, and replaces `frames` by the frames that these chunks make up.
+    pub(crate) fn take_frames(
+        &self,
+        chunks: &mut impl Extend<Bytes>,
+        frames: &mut Vec<Queued>,
+    ) -> Option<usize> {
         let mut waiting = self.waiting.lock();
         if waiting.ended {
             return None;
         }
         chunks.extend(waiting.chunks.drain(..));
+        frames.clear();
+        mem::swap(frames, &mut waiting.frames);
         Some(mem::take(&mut waiting.bytes))
     }
 

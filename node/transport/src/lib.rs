@@ -21,10 +21,11 @@
 //! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
 //! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
-//! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` (lanes over TLS), `calls`, `serving` (until its end).
+//! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` and `backlog` (lanes over TLS), `calls`, `serving` (until its end).
 //! 6. How a session comes up: `twins` (a node that runs twice), `removal`, `dial`, `introduction` (which nodes there are, and where), `accept`.
 
 mod accept;
+mod backlog;
 mod budget;
 mod calls;
 pub mod certificates;

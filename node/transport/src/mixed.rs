@@ -1,6 +1,7 @@
 //! One TLS connection that carries the frames of many lanes: one task sends all that has queued up in one go, and takes what comes.
 
-use crate::lanes::Queue;
+use crate::backlog::Backlog;
+use crate::lanes::{Queue, Queued};
 use crate::session::Session;
 use crate::tls::{SEALED_BYTES_MAX, TlsSocket};
 use crate::wire::{Class, NextMixed, Violation, next_mixed_frame};
@@ -31,6 +32,21 @@ struct Taken {
     chunks: VecDeque<Bytes>,
     /// What its frames count for.
     counted: usize,
+    frames: Vec<Queued>,
+    backlog: Backlog,
+}
+
+impl Taken {
+    /// Takes the frames to send next: all that wait if they are few, else a fair selection.
+    fn refill(&mut self, queue: &Queue) -> Result<(), End> {
+        let counted = queue.take_frames(&mut self.chunks, &mut self.frames);
+        self.counted = counted.ok_or(End::Over)?;
+        if !self.backlog.is_empty() || (self.counted > SEALED_BYTES_MAX && self.frames.len() > 1) {
+            self.backlog.add(&self.frames, &mut self.chunks);
+            self.counted = self.backlog.take(SEALED_BYTES_MAX, &mut self.chunks);
+        }
+        Ok(())
+    }
 }
 
 /// Moves frames both ways until the connection or the session ends.
@@ -40,6 +56,9 @@ pub(crate) async fn carry(
     mut tls: Box<TlsSocket>,
     queue: &Queue,
 ) -> End {
+    if let Err(error) = tls.limit_unsent() {
+        tracing::debug!(%error, "the kernel may queue megabytes ahead of a quiet volume");
+    }
     let mut taken = Taken::default();
     let mut together = Vec::new();
     let retransmits = &session.retransmits[class.index()];
@@ -106,10 +125,7 @@ fn send(
             session
                 .lanes
                 .has_gone(class, std::mem::take(&mut taken.counted));
-            let Some(counted) = queue.take(&mut taken.chunks) else {
-                return Err(End::Over);
-            };
-            taken.counted = counted;
+            taken.refill(queue)?;
             if taken.chunks.is_empty() {
                 return Ok(());
             }

@@ -159,6 +159,11 @@ impl TlsSocket {
         &self.socket
     }
 
+    /// Keeps the kernel from taking much more than it has sent, so that the order of frames can still be chosen.
+    pub(crate) fn limit_unsent(&self) -> io::Result<()> {
+        socket2::SockRef::from(&self.socket).set_tcp_notsent_lowat(SEALED_BYTES_MAX as u32)
+    }
+
     /// Seals bytes into what is to be sent.
     pub(crate) fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
         self.drive(plain)
