@@ -3,10 +3,16 @@
 use crate::room::Room;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
+use tokio::time::{Instant, sleep_until};
 
 /// Kernels and hypervisors seldom send more at once.
 const USUAL_BYTES_MAX: usize = 2 << 20;
+
+/// A pool that has lent nothing for this long is held by requests that do not end. It is longer than the default lease, so a volume
+/// that has lost a member has stopped answering by then.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// A part of the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,11 +23,13 @@ pub(crate) enum Pool {
     Large,
     /// Half, for whoever comes first. Nobody waits for it.
     Common,
+    /// An eighth on top, for exports that answer while frozen ones hold the other pools (I15).
+    Spare,
 }
 
 impl Pool {
     /// In the order in which they are paid back.
-    pub(crate) const ALL: [Pool; 3] = [Pool::Usual, Pool::Large, Pool::Common];
+    pub(crate) const ALL: [Pool; 4] = [Pool::Spare, Pool::Usual, Pool::Large, Pool::Common];
 
     /// Where a request waits for its turn.
     pub(crate) fn queue_for(bytes: usize) -> Pool {
@@ -45,6 +53,8 @@ struct Account {
     /// Held by the first who waits; fair.
     turn: Mutex<()>,
     repaid: Notify,
+    /// When a request last got its turn.
+    lent_at: parking_lot::Mutex<Option<Instant>>,
 }
 
 impl Budget {
@@ -61,6 +71,7 @@ impl Budget {
         let more = |lent: usize| {
             let fits = match pool {
                 Pool::Usual | Pool::Large => lent == 0 || lent + bytes <= all / 4,
+                Pool::Spare => lent == 0 || lent + bytes <= all / 8,
                 Pool::Common => lent + bytes <= all / 2,
             };
             fits.then_some(lent + bytes)
@@ -76,6 +87,18 @@ impl Budget {
         let _turn = account.turn.lock().await;
         while !self.try_take(pool, bytes) {
             account.repaid.notified().await;
+        }
+        *account.lent_at.lock() = Some(Instant::now());
+    }
+
+    /// Returns once the queue of this pool has stopped moving.
+    pub(crate) async fn stalled(&self, pool: Pool) {
+        loop {
+            let lent_at = *self.accounts[pool as usize].lent_at.lock();
+            match lent_at.map(|at| at + STALLED_AFTER) {
+                Some(stalled_at) if stalled_at > Instant::now() => sleep_until(stalled_at).await,
+                _ => return,
+            }
         }
     }
 

@@ -219,7 +219,7 @@ mod tests {
         client.life().begins(1000);
         client.life().doubt();
         let window = Window::new(2, 0);
-        window.admit(0).await;
+        window.admit(0, std::future::pending()).await;
         let (answers, mut answered) = mpsc::unbounded_channel();
         let proving = prove(&client, &window, &answers);
         let answering = async {

@@ -201,11 +201,25 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             return;
         }
         let since = Instant::now();
-        self.window.admit(bytes).await;
+        let export = self.export;
+        self.window.admit(bytes, probe(export)).await;
         if since.elapsed() >= self.limits.unread {
             self.connection.life().doubt();
         }
     }
+}
+
+/// Returns when the export has answered a flush, which takes no memory.
+async fn probe(export: &dyn Export) {
+    let (answers, mut answered) = mpsc::unbounded_channel();
+    let request = Request {
+        command: Command::Flush,
+        offset: 0,
+        length: 0,
+        fua: false,
+    };
+    export.submit(request, Reply::new(answers, 0, 0, Expects::Done));
+    answered.recv().await;
 }
 
 impl Accepted {

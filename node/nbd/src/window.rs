@@ -71,15 +71,24 @@ impl Window {
     }
 
     /// Waits until one more request, with so many bytes of payload in either direction, has its place.
-    /// A request larger than the whole window is admitted alone.
-    pub(crate) async fn admit(&self, bytes: usize) {
+    /// A request larger than the whole window is admitted alone. `answers` ends if the export is not frozen; it is run only if the budget is stalled.
+    pub(crate) async fn admit(&self, bytes: usize, answers: impl Future<Output = ()>) {
         while !self.try_admit(bytes) {
             if self.requests() == 0 {
                 if bytes <= OWN_BYTES {
                     return self.count(bytes);
                 }
-                let pool = Pool::queue_for(bytes);
-                self.budget.take(pool, bytes).await;
+                let queue = Pool::queue_for(bytes);
+                let spare = async {
+                    self.budget.stalled(queue).await;
+                    answers.await;
+                    self.budget.take(Pool::Spare, bytes).await;
+                };
+                let pool = tokio::select! {
+                    biased;
+                    () = self.budget.take(queue, bytes) => queue,
+                    () = spare => Pool::Spare,
+                };
                 return self.count_borrowed(pool, bytes);
             }
             // A release between the look and this wait has left its permit: no wake-up is lost.
@@ -179,5 +188,48 @@ impl Window {
             "released {requests} requests of {before}"
         );
         self.released.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::room::Room;
+    use std::future::{pending, ready};
+    use tokio::time::timeout;
+
+    struct Small;
+
+    impl Room for Small {
+        fn refusal(&self, _clients: usize) -> Option<String> {
+            None
+        }
+
+        fn payload_bytes(&self) -> usize {
+            8 << 20
+        }
+    }
+
+    #[tokio::test]
+    async fn frozen_exports_that_hold_the_budget_do_not_stop_one_that_answers() {
+        let budget = Budget::new(Arc::new(Small));
+        let window = || Window::within(Arc::clone(&budget), 8, 64 << 20);
+        let frozen = || async {
+            let window = window();
+            let admitted = timeout(Duration::ZERO, window.admit(1 << 20, pending())).await;
+            admitted.ok().map(|()| window)
+        };
+        let mut holders = Vec::new();
+        while let Some(holder) = frozen().await {
+            holders.push(holder);
+            assert!(holders.len() < 10, "the budget is a bound");
+        }
+        let healthy = window();
+        for _ in 0..3 {
+            let admitted = timeout(Duration::from_secs(60), healthy.admit(1 << 20, ready(())));
+            admitted.await.expect("it gets spare memory");
+            healthy.release(1, 1 << 20);
+            assert!(frozen().await.is_none(), "a frozen export gets none");
+        }
     }
 }

@@ -254,7 +254,7 @@ mod tests {
             let window = Arc::new(Window::new(2 * SLICES_MAX, usize::MAX));
             let mut expected = Vec::new();
             for cookie in 0..SLICES_MAX as u64 {
-                window.admit(0).await;
+                window.admit(0, std::future::pending()).await;
                 let parts = [
                     vec![cookie as u8; 5],
                     vec![],
