@@ -73,8 +73,8 @@ pub use links::{
 };
 pub use nodes::{
     DiskState, FaultKind, FenceNode, Grant, KvdbView, Node, NodeFenced, NodeList, NodeRemoved,
-    NodeRole, NodeRuntime, OlderCopy, Overwritten, ReplicaFault, ReplicaProgress, SlowReplica,
-    VolumeRole, VolumeRuntime,
+    NodeRole, NodeRuntime, OlderCopy, Overdue, Overwritten, ReplicaFault, ReplicaProgress,
+    SlowReplica, VolumeRole, VolumeRuntime,
 };
 pub use observed::Observed;
 pub use problems::{NodeProblem, NodeProblemKind};

@@ -354,6 +354,9 @@ pub struct VolumeRuntime {
     /// Since when its clients' requests can't be answered, in ms since 1970; none when they can.
     #[serde(default)]
     pub frozen_since_ms: Option<u64>,
+    /// Its oldest request, if that has waited for some seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue: Option<Overdue>,
     /// The grants that something waits for: of a frozen primary those that it has, over or not; of a replica that hears its primary no more the
     /// one that it gave.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -361,6 +364,17 @@ pub struct VolumeRuntime {
     /// Its disk.
     #[serde(flatten)]
     pub disk: DiskState,
+}
+
+/// A client's request that has waited for some seconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overdue {
+    /// When it arrived, in ms since 1970.
+    pub since_ms: u64,
+    /// What it waits for, for people.
+    pub waits_for: String,
+    /// Whether no other request was completed in these seconds either.
+    pub stalled: bool,
 }
 
 /// A promise not to let another primary serve before it is over.

@@ -7,12 +7,14 @@ mod measured;
 mod news;
 mod opening;
 mod origins;
+mod overdraft;
 mod replicas;
 mod schedule;
 mod scrub;
 mod tags;
 mod views;
 
+use crate::credit::Ledger;
 use crate::event::{Event, Inability};
 use crate::lives::{Lives, owner_of};
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
@@ -38,9 +40,7 @@ pub use scrub::ScrubPace;
 
 const JOURNAL_FOLDER: &str = "journal";
 const JOURNAL_TAG: u16 = 1;
-/// The journal is kept emptier than this part of it, by checkpoints of whoever holds its oldest segment.
-const JOURNAL_FILL_PERCENT: u64 = 50;
-/// Volumes that make checkpoints for that at a time: after a failover, thousands have a record in the same segment.
+/// Volumes that make checkpoints to recycle the journal at a time: after a failover, thousands have a record in the same segment.
 const RECYCLERS_MAX: usize = 16;
 /// Writes of the journal under way at a time: while one is made durable, the next is on its way to the disk.
 const JOURNAL_GROUPS_IN_FLIGHT: u32 = 2;
@@ -74,7 +74,7 @@ pub struct Host<D: Disk, R> {
     settings: Settings,
     disk: D,
     journal: Journal,
-    journal_reserve: u64,
+    ledger: Ledger,
     keeps_older_copies: bool,
     streaming: Streaming,
     unsettled: VecDeque<(Lsn, VolumeId)>,
@@ -120,7 +120,7 @@ macro_rules! context {
             unwritten: &mut $host.unwritten,
             outputs: $outputs,
             catalog: &$host.catalog,
-            journal_reserve: $host.journal_reserve,
+            ledger: &mut $host.ledger,
             keeps_older_copies: $host.keeps_older_copies,
             streaming: &$host.streaming,
             pace: &mut $host.pace,
@@ -169,6 +169,7 @@ impl<D: Disk, R> Host<D, R> {
     /// A session with a peer is up.
     pub fn on_session_up(&mut self, now: Time, peer: NodeId, outputs: &mut Outputs<R>) {
         self.sessions.insert(peer);
+        self.ledger.forget_link(peer);
         self.chores.forget_frames_of(peer);
         self.wake_all();
         for (volume, reason) in &self.closed {
@@ -207,6 +208,17 @@ impl<D: Disk, R> Host<D, R> {
     /// Whether long writes in a row bypass the journal (decision 28). Not until this is said.
     pub fn set_writes_streams_once(&mut self, once: bool) {
         self.streaming.is_on = once;
+    }
+
+    /// Whether writes are paced to the speed of each link (decision 56). Not until this is said.
+    pub fn set_paces_links(&mut self, paces: bool) {
+        self.ledger.paces_links = paces;
+    }
+
+    /// The size of the journal, which may exceed the one that it was opened with.
+    #[must_use]
+    pub fn journal_shape(&self) -> isthmus_journal::Shape {
+        self.journal.shape()
     }
 
     /// These peers, and no others, have much of a resync on its way to them: no more is read for them until this changes.
@@ -510,7 +522,7 @@ impl<D: Disk, R> Host<D, R> {
     /// Lets whoever keeps the journal from recycling make checkpoints, and lets clients go on that waited for room. Returns whether that has brought
     /// something that is to go on at once.
     fn make_room(&mut self, now: Time, outputs: &mut Outputs<R>) -> bool {
-        if self.journal.used_bytes() * 100 > self.journal.capacity_bytes() * JOURNAL_FILL_PERCENT {
+        if self.journal.used_bytes() > self.ledger.recycling_bytes() {
             self.recycle_journal(now, outputs);
         }
         let (durable, mut is_full) = (self.journal.durable(), false);
@@ -519,6 +531,7 @@ impl<D: Disk, R> Host<D, R> {
                 return;
             };
             is_full |= replica.take_found_full();
+            replica.update_charge(&mut host.ledger);
             replica.look_at_images(context!(host, now, outputs));
             replica.checkpoint_if_due(context!(host, now, outputs));
             replica.on_durable(context!(host, now, outputs), durable);
@@ -532,6 +545,7 @@ impl<D: Disk, R> Host<D, R> {
                 replica.take_deferred(context!(host, now, outputs));
                 replica.begin_waiting(context!(host, now, outputs));
             }
+            replica.announce_commit(context!(host, now, outputs));
         });
         if is_full {
             self.give_space_up(now, outputs);

@@ -2,8 +2,9 @@
 //! effects, and speaks the replicas' wire format. It is synchronous: facts come in as calls with the time, what is to be done outside
 //! (frames, replies to clients, questions to kvdb) goes out in [`Outputs`]. The simulator drives the same code as `isthmusd`.
 //!
-//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), [`host`], [`proposal`], [`status`], [`figures`].
+//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `credit` (flow control), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), [`host`], [`proposal`], [`status`], [`figures`].
 
+mod credit;
 pub mod digest;
 pub mod event;
 pub mod figures;
@@ -19,6 +20,7 @@ pub mod status;
 mod turns;
 pub mod wire;
 
+pub use credit::Credit;
 pub use event::Event;
 pub use figures::{EpochChange, Figures, Histogram, Served, VolumeFigures};
 pub use host::{Host, HostError, Identity, ScrubPace};
@@ -27,6 +29,6 @@ pub use output::{
 };
 pub use proposal::command_of;
 pub use status::{
-    CopyProgress, FaultKind, ImageStatus, ImagesStatus, OlderCopy, Overwritten, ReplicaFault,
-    Sizes, VolumeStatus,
+    CopyProgress, FaultKind, ImageStatus, ImagesStatus, Obstacle, OlderCopy, Overdue, Overwritten,
+    ReplicaFault, Sizes, VolumeStatus,
 };

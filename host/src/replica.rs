@@ -3,10 +3,11 @@
 //! A [`Replica`] is made of parts. Each keeps its fields to its own module, beside the handlers that change them; all others call its methods.
 //! What each request calls of them is `#[inline]`: the handlers are generic, and so compiled in the crate that uses them.
 //!
-//! Modules in reading order: `effects` (what the engine asks for is done), `clients` (requests in, replies out), `records` (journalled, sent, applied),
+//! Modules in reading order: `effects` (what the engine asks for is done), `clients` (requests in, replies out), `admission` (credit), `records` (journalled, sent, applied),
 //! `store_work` (what the extents are asked for), `maps` (where replicas may differ), `resync`, `images` (snapshots and clones), `checkpoint`, `recovery`, `health` (disks that are not what
-//! they should be), `growing`, `measuring` (what is counted and timed), `tally` (what events add up to), `telling` (the log).
+//! they should be), `growing`, `measuring` (what is counted and timed), `overdue` (late requests), `tally` (what events add up to), `telling` (the log).
 
+mod admission;
 mod checkpoint;
 mod clients;
 mod effects;
@@ -15,6 +16,7 @@ mod health;
 mod images;
 mod maps;
 mod measuring;
+mod overdue;
 mod records;
 mod recovery;
 mod resync;
@@ -26,6 +28,7 @@ pub(crate) use images::{OriginQuestion, Recipient};
 pub(crate) use recovery::Stored;
 pub use recovery::{Recovering, ReplicaError};
 
+use crate::credit::Ledger;
 use crate::digest::Digest;
 use crate::lives::stream_of;
 use crate::output::Outputs;
@@ -67,8 +70,8 @@ pub struct Context<'a, R> {
     pub outputs: &'a mut Outputs<R>,
     /// The newest catalog.
     pub catalog: &'a Arc<Catalog>,
-    /// Free journal bytes below which client writes wait.
-    pub journal_reserve: u64,
+    /// The journal's credit.
+    pub(crate) ledger: &'a mut Ledger,
     /// Whether a returning replica keeps what it held.
     pub(crate) keeps_older_copies: bool,
     /// What long writes share.
@@ -116,6 +119,7 @@ pub struct Replica<R> {
     attachment: Attachment<R>,
     requests: Requests<R>,
     merges: Merges,
+    admission: admission::Admission,
     inbox: Inbox,
     window: Window,
     streams: Streams,
@@ -328,6 +332,7 @@ impl<R> Replica<R> {
             epoch_is_durable: self.engine.configuration_is_durable(),
             promised_to: self.engine.promised_to(now),
             frozen_for: self.frozen_for(now),
+            overdue: self.overdue(now),
             grants: self.engine.grants_in_question(now),
             end: self.engine.log().end(),
             end_epoch: self.engine.end_epoch(),

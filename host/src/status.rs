@@ -2,7 +2,7 @@
 
 use isthmus_engine::{
     BlockRange, Epoch, Grant, NodeId, Position, ReplicaId, Seq, SlowReplica, SnapshotId, Standing,
-    Time, VolumeId,
+    Time, VolumeId, Wait,
 };
 use std::time::Duration;
 
@@ -130,6 +130,63 @@ pub struct ImagesStatus {
     pub older_copy: Option<OlderCopy>,
 }
 
+/// What a request waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The primary lacks the right to answer.
+    Frozen(Wait),
+    /// The members on these nodes have not acknowledged.
+    Members(Vec<NodeId>),
+    /// The link to this node is saturated.
+    Link(NodeId),
+    /// The volume has used its journal credit, or an earlier write changes the same block.
+    EarlierWrites,
+    /// A checkpoint has to free space in the journal.
+    JournalSpace,
+    /// A disk has no space for the data.
+    DiskSpace,
+    /// A group snapshot holds writes back.
+    Snapshot,
+    /// This node's disk has not completed an operation.
+    Disk,
+    /// None of the above.
+    Unknown,
+}
+
+impl Obstacle {
+    /// Completes "requests wait for …", with nodes as `name` calls them. `here` is the node that says so.
+    pub fn words(&self, here: NodeId, name: impl Fn(NodeId) -> String) -> String {
+        match self {
+            Obstacle::Members(nodes) | Obstacle::Frozen(Wait::Members(nodes)) => {
+                let names: Vec<String> = nodes.iter().copied().map(&name).collect();
+                format!("the replica on {}", names.join(", "))
+            }
+            Obstacle::Frozen(Wait::Majority | Wait::Opening) => "kvdb".into(),
+            Obstacle::Frozen(_) => "a change of the in-sync set".into(),
+            Obstacle::Link(node) => {
+                format!("the saturated link from {} to {}", name(here), name(*node))
+            }
+            Obstacle::EarlierWrites => "earlier writes to be committed".into(),
+            Obstacle::JournalSpace => format!("space in the journal of {}", name(here)),
+            Obstacle::DiskSpace => "free disk space".into(),
+            Obstacle::Snapshot => "a group snapshot".into(),
+            Obstacle::Disk => format!("the disk of {}", name(here)),
+            Obstacle::Unknown => format!("an unknown cause on {}", name(here)),
+        }
+    }
+}
+
+/// A client's request that has waited for some seconds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overdue {
+    /// When it arrived.
+    pub since: Time,
+    /// What it waits for.
+    pub waits_for: Obstacle,
+    /// Whether nothing else was completed in these seconds either.
+    pub is_stalled: bool,
+}
+
 /// One volume's replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VolumeStatus {
@@ -145,6 +202,8 @@ pub struct VolumeStatus {
     pub promised_to: Option<NodeId>,
     /// For how long its clients' requests can't be answered; none when they can.
     pub frozen_for: Option<Duration>,
+    /// The oldest request, if it is overdue.
+    pub overdue: Option<Overdue>,
     /// The grants that something waits for.
     pub grants: Vec<Grant>,
     /// The end of its log.

@@ -14,8 +14,10 @@
 //! Behind a message that acknowledges records (`Acked`, `Held`) stands a u32: how many microseconds the newest of them took in the
 //! sender's journal. It is for figures only: who does not know it passes over it, and who sends none is not measured. Behind a request for
 //! a grant stands, the same way, the digest of what the sender has committed ([`Digest`]); and last behind a request and a grant a u32: the sender's
-//! lease in ms. The first release sends none. Behind a `Join` stand the primary's images, if it has any ([`Offered`]).
+//! lease in ms. The first release sends none. From level 3 on, two u32 stand before the lease of a grant: the sender's [`Credit`] in KiB, pool and share.
+//! Behind a `Join` stand the primary's images, if it has any ([`Offered`]).
 
+use crate::credit::Credit;
 use crate::digest::Digest;
 use bincode::config::{Configuration as Coding, Fixint, Limit, LittleEndian};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -36,6 +38,9 @@ const VALUE_BYTES_MAX: usize = 4 << 20;
 const HEAD_BYTES: usize = 52;
 /// Bytes behind a message that has both a digest and a lease.
 const LEASE_BEHIND_DIGEST: usize = Digest::BYTES + 4;
+
+/// Bytes behind a grant that has both credit and a lease.
+const LEASE_BEHIND_CREDIT: usize = 12;
 
 const TAG_RECORD: u8 = 1;
 /// A flag of a record: its holder need not make it durable before it says that it has it. Unknown flags are passed over.
@@ -266,12 +271,13 @@ fn tagged<T: Serialize>(tag: u8, value: &T) -> Vec<u8> {
     bytes
 }
 
-/// A message between replicas; `took` goes with it where it acknowledges records, and the digest, if there is one.
+/// A message between replicas; `took` goes with it where it acknowledges records, credit with a grant, and the digest, if there is one.
 #[must_use]
 pub fn encode_message(
     message: &Message,
     took: Duration,
     digest: Option<Digest>,
+    credit: Option<Credit>,
     lease: Duration,
 ) -> Bytes {
     let mut bytes = tagged(TAG_MESSAGE, message);
@@ -280,6 +286,11 @@ pub fn encode_message(
     }
     if let Some(digest) = digest {
         digest.put(&mut bytes);
+    }
+    if let Some(credit) = credit.filter(|_| matches!(message, Message::Grant { .. })) {
+        for part in [credit.pool_bytes, credit.share_bytes] {
+            bytes.put_u32_le(u32::try_from(part >> 10).unwrap_or(u32::MAX));
+        }
     }
     if matches!(
         message,
@@ -303,8 +314,21 @@ pub fn took(rest: &[u8]) -> Option<Duration> {
 #[must_use]
 pub fn told_lease(rest: &[u8]) -> Option<Duration> {
     let (_, lease) = rest.split_last_chunk()?;
-    let is_there = matches!(rest.len(), 4 | LEASE_BEHIND_DIGEST);
+    let is_there = matches!(rest.len(), 4 | LEASE_BEHIND_CREDIT | LEASE_BEHIND_DIGEST);
     is_there.then(|| Duration::from_millis(u32::from_le_bytes(*lease).into()))
+}
+
+/// The sender's credit, from what stands behind a grant.
+#[must_use]
+pub fn told_credit(rest: &[u8]) -> Option<Credit> {
+    let ([pool, share, _lease], []) = rest.as_chunks() else {
+        return None;
+    };
+    let bytes = |kib: &[u8; 4]| u64::from(u32::from_le_bytes(*kib)) << 10;
+    Some(Credit {
+        pool_bytes: bytes(pool),
+        share_bytes: bytes(share),
+    })
 }
 
 /// A message as the first release sends it, and as it understands it: without the sender's lease. For clusters in which a test runs that one, too.

@@ -36,6 +36,7 @@ mod members;
 mod modify;
 mod nodes;
 mod older_copies;
+mod overdue;
 mod places;
 mod reads;
 mod recovery;

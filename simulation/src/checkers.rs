@@ -22,6 +22,7 @@ mod progress;
 mod replicas;
 mod sectors;
 mod serving;
+mod starvation;
 pub mod versions;
 pub mod votes;
 mod waiting;
@@ -90,6 +91,8 @@ pub struct Checkers {
     pub replicas: Replicas,
     /// Which signs of life the failover policy knew.
     pub failing_over: FailingOver,
+    /// Which requests wait though their volumes are healthy.
+    pub starvation: starvation::Starvation,
     /// How long clients were held up where all is well.
     pub waiting: Waiting,
     /// Answered well.
@@ -121,6 +124,7 @@ impl Checkers {
             progress: Progress::default(),
             replicas: Replicas::default(),
             failing_over: FailingOver::default(),
+            starvation: starvation::Starvation::default(),
             waiting: Waiting::default(),
             answered: 0,
         }

@@ -4,7 +4,7 @@
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
 //! as they ship, or an atomic stand-in), `operator` (domains go and come), `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
-//! `settling` (everything heals, and must become well).
+//! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
 mod clients;
 mod clones;
@@ -22,6 +22,7 @@ mod outlet;
 mod rollbacks;
 mod settling;
 mod snapshots;
+mod starvation;
 mod streams;
 mod versions;
 mod waiting;

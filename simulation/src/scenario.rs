@@ -105,6 +105,12 @@ pub struct World {
     /// Whether long writes in a row bypass the journal, as in `isthmusd`. Transcripts from before that do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub writes_streams_once: bool,
+    /// Whether writes are paced to the speed of each link, as in `isthmusd`. Older transcripts do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paces_links: bool,
+    /// What each connection between the sites carries until the faults end, first come, first served. None: anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link_kib_per_second: Option<u64>,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.
@@ -570,6 +576,12 @@ impl Scenario {
     pub fn is_large(&self) -> bool {
         let forces = |planned: &PlannedWish| matches!(planned.wish, Wish::ForceGeneration { .. });
         self.world.nodes() > 3 || self.wishes.iter().any(forces)
+    }
+
+    /// Whether several volumes have deep queues.
+    #[must_use]
+    pub fn has_contention(&self) -> bool {
+        self.volumes.iter().filter(|plan| !plan.is_clone).count() > 3
     }
 
     /// Whether disks go back in time.

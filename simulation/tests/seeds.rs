@@ -24,6 +24,7 @@ const VERSIONS_FROM: u64 = 90_000_000;
 const ROLLBACKS_FROM: u64 = 1_100;
 const SNAPSHOTS_FROM: u64 = 70_000_000;
 const STREAMS_FROM: u64 = 80_000_000;
+const CONTENTION_FROM: u64 = 110_000_000;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -194,6 +195,19 @@ fn seeds_with_streams_break_no_rule() {
     println!("{totals:?}");
     assert!(totals.swapped > 20 && totals.replayed > 10, "{totals:?}");
     assert!(totals.snapshots > 0, "{totals:?}");
+}
+
+#[test]
+fn seeds_with_volumes_that_compete_break_no_rule() {
+    let count = short_or_long(6, 60);
+    let scenarios: Vec<(String, Scenario)> = (CONTENTION_FROM..)
+        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
+        .filter(|(_, scenario)| scenario.has_contention())
+        .take(count)
+        .collect();
+    let totals = run_all(&scenarios);
+    println!("{totals:?}");
+    assert!(totals.answered > 200 * count as u64, "{totals:?}");
 }
 
 fn transcripts() -> Vec<PathBuf> {

@@ -247,7 +247,7 @@ impl Replica {
     }
 
     /// Grants are wanted now, not at the next renewal.
-    pub(super) fn renew_soon(&mut self, now: Time, effects: &mut Effects) {
+    pub fn renew_soon(&mut self, now: Time, effects: &mut Effects) {
         if let Some(primary) = self.primary_mut() {
             primary.next_renewal = now;
         }

@@ -295,7 +295,8 @@ impl Replica {
         let sync = primary
             .syncing
             .filter(|asked| member.durable < asked.first && self.log.durable() >= asked.first);
-        let write = write.map(|(_, _, came)| *came);
+        // A member that keeps acknowledging is slow, not lost.
+        let write = write.map(|(_, _, came)| member.progressed.max(*came));
         write.into_iter().chain(sync.map(|asked| asked.since)).min()
     }
 
@@ -305,6 +306,26 @@ impl Replica {
             return None;
         };
         self.waits_since(primary, primary.members.get(&node)?)
+    }
+
+    /// The member's next acknowledgement was delayed by other volumes' records on the link, not by the member.
+    pub fn excuse_wait(&mut self, now: Time, node: NodeId) {
+        let primary = self.primary_mut();
+        if let Some(member) = primary.and_then(|primary| primary.members.get_mut(&node)) {
+            member.could_since = now;
+        }
+    }
+
+    /// The members that owe a write or a sync which this primary's own journal has done.
+    #[must_use]
+    pub fn lagging_members(&self) -> Vec<NodeId> {
+        let Role::Primary(primary) = &self.role else {
+            return Vec::new();
+        };
+        let members = primary.members.values();
+        let lagging =
+            members.filter(|it| it.is_awaited() && self.waits_since(primary, it).is_some());
+        lagging.map(|member| member.replica.node).collect()
     }
 
     pub(super) fn own_journal_moved(&mut self, now: Time, effects: &mut Effects) {

@@ -30,6 +30,7 @@ impl Member {
             prepared: now,
             unable: false,
             could_since: now,
+            progressed: now,
             kept_waiting: Duration::ZERO,
             round_trip: Duration::MAX,
             joiner: None,

@@ -203,6 +203,9 @@ impl Replica {
             }
             member.could_since = now;
         }
+        if held > member.held {
+            member.progressed = now;
+        }
         member.durable = member.durable.max(durable);
         member.held = member.held.max(held);
         member.heard = now;

@@ -66,7 +66,7 @@ impl<D: Disk, R> Host<D, R> {
             lives,
             who: _,
         } = folders;
-        let replicas: BTreeMap<VolumeId, Replica<R>> = recovering
+        let mut replicas: BTreeMap<VolumeId, Replica<R>> = recovering
             .into_iter()
             .map(|(number, replica)| {
                 let replica = replica.finish(me, settings, now, &mut announced);
@@ -74,7 +74,8 @@ impl<D: Disk, R> Host<D, R> {
             })
             .collect();
         journal.set_groups_in_flight(JOURNAL_GROUPS_IN_FLIGHT);
-        let journal_reserve = journal.capacity_bytes() / 4;
+        let ledger =
+            super::overdraft::open_ledger(me.node, &mut disk, &mut journal, &mut replicas)?;
         let mut schedule = Schedule::default();
         schedule.wake_all(replicas.keys().copied());
         Ok(Host {
@@ -82,7 +83,7 @@ impl<D: Disk, R> Host<D, R> {
             settings,
             disk,
             journal,
-            journal_reserve,
+            ledger,
             keeps_older_copies: false,
             streaming: Streaming::default(),
             unsettled: VecDeque::new(),

@@ -20,6 +20,7 @@ impl<D: Disk, R> Host<D, R> {
             return;
         }
         self.catalog = Arc::clone(&catalog);
+        self.ledger.set_level(catalog.level);
         let unseen = self.schedule.unseen();
         unseen.by_catalog.clear();
         unseen.by_marks.extend(&concerned);
@@ -122,6 +123,7 @@ impl<D: Disk, R> Host<D, R> {
         }
         replica.on_slow_peers(context!(self, now, outputs), &self.slow);
         self.replicas.insert(volume, replica);
+        self.ledger.set_replicas(self.replicas.len());
         self.schedule.wake(volume);
     }
 
@@ -135,7 +137,9 @@ impl<D: Disk, R> Host<D, R> {
     fn remove(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.damaged.remove(&volume);
         self.unmade.remove(&volume);
-        if let Some(replica) = self.replicas.remove(&volume) {
+        if let Some(mut replica) = self.replicas.remove(&volume) {
+            replica.remove_charge(&mut self.ledger);
+            self.ledger.set_replicas(self.replicas.len());
             // Whoever still waits for an answer hears that it is gone, and connections to it are closed.
             let gone = |reply| (reply, Outcome::Failed(ClientError::NoReplica));
             outputs.replies.extend(replica.into_unanswered().map(gone));

@@ -201,12 +201,6 @@ impl<R> Replica<R> {
         }
     }
 
-    /// What is in doubt is journalled again only if that leaves room for what was let in already; else once less is in doubt.
-    pub(super) fn has_room_to_carry(&self, context: &Context<'_, R>) -> bool {
-        let carries = self.window.in_doubt_bytes() + self.window.in_doubt_bytes() / 4;
-        carries == 0 || context.journal_room() >= carries + context.journal_reserve / 4
-    }
-
     /// Begins a checkpoint, if one is due and none is running.
     pub fn checkpoint_if_due(&mut self, context: &mut Context<'_, R>) {
         if !self.is_checkpoint_due()
@@ -216,7 +210,7 @@ impl<R> Replica<R> {
         {
             return;
         }
-        if !self.has_room_to_carry(context) {
+        if !self.may_carry(context) {
             // Less is in doubt only once it is durable. Some may only be held, and who asks for more may wait behind records without room.
             context.journal.sync();
             return;

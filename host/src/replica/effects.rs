@@ -10,6 +10,7 @@ impl<R> Replica<R> {
         for effect in effects {
             self.carry_out_one(context, effect);
         }
+        self.update_charge(context.ledger);
     }
 
     fn carry_out_one(&mut self, context: &mut Context<'_, R>, effect: Effect) {

@@ -131,37 +131,31 @@ impl<R> Replica<R> {
         }
     }
 
-    /// A member has a record; `rest` is what follows the message in its frame.
+    /// A member has a record; `rest` is what follows the message in its frame. Returns when the record was ordered, and how long it took
+    /// in the member's journal.
     pub(super) fn measure_acknowledged(
         &mut self,
         now: Time,
         from: NodeId,
         message: &Message,
         rest: &[u8],
-    ) {
+    ) -> Option<(Time, Duration)> {
         let (Message::Acked { durable: seq, .. } | Message::Held { held: seq, .. }) = *message
         else {
-            return;
+            return None;
         };
-        let Some(ordered) = self
-            .window
-            .doubtful(seq)
-            .and_then(|doubtful| doubtful.ordered)
-        else {
-            return;
-        };
+        let ordered = self.window.doubtful(seq)?.ordered?;
         let known = self.measures.acknowledged.entry(from).or_insert(Seq::ZERO);
         if seq == *known {
-            return;
+            return None;
         }
         *known = seq;
-        let Some(journal) = wire::took(rest) else {
-            return;
-        };
+        let journal = wire::took(rest)?;
         let whole = now.since(ordered);
         let figures = &mut self.measures.figures;
         figures.peer_journal.note(journal.min(whole));
         figures.wire.note(whole.saturating_sub(journal));
+        Some((ordered, journal))
     }
 
     /// The replica in figures.

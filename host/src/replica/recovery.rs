@@ -152,6 +152,7 @@ impl<R> Recovering<R> {
             attachment: Attachment::new(),
             requests: Requests::new(),
             merges: Merges::default(),
+            admission: super::admission::Admission::default(),
             inbox: Inbox::default(),
             window: Window::default(),
             streams: Streams::default(),

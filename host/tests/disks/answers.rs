@@ -100,7 +100,8 @@ fn no_two_processes_or_replicas_of_a_node_ask_by_the_same_number() {
 fn what_is_read_for_a_session_that_is_over_is_answered_to_nobody() {
     let mut world = asking(1, 0, false);
     world.reconnect();
-    world.disk(1).set_slowness(VERY_SLOW);
+    // It asks nothing in the new session.
+    world.disk(1).set_slowness(100 * VERY_SLOW);
     world.run_for(Duration::from_secs(4));
     assert_eq!(world.status(0, 1).moved_bytes, 0);
 }

@@ -396,23 +396,10 @@ fn crashed_with_a_full_journal(seed: u64) -> World {
 
 #[test]
 fn a_full_journal_takes_what_a_new_primary_has_in_doubt() {
-    for seed in [1, 25, 49] {
+    for seed in crate::length::short_or_long(vec![1, 20, 25, 26, 49], Vec::from_iter(0..150)) {
         let mut world = crashed_with_a_full_journal(seed);
         world.try_attach(0, 1).unwrap();
         world.write(0, 1, 0, BLOCKS_A_MIB, 2).unwrap();
         assert!(world.is_in_set(1, 1), "seed {seed}");
-    }
-}
-
-#[test]
-fn a_member_whose_journal_cannot_take_that_leaves_the_set_and_comes_back() {
-    for seed in [20, 26] {
-        let mut world = crashed_with_a_full_journal(seed);
-        world.try_attach(0, 1).unwrap();
-        assert!(!world.is_in_set(1, 1), "seed {seed}");
-        world.run_until("it is back", |world| world.is_in_set(1, 1));
-        world.detach(0, 1);
-        world.attach(1, 1);
-        assert!(world.holds(1, 1, 0, 100, 1), "seed {seed}");
     }
 }

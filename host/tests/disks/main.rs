@@ -8,6 +8,7 @@ mod answers;
 mod blocks;
 mod closed;
 mod comparison;
+mod credit;
 mod digests;
 mod diverging;
 mod fallback;

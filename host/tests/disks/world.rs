@@ -43,7 +43,7 @@ struct Node {
 
 pub struct World {
     /// Of the journals, each of 4 MiB.
-    segments: u32,
+    segments: [u32; 2],
     /// What each node's file says, from its next start on.
     pub settings: [Settings; 2],
     nodes: [Node; 2],
@@ -92,6 +92,11 @@ impl World {
 
     /// The same with journals of so many segments of 4 MiB.
     pub fn with_journals(segments: u32, seed: u64, volumes_mib: &[u64]) -> World {
+        World::with_unequal_journals([segments; 2], seed, volumes_mib)
+    }
+
+    /// The same with a number of segments for each node.
+    pub fn with_unequal_journals(segments: [u32; 2], seed: u64, volumes_mib: &[u64]) -> World {
         let node = |index: u64| Node {
             host: None,
             disk: Some(SimulatedDisk::new(seed * 2 + index)),
@@ -209,7 +214,7 @@ impl World {
         );
         let shape = Shape {
             segment_bytes: 4 * MIB,
-            segments: self.segments,
+            segments: self.segments[index],
         };
         let settings = self.settings[index];
         let mut host = Host::open(disk, identity, settings, shape, Time(self.now)).unwrap();

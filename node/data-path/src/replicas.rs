@@ -153,6 +153,7 @@ impl Replicas {
         host.set_scrub(scrub);
         host.set_keeps_older_copies(true);
         host.set_writes_streams_once(true);
+        host.set_paces_links(true);
         let peers = config
             .members
             .iter()

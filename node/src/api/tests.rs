@@ -695,6 +695,7 @@ fn idle(volume: VolumeId) -> VolumeRuntime {
         images: None,
         reason: String::new(),
         frozen_since_ms: None,
+        overdue: None,
         grants: Vec::new(),
         disk: isthmus_api::DiskState::default(),
     }

@@ -9,6 +9,10 @@
 pub enum Mutation {
     /// A write is acknowledged when it is durable at the primary, whatever the members hold (I1).
     AcknowledgeBeforePeers,
+    /// Each volume may fill a third of the journal with records in doubt, whatever the others hold (I15).
+    IgnoreCredit,
+    /// Writes are sent as fast as clients bring them, however narrow the link is (I15).
+    IgnoreLinkWindow,
     /// A member that was lost is left out as soon as kvdb is asked to, not when it has committed that (I2).
     ShrinkWithoutCommit,
     /// While a shrink is asked for, writes are acknowledged without the member; should it be refused, the member counts again (I2).
@@ -144,8 +148,10 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 66] = [
+    pub const ALL: [Mutation; 68] = [
         Mutation::AcknowledgeBeforePeers,
+        Mutation::IgnoreCredit,
+        Mutation::IgnoreLinkWindow,
         Mutation::ShrinkWithoutCommit,
         Mutation::AcknowledgeDuringShrink,
         Mutation::AcknowledgeWithoutSlowMembers,

@@ -105,6 +105,13 @@ impl Clients {
         Duration::from_nanos(since.map_or(0, |since| now - since))
     }
 
+    /// The number of the volume's oldest request that a client waits for.
+    pub fn oldest_request(&self, volume: VolumeId) -> Option<u64> {
+        let clients = self.clients.iter().filter(|client| client.volume == volume);
+        let firsts = clients.filter_map(|client| client.outstanding.keys().next());
+        firsts.min().copied()
+    }
+
     /// A number for a request that is not of these clients.
     pub fn number(&mut self) -> u64 {
         self.numbers += 1;

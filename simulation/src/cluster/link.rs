@@ -41,6 +41,8 @@ struct Session {
     held: [Vec<(VolumeId, Lane, Bytes)>; 2],
     /// What is on its way, by side of the sender: neither kind of lane can fill the other one's place.
     queues: BTreeMap<(usize, Lane), Queue>,
+    /// When a narrow link has sent all that it was given, by side of the sender and connection.
+    sent_at: BTreeMap<(usize, Lane), u64>,
     /// Since when something has been wrong with it.
     silent_since: Option<u64>,
 }
@@ -200,9 +202,15 @@ impl Simulation {
 
     /// What a transport keeps at most. A real one has place for all that clients may have under way, which is sent anew with each session: with less it would
     /// end that session, too, forever. So the limit is a fault, and ends with them.
-    fn queue_kib(&self) -> Option<u64> {
+    pub(super) fn queue_kib(&self) -> Option<u64> {
         let kib = self.scenario.world.queue_kib;
         kib.filter(|_| !self.operator.heals)
+    }
+
+    /// The speed of the link between the sites in KiB/s, while it is narrow.
+    pub(super) fn narrow_link(&self) -> Option<u64> {
+        let speed = self.scenario.world.link_kib_per_second;
+        speed.filter(|_| !self.operator.heals)
     }
 
     /// What the one node's transport keeps for the other one in lanes of this kind.
@@ -247,7 +255,7 @@ impl Simulation {
         bytes: Bytes,
     ) {
         let now = self.schedule.now();
-        let world = &self.scenario.world;
+        let (world, speed) = (&self.scenario.world, self.narrow_link());
         let link = &mut self.links.links[place];
         let mut delay = match link.is_between_sites {
             true => {
@@ -268,6 +276,11 @@ impl Simulation {
         let Some(session) = &mut link.session else {
             return;
         };
+        if let Some(kib_per_second) = speed.filter(|_| link.is_between_sites) {
+            let sent_at = session.sent_at.entry((side, lane)).or_default();
+            *sent_at = now.max(*sent_at) + bytes.len() as u64 * SECOND / (kib_per_second << 10);
+            arrives += *sent_at - now;
+        }
         let last = session.lanes.entry((side, volume, lane)).or_default();
         *last = (*last + 1).max(arrives);
         let at = *last;
@@ -330,6 +343,7 @@ impl Simulation {
                 lanes: BTreeMap::new(),
                 held: [Vec::new(), Vec::new()],
                 queues: BTreeMap::new(),
+                sent_at: BTreeMap::new(),
                 silent_since: None,
             });
             for side in [0, 1] {

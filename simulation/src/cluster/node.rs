@@ -271,6 +271,7 @@ impl Simulation {
                 }
                 host.set_keeps_older_copies(self.scenario.world.keeps_older_copies);
                 host.set_writes_streams_once(self.scenario.world.writes_streams_once);
+                host.set_paces_links(self.scenario.world.paces_links);
                 self.check_records_are_kept(index, &marks, host.disk_mut());
                 let closed = format!("{:?}", host.closed());
                 if !host.closed().is_empty() {
@@ -637,6 +638,7 @@ impl Simulation {
     pub(super) fn look_at_nodes(&mut self) {
         self.schedule.after(LOOK, Event::Look);
         self.look_at_waiting(Duration::from_nanos(LOOK));
+        self.look_at_starvation();
         for index in self.nodes.indexes() {
             self.send_marks(index);
             self.look_at_images(index);
@@ -691,7 +693,7 @@ impl Simulation {
             usize::from(self.scenario.world.keeps_older_copies) * held.in_doubt.len();
         held.images = vec![largest; self.snapshots.images_max + older_copies];
         held.disk_bytes = host.disk_mut().allocated_bytes();
-        check_bounds(self.scenario.world.shape(), &held).map_err(|what| ("bounds", what))
+        check_bounds(host.journal_shape(), &held).map_err(|what| ("bounds", what))
     }
 
     /// No replica ever finds a rule broken (I10), unless we broke it.

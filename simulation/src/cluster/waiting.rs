@@ -26,6 +26,7 @@ pub(super) fn well_sites(scenario: &Scenario) -> [bool; 2] {
     let is_left_alone = scenario.wishes.is_empty()
         && scenario.world.failover.is_none()
         && scenario.world.queue_kib.is_none()
+        && scenario.world.link_kib_per_second.is_none()
         && scenario.world.clocks_are_good();
     well.map(|well| well && is_left_alone)
 }

@@ -53,6 +53,8 @@ pub struct Options {
 pub enum Only {
     /// Two nodes in a site, or a forced generation.
     Large,
+    /// Volumes that compete for a small journal or a narrow link.
+    Contention,
     /// The failover policy.
     Failover,
     /// A disk that does things late.
@@ -69,6 +71,7 @@ impl Only {
     fn is_in(self, scenario: &Scenario) -> bool {
         match self {
             Only::Rollbacks => scenario.has_rollbacks(),
+            Only::Contention => scenario.has_contention(),
             Only::Large => scenario.is_large(),
             Only::Failover => scenario.world.failover.is_some(),
             Only::Versions => scenario.world.versions.is_some(),

@@ -94,9 +94,11 @@ impl Scenario {
         if style == Style::Swarm {
             // Numbers of their own, so that all the rest of a seed is as it was.
             let mut random = Random::new(seed ^ 0x6c61_7465);
+            let competes = seed >= UNPINNED_FROM && Random::new(seed ^ 0x6275_7379).chance(1, 8);
             match random.below(24) {
                 // Nodes that are restarted with other versions have more to do than what is aimed at here leaves them.
                 _ if scenario.world.versions.is_some() => late::add(&mut scenario, &mut random),
+                _ if competes => edges::volumes_compete(&mut scenario, &mut random),
                 0 | 1 => edges::a_site_is_sick(&mut scenario, &mut random),
                 2 => edges::queues_are_full(&mut scenario, &mut random),
                 3..=6 => edges::resyncs_meet_sick_disks(&mut scenario, &mut random),
@@ -230,6 +232,7 @@ impl Scenario {
             }
             scenario.world.keeps_older_copies = seed >= UNPINNED_FROM;
             scenario.world.writes_streams_once = seed >= UNPINNED_FROM;
+            scenario.world.paces_links = seed >= UNPINNED_FROM;
             if Random::new(seed ^ 0x7363_7275).chance(1, 3) {
                 scenario.world.scrub_pause_us = Some(1_000_000);
             }
@@ -275,6 +278,8 @@ fn draw_world(random: &mut Random) -> World {
         level: Some(Level::NEWEST),
         keeps_older_copies: false,
         writes_streams_once: false,
+        paces_links: false,
+        link_kib_per_second: None,
     }
 }
 

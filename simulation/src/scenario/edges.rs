@@ -5,6 +5,7 @@
 //! In files of their own: `rights` (primaries that do not hear that another one may serve), `failover` (sites that are lost without an operator),
 //! `sick` (disks that do things late).
 
+mod contention;
 mod failover;
 mod rights;
 mod sick;
@@ -17,6 +18,7 @@ use crate::clock::DRIFT_MILLIONTHS_MAX;
 use isthmus_simulated_disk::Random;
 use std::ops::Range;
 
+pub use contention::volumes_compete;
 pub use failover::sites_are_failed_over;
 pub use rights::rights_end_unheard;
 pub use sick::{a_site_is_sick, queues_are_full, resyncs_meet_sick_disks};

@@ -24,6 +24,10 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
     (world.level, world.versions) = (Some(Level::NEWEST), None);
     // For records of 1 MiB, which every real journal takes.
     world.segment_kib = 1280;
+    if !scenario.seed.is_multiple_of(4) {
+        // Enough credit for several such records. In the smaller journal, they are split.
+        world.segments *= 3;
+    }
     world.faults_end_us = world.faults_end_us.min(15 * SECOND);
     let end = world.faults_end_us;
     scenario.faults.retain(|planned| planned.at_us < end);

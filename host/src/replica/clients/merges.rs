@@ -41,6 +41,11 @@ pub(in crate::replica) struct Merges {
 }
 
 impl Merges {
+    #[inline]
+    pub fn count(&self) -> usize {
+        self.open.len()
+    }
+
     /// The blocks that they will write.
     pub fn ranges(&self) -> impl Iterator<Item = BlockRange> {
         self.open.values().map(Merge::range)

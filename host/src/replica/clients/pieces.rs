@@ -42,10 +42,29 @@ pub(super) fn pieces(offset: u64, length: u64) -> Vec<Piece> {
     pieces
 }
 
-/// How many bytes of a fill, or of a very long write, are written next: one record's.
-pub(super) fn fill_step(offset: u64, length: u64) -> u64 {
-    const STEP_BYTES: u64 = RECORD_BLOCKS_MAX * BLOCK_BYTES;
-    length.min(STEP_BYTES - offset % STEP_BYTES)
+/// The bytes of the longest record.
+const RECORD_BYTES: u64 = RECORD_BLOCKS_MAX * BLOCK_BYTES;
+
+/// How many of `length` bytes are written next if `admitted` may be. Steps end at multiples of their size.
+pub(super) fn next_step(offset: u64, length: u64, admitted: u64) -> u64 {
+    match admitted >= length {
+        true => length,
+        false => admitted - offset % admitted,
+    }
+}
+
+/// How many bytes of a fill are written next at most: one record's.
+fn fill_step(offset: u64, length: u64) -> u64 {
+    length.min(RECORD_BYTES - offset % RECORD_BYTES)
+}
+
+/// The bytes of data that a change would like to order next.
+pub(super) fn payload_bytes(request: &ClientRequest) -> u64 {
+    match request {
+        ClientRequest::Write { data, .. } => data.len() as u64,
+        ClientRequest::Fill { offset, length } => fill_step(*offset, *length),
+        _ => 0,
+    }
 }
 
 /// The bytes that a request is about.

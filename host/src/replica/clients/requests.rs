@@ -1,22 +1,15 @@
 //! A client's request from its arrival to its reply: when it may begin, and which of its parts are still under way.
 
 use super::claims::without_claims;
-use super::pieces::{Piece, changes, fill_step, pieces, span};
+use super::pieces::{Piece, changes, next_step, payload_bytes, pieces, span};
 use super::reads::{About, ReadOperation};
 use crate::output::{ClientError, ClientRequest, Outcome};
 use crate::replica::measuring::{Kind, kind_of};
 use crate::replica::{Context, Replica};
+use crate::status::Obstacle;
 use bytes::Bytes;
-use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Effects, Time};
-use isthmus_journal::RECORD_BYTES_MAX;
+use isthmus_engine::{BLOCK_BYTES, ClientOp, Effects, Time};
 use std::collections::{BTreeMap, VecDeque};
-
-/// Records in doubt at once, about: a new epoch journals the blocks of all of them in one record.
-const IN_DOUBT_MAX: usize = 65_536;
-const _: () = assert!(
-    2 * IN_DOUBT_MAX * size_of::<BlockRange>() <= RECORD_BYTES_MAX as usize,
-    "that record takes those and what was let in beside them"
-);
 
 /// A client's request under way.
 #[derive(Debug)]
@@ -49,6 +42,10 @@ pub(in crate::replica) struct Requests<R> {
     operations: BTreeMap<ClientOp, Operation>,
     /// Requests that wait for a locked block, or for room in the journal, in order.
     waiting: VecDeque<u64>,
+    /// What the first of them waited for when it was last tried.
+    obstacle: Obstacle,
+    /// When a part of a request was last completed.
+    progressed_at: Time,
 }
 
 impl<R> Requests<R> {
@@ -57,6 +54,8 @@ impl<R> Requests<R> {
             open: BTreeMap::new(),
             operations: BTreeMap::new(),
             waiting: VecDeque::new(),
+            obstacle: Obstacle::Unknown,
+            progressed_at: Time::default(),
         }
     }
 
@@ -69,6 +68,15 @@ impl<R> Requests<R> {
         self.open
             .first_key_value()
             .map(|(_, request)| request.since)
+    }
+
+    /// What the first change waits for that has not begun.
+    pub fn obstacle(&self) -> Option<&Obstacle> {
+        self.has_waiting().then_some(&self.obstacle)
+    }
+
+    pub fn progressed_at(&self) -> Time {
+        self.progressed_at
     }
 
     pub fn has_waiting(&self) -> bool {
@@ -137,7 +145,7 @@ impl<R> Replica<R> {
             request => request,
         };
         let number = self.works.number();
-        let must_wait = self.must_wait(context, &request);
+        let admitted = self.admit_new(context, &request);
         self.requests.open.insert(
             number,
             Request {
@@ -150,33 +158,43 @@ impl<R> Replica<R> {
                 durably: durably && self.engine.answers_held(),
             },
         );
-        if must_wait {
+        if let Some(admitted) = admitted {
+            self.begin(context, number, request, admitted);
+        } else {
             if let Some(kept) = self.requests.open.get_mut(&number) {
                 kept.waits = Some(request);
             }
             self.requests.waiting.push_back(number);
-        } else {
-            self.begin(context, number, request);
         }
     }
 
-    fn must_wait(&self, context: &Context<'_, R>, request: &ClientRequest) -> bool {
+    /// How many bytes of a request that has just arrived may be ordered; none if it has to wait.
+    fn admit_new(&self, context: &mut Context<'_, R>, request: &ClientRequest) -> Option<u64> {
         if !changes(request) || !self.engine.is_serving() {
-            return false;
+            return Some(payload_bytes(request));
         }
-        !self.requests.waiting.is_empty()
-            || !self.has_room(context)
-            || self.merges.is_locked(request)
-            || self.holds_writes()
-            || !self.has_space_for(&self.claims(request))
+        if !self.requests.waiting.is_empty() {
+            return None;
+        }
+        let admitted = self.admit_change(context, request).ok();
+        admitted.filter(|_| self.has_space_for(&self.claims(request)))
     }
 
-    /// Whether a client's change may be ordered. A checkpoint journals again what is in doubt, so that must never be more than
-    /// the reserve holds; nor more than a new epoch can name.
-    pub(in crate::replica) fn has_room(&self, context: &Context<'_, R>) -> bool {
-        context.journal_room() >= context.journal_reserve
-            && self.window.in_doubt_bytes() <= context.journal_reserve / 2
-            && self.window.in_doubt().len() < IN_DOUBT_MAX
+    /// How many bytes of a change may be ordered, disk space aside.
+    fn admit_change(
+        &self,
+        context: &mut Context<'_, R>,
+        request: &ClientRequest,
+    ) -> Result<u64, Obstacle> {
+        if !self.engine.is_serving() {
+            Ok(payload_bytes(request))
+        } else if self.merges.is_locked(request) {
+            Err(Obstacle::EarlierWrites)
+        } else if self.holds_writes() {
+            Err(Obstacle::Snapshot)
+        } else {
+            self.admit(context, payload_bytes(request))
+        }
     }
 
     /// Begins what waited for a lock or for room, as far as it may.
@@ -190,13 +208,16 @@ impl<R> Replica<R> {
             else {
                 break;
             };
-            if self.engine.is_serving()
-                && (!self.has_room(context)
-                    || self.merges.is_locked(request)
-                    || self.holds_writes())
-            {
-                break;
-            }
+            let admitted = match self.admit_change(context, request) {
+                Ok(admitted) => admitted,
+                Err(obstacle) => {
+                    if obstacle == Obstacle::EarlierWrites && self.merges.count() == 0 {
+                        self.doubt_less(context);
+                    }
+                    self.requests.obstacle = obstacle;
+                    break;
+                }
+            };
             let ranges = self.claims(request);
             if self.engine.is_serving() && !self.has_space_for(&ranges) {
                 if self.space.short_since().is_some()
@@ -207,6 +228,7 @@ impl<R> Replica<R> {
                     continue;
                 }
                 let Some(error) = self.without_space(context, &ranges) else {
+                    self.requests.obstacle = Obstacle::DiskSpace;
                     break;
                 };
                 // Stepping down has answered everything that waited.
@@ -223,13 +245,19 @@ impl<R> Replica<R> {
                 .get_mut(&number)
                 .and_then(|request| request.waits.take())
             {
-                self.begin(context, number, request);
+                self.begin(context, number, request, admitted);
             }
         }
     }
 
-    /// Begins a request. Its own hold (`parts_left` starts at 1) is given back at the end, so it can't end halfway.
-    fn begin(&mut self, context: &mut Context<'_, R>, number: u64, request: ClientRequest) {
+    /// Begins a request, and orders at most `admitted` bytes of its data. Its own hold (`parts_left` starts at 1) is given back at the end, so it can't end halfway.
+    fn begin(
+        &mut self,
+        context: &mut Context<'_, R>,
+        number: u64,
+        request: ClientRequest,
+        admitted: u64,
+    ) {
         match request {
             ClientRequest::Read { offset, length } if length > 0 => {
                 let about = About::Bytes {
@@ -241,12 +269,9 @@ impl<R> Replica<R> {
             ClientRequest::Status { offset, length } if length > 0 => {
                 self.begin_read(context, number, offset, length, About::Allocation);
             }
-            // Only the reserve is known to be free. With the default journal no write is that long.
-            ClientRequest::Write { offset, mut data }
-                if data.len() as u64 > context.journal_reserve / 2 =>
-            {
-                let step = data.split_to(fill_step(offset, data.len() as u64) as usize);
-                let rest = (!data.is_empty()).then(|| ClientRequest::Write {
+            ClientRequest::Write { offset, mut data } if data.len() as u64 > admitted => {
+                let step = data.split_to(next_step(offset, data.len() as u64, admitted) as usize);
+                let rest = Some(ClientRequest::Write {
                     offset: offset + step.len() as u64,
                     data,
                 });
@@ -263,7 +288,7 @@ impl<R> Replica<R> {
                 }
             }
             ClientRequest::Fill { offset, length } => {
-                let step = fill_step(offset, length);
+                let step = next_step(offset, payload_bytes(&request), admitted);
                 let rest = (step < length).then(|| ClientRequest::Fill {
                     offset: offset + step,
                     length: length - step,
@@ -283,11 +308,13 @@ impl<R> Replica<R> {
                 }
             }
             ClientRequest::Flush => self.begin_flush(context, number),
-            ClientRequest::Durably(request) => return self.begin(context, number, *request),
+            ClientRequest::Durably(request) => {
+                return self.begin(context, number, *request, admitted);
+            }
             ClientRequest::Read { .. } | ClientRequest::Status { .. } => {}
         }
         let request = self.requests.open.get(&number);
-        if request.is_some_and(|request| request.durably) {
+        if request.is_some_and(|request| request.durably && request.waits.is_none()) {
             // Right behind the records, so that they are made durable as they arrive.
             self.with_engine(context, |engine, now, effects| {
                 engine.want_durable(now, effects)
@@ -374,6 +401,7 @@ impl<R> Replica<R> {
             }
             return self.works.wake();
         };
+        self.requests.progressed_at = context.now;
         let took = context.now.since(request.since);
         context.pace.note(context.now, took);
         self.measures
@@ -388,6 +416,7 @@ impl<R> Replica<R> {
         op: ClientOp,
     ) {
         if let Some(operation) = self.requests.operations.remove(&op) {
+            self.requests.progressed_at = context.now;
             self.part_done(context, operation.request, None);
         }
     }

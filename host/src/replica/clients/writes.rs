@@ -8,7 +8,7 @@ use crate::wire::{Payload, RECORD_BLOCKS_MAX, record_head, record_head_to_be_hel
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange, Effects, RecordKind};
 
-/// Bytes in doubt from which on the members are asked to make them durable; an eighth of the journal's reserve where that is less.
+/// Bytes in doubt from which on the members are asked to make them durable; a 32nd of the journal where that is less.
 const IN_DOUBT_BYTES: u64 = 4 << 20;
 
 static ZERO_BLOCK: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
@@ -97,15 +97,18 @@ impl<R> Replica<R> {
                 staged: None,
                 place: None,
             });
+            self.admission.note_ordered(self.window.in_doubt_bytes());
         }
         self.taken_or_failed(context, op, taken.map(|_| ()), effects);
-        self.doubt_less(context);
+        if self.window.in_doubt_bytes() >= IN_DOUBT_BYTES.min(context.journal.capacity_bytes() / 32)
+        {
+            self.doubt_less(context);
+        }
     }
 
     /// Much is in doubt: the members are to make it durable.
-    fn doubt_less(&mut self, context: &mut Context<'_, R>) {
-        let bound = IN_DOUBT_BYTES.min(context.journal_reserve / 8);
-        if self.window.in_doubt_bytes() >= bound && self.engine.answers_held() {
+    pub(super) fn doubt_less(&mut self, context: &mut Context<'_, R>) {
+        if self.engine.answers_held() {
             self.with_engine(context, |engine, now, effects| {
                 engine.doubt_less(now, effects)
             });

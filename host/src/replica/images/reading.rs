@@ -4,7 +4,7 @@ use super::table::Image;
 use crate::output::{Changed, ClientError, ImageRequest, Outcome, Run};
 use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
-use isthmus_engine::{BLOCK_BYTES, BlockRange, SnapshotId};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, SnapshotId, Time};
 use isthmus_volume::{Layers, StoreEvent, StoreOp, TRANSFER_BLOCKS_MAX};
 use std::collections::BTreeMap;
 
@@ -47,6 +47,7 @@ struct Reader<R> {
     recipient: Recipient<R>,
     snapshot: SnapshotId,
     request: ImageRequest,
+    since: Time,
     /// Bad blocks in it were repaired, or could not be.
     again: bool,
 }
@@ -69,6 +70,12 @@ impl<R> Readers<R> {
 }
 
 impl<R> super::Images<R> {
+    /// When the oldest read under way arrived.
+    pub fn oldest_read(&self) -> Option<Time> {
+        let oldest = self.readers.open.values().next();
+        oldest.map(|reader| reader.since)
+    }
+
     /// Ends with the volume: gives back the clients who wait for an answer.
     pub fn into_replies(self) -> impl Iterator<Item = R> {
         (self.readers.open.into_values()).filter_map(|reader| match reader.recipient {
@@ -108,6 +115,7 @@ impl<R> Replica<R> {
             recipient,
             snapshot,
             request,
+            since: context.now,
             again: false,
         };
         self.images.readers.open.insert(number, reader);

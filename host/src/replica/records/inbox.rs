@@ -98,7 +98,17 @@ impl<R> Replica<R> {
                 if matches!(message, Message::Append { .. }) {
                     return Err(wire::Malformed("a record without its bytes".into()));
                 }
-                self.measure_acknowledged(context.now, from, &message, &frame[used..]);
+                if let Some((ordered, disk)) =
+                    self.measure_acknowledged(context.now, from, &message, &frame[used..])
+                    && (context.ledger).on_acknowledged(context.now, from, ordered, disk)
+                {
+                    self.engine.excuse_wait(context.now, from);
+                }
+                if matches!(message, Message::Grant { .. })
+                    && let Some(credit) = wire::told_credit(&frame[used..])
+                {
+                    context.ledger.note_granted(from, credit);
+                }
                 let told = told_digest(&message, &frame[used..]);
                 if matches!(
                     message,
@@ -158,6 +168,10 @@ impl<R> Replica<R> {
                 && self.engine.is_aligned_with(*from, record.0.epoch)
             {
                 if !self.has_room_to_follow(context, &record.0) {
+                    // Only a commit frees credit, and the primary's request to sync may wait behind this record.
+                    if self.engine.log().durable() < self.engine.log().end() {
+                        context.journal.sync();
+                    }
                     return;
                 }
                 if !self.has_space_to_follow(&record.0) {
@@ -219,23 +233,6 @@ impl<R> Replica<R> {
 
     fn has_space_to_follow(&self, record: &Record) -> bool {
         self.has_space_for(&self.claims_of(record.entry))
-    }
-
-    /// A follower takes what its primary let in, so it goes on a little longer than a primary does.
-    fn has_room_to_follow(&self, context: &Context<'_, R>, record: &Record) -> bool {
-        let (room, reserve) = (context.journal_room(), context.journal_reserve);
-        room >= reserve / 2
-            || (self.is_needed_to_make_room(context, record)
-                && room >= record.payload.data.len() as u64 + reserve / 16)
-    }
-
-    /// A new primary commits nothing before its members have what earlier epochs left in doubt, and without a commit there may be no checkpoint.
-    fn is_needed_to_make_room(&self, context: &Context<'_, R>, record: &Record) -> bool {
-        let log = self.engine.log();
-        record.entry.position.epoch < record.epoch
-            && log.committed() >= record.committed.min(log.end())
-            && !self.checkpoint.is_running()
-            && !self.has_room_to_carry(context)
     }
 
     fn on_copying(

@@ -7,6 +7,7 @@ use crate::wire::{
     record_head_to_be_held,
 };
 use bytes::Bytes;
+use isthmus_catalog::Level;
 use isthmus_engine::{Message, NodeId, Time, Token};
 use isthmus_journal::Lsn;
 use std::collections::VecDeque;
@@ -151,6 +152,7 @@ impl<R> Replica<R> {
                     .and_then(|view| view.eligible.iter().find(|replica| replica.node == to));
                 let dirty = Some(self.maps.for_joiner(replica, common));
                 let mut frame = self.message_frame(
+                    context,
                     to,
                     &Message::Join {
                         epoch,
@@ -167,18 +169,33 @@ impl<R> Replica<R> {
                 }
                 frame
             }
-            message => self.message_frame(to, &message),
+            message => self.message_frame(context, to, &message),
         };
         self.outbox.post(frame, after, &mut context.outputs.frames);
     }
 
-    fn message_frame(&mut self, to: NodeId, message: &Message) -> OutgoingFrame {
+    fn message_frame(
+        &mut self,
+        context: &Context<'_, R>,
+        to: NodeId,
+        message: &Message,
+    ) -> OutgoingFrame {
         let digest = self.digest_for(message);
+        // Version 0.2 would miss the lease behind it.
+        let grants =
+            matches!(message, Message::Grant { .. }) && context.catalog.level >= Level::THIRD;
+        let credit = grants.then(|| context.ledger.grant());
         OutgoingFrame {
             to,
             volume: self.volume,
             lane: Lane::Write,
-            head: encode_message(message, self.measures.took(), digest, self.engine.lease()),
+            head: encode_message(
+                message,
+                self.measures.took(),
+                digest,
+                credit,
+                self.engine.lease(),
+            ),
             body: Bytes::new(),
         }
     }

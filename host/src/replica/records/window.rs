@@ -64,6 +64,8 @@ pub(in crate::replica) struct Window {
     doubtful: VecDeque<Doubtful>,
     /// Their bytes.
     doubtful_bytes: u64,
+    /// For each of them, the sum of its bytes and those of all before it, from any starting value.
+    sums: VecDeque<u64>,
     /// Committed records on their way into the extents, in order.
     applying: VecDeque<Applying>,
     /// The last record that gives blocks back, or is a cut.
@@ -82,6 +84,16 @@ impl Window {
     #[inline]
     pub fn in_doubt_bytes(&self) -> u64 {
         self.doubtful_bytes
+    }
+
+    /// The bytes of the records in doubt after `seq`.
+    #[inline]
+    pub fn bytes_after(&self, seq: Seq) -> u64 {
+        let Some(at) = (self.first_in_doubt()).and_then(|first| seq.0.checked_sub(first.0)) else {
+            return self.doubtful_bytes;
+        };
+        let sums = self.sums.back().zip(self.sums.get(at as usize));
+        sums.map_or(0, |(all, through)| all - through)
     }
 
     #[inline]
@@ -116,6 +128,7 @@ impl Window {
     #[inline]
     pub fn doubt(&mut self, doubtful: Doubtful) {
         self.doubtful_bytes += doubtful.bytes();
+        (self.sums).push_back(self.sums.back().unwrap_or(&0) + doubtful.bytes());
         if doubtful.entry.kind != RecordKind::Write {
             // What a clear gives back, or a cut keeps, may be needed again by what comes after it.
             self.last_clear = doubtful.entry.position.seq;
@@ -132,6 +145,7 @@ impl Window {
             self.doubtful_bytes -= last.bytes();
             self.unapplied.remove(last.entry);
             self.doubtful.pop_back();
+            self.sums.pop_back();
         }
     }
 
@@ -147,6 +161,7 @@ impl Window {
     #[inline]
     pub fn take_committed(&mut self, at: usize) -> Option<Doubtful> {
         let doubtful = self.doubtful.remove(at)?;
+        self.sums.remove(at);
         self.doubtful_bytes -= doubtful.bytes();
         Some(doubtful)
     }

@@ -6,8 +6,8 @@ use crate::clock::now_ms;
 use crate::pages::Span;
 use crate::serve::DataPathState;
 use isthmus_api::{
-    ByteRange, Comparison, DiskState, FaultKind, Grant, ImagesRuntime, OlderCopy, Overwritten,
-    Progress, ReplicaFault, ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
+    ByteRange, Comparison, DiskState, FaultKind, Grant, ImagesRuntime, OlderCopy, Overdue,
+    Overwritten, Progress, ReplicaFault, ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
 };
 use isthmus_catalog::Catalog;
 use isthmus_disk::FileDisk;
@@ -27,7 +27,7 @@ pub fn state(
         .replicas()
         .range(span.first..)
         .take(span.count)
-        .map(|(_, replica)| runtime(&replica.status(now), host.catalog(), now))
+        .map(|(_, replica)| runtime(&replica.status(now), host.me().node, host.catalog(), now))
         .collect();
     let closed = host.closed().range(span.first..).take(span.count);
     volumes.extend(closed.map(|(volume, reason)| VolumeRuntime {
@@ -47,6 +47,7 @@ pub fn state(
         images: None,
         reason: reason.clone(),
         frozen_since_ms: None,
+        overdue: None,
         grants: Vec::new(),
         disk: DiskState::default(),
     }));
@@ -73,7 +74,7 @@ pub fn images(
     each.collect()
 }
 
-fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime {
+fn runtime(status: &VolumeStatus, here: NodeId, catalog: &Catalog, now: Time) -> VolumeRuntime {
     let name = |node| catalog.node_name(node);
     let (role, may_serve, reason) = match &status.standing {
         Standing::Idle | Standing::Releasing => (VolumeRole::Idle, false, String::new()),
@@ -112,6 +113,11 @@ fn runtime(status: &VolumeStatus, catalog: &Catalog, now: Time) -> VolumeRuntime
         frozen_since_ms: status
             .frozen_for
             .map(|ago| now_ms().saturating_sub(ms(ago))),
+        overdue: status.overdue.as_ref().map(|overdue| Overdue {
+            since_ms: now_ms().saturating_sub(ms(now.since(overdue.since))),
+            waits_for: overdue.waits_for.words(here, name),
+            stalled: overdue.is_stalled,
+        }),
         grants: status
             .grants
             .iter()

@@ -3,7 +3,7 @@
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
-use crate::api::{causes, differences, majority, older_copies, rollbacks, volumes};
+use crate::api::{causes, differences, majority, older_copies, overdue, rollbacks, volumes};
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
     Volume, size, timestamp,
@@ -39,6 +39,9 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
         ]
     }));
     remedies.extend(differences::remedies(facts, id, record));
+    if remedies.is_empty() {
+        remedies = overdue::remedies(facts, id, record);
+    }
     let mut said = BTreeSet::new();
     remedies.retain(|remedy| said.insert(remedy.command.clone()));
     Explanation {
@@ -70,6 +73,7 @@ impl Story<'_> {
                 self.facts.now_ms.saturating_sub(since_ms) / 1000
             )
         }));
+        facts.extend(overdue::fact(self.facts, self.id, self.record));
         facts.extend(self.restore());
         facts.extend(shown.origin.as_ref().map(|origin| format!("it is a clone of volume {}: each replica reads what it has not written from that volume's snapshot on the same node", origin.volume)));
         facts.extend(self.grants());

@@ -74,6 +74,7 @@ pub fn serve(memory: &Memory, node: u32, role: VolumeRole, reason: &str) {
         images: None,
         reason: reason.to_owned(),
         frozen_since_ms: None,
+        overdue: None,
         grants: Vec::new(),
         disk: isthmus_api::DiskState::default(),
     }];

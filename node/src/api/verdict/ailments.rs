@@ -3,7 +3,7 @@
 use super::groups::{Ailment, Groups};
 use super::silence::{self, Silences};
 use crate::api::facts::Facts;
-use crate::api::{causes, differences, majority, replicas};
+use crate::api::{causes, differences, majority, overdue, replicas};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     Finding, NodeProblemKind, OlderCopy, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
@@ -29,7 +29,10 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
             record,
             shown,
         };
-        service.add(shown, case.service().or_else(|| case.out_of_space()));
+        let outage = case.service().or_else(|| case.out_of_space());
+        let is_explained = outage.as_ref().is_some_and(|it| it.level == Down);
+        service.add(shown, outage);
+        service.add(shown, case.overdue().filter(|_| !is_explained));
         service.add(shown, case.restore());
         safety.add(shown, case.difference());
         for (replica, node) in shown.replicas.iter().zip(&record.replicas) {
@@ -98,6 +101,17 @@ impl Case<'_> {
             }
         };
         Some(ailment.at(primary, since_ms))
+    }
+
+    /// A request that a replica has seen waiting, for whatever cause.
+    fn overdue(&self) -> Option<Ailment> {
+        let (node, overdue) = overdue::oldest(self.facts, self.id, self.record)?;
+        let (level, text) = match overdue.stalled {
+            true => (Down, "[is|are] stalled"),
+            false => (Warning, "[is|are] slow"),
+        };
+        let text = format!("{text}, [its|their] I/O waits for {}", overdue.waits_for);
+        Some(Ailment::new(level, text, self.explain()).at(node, Some(overdue.since_ms)))
     }
 
     /// Its primary does not answer.

@@ -140,7 +140,7 @@ impl Scenario {
     }
 
     /// A client that writes some blocks at a node every few hundredths of a second until the end.
-    fn writer(
+    pub(super) fn writer(
         &mut self,
         random: &mut Random,
         (volume, node): (usize, usize),
