@@ -25,6 +25,8 @@ pub struct Condition {
     pub doubled_per_mille: u32,
     /// How much longer a packet may take, by chance: what was sent later may overtake it.
     pub jitter: Duration,
+    /// How fast packets leave; they queue for up to 100 ms, and are dropped beyond that. None: at once.
+    pub bytes_per_second: Option<u64>,
     /// Whether nothing gets through.
     pub cut: bool,
 }
@@ -36,6 +38,7 @@ impl Condition {
         lost_per_mille: 0,
         doubled_per_mille: 0,
         jitter: Duration::ZERO,
+        bytes_per_second: None,
         cut: false,
     };
     /// No link.
@@ -44,6 +47,7 @@ impl Condition {
         lost_per_mille: 0,
         doubled_per_mille: 0,
         jitter: Duration::ZERO,
+        bytes_per_second: None,
         cut: true,
     };
 
@@ -61,6 +65,15 @@ impl Condition {
     pub const fn slow(delay: Duration) -> Condition {
         Condition {
             delay,
+            ..Condition::GOOD
+        }
+    }
+
+    /// A link of this speed.
+    #[must_use]
+    pub const fn narrow(bytes_per_second: u64) -> Condition {
+        Condition {
+            bytes_per_second: Some(bytes_per_second),
             ..Condition::GOOD
         }
     }

@@ -1,5 +1,6 @@
 //! What a released version left behind for later ones: data directories to open, and what people write against its programs ([`interface`]).
 
+pub mod deadlock;
 pub mod interface;
 
 use crate::cluster::{Cluster, Options};
@@ -20,6 +21,10 @@ pub const VOLUME_SECTORS: u64 = 2048;
 const WRITE_SECTORS: u64 = 8;
 /// The volume of such a cluster.
 pub const VOLUME: &str = "demo";
+/// Its snapshot, from the second release on.
+pub const SNAPSHOT: &str = "written";
+/// A clone of that snapshot.
+pub const CLONE: &str = "copy";
 const SOON: Duration = Duration::from_secs(60);
 
 /// What the region holds: each place was written twice, and acknowledged.
@@ -69,6 +74,16 @@ pub fn keep_data(program: &Path, file: &Path) {
             .expect("the volume is served");
     }
     session.close();
+    for command in [
+        format!("create snapshot {SNAPSHOT} --volume {VOLUME} --volume flushed"),
+        format!("create volume {CLONE} --from-snapshot {SNAPSHOT} --volume {VOLUME}"),
+        format!("label volume {VOLUME} app=shop"),
+        "create schedule yearly --cron @yearly --keep 2 --selector app=shop".to_owned(),
+        "create volume deleted --size 1MiB".to_owned(),
+        "delete volume deleted".to_owned(),
+    ] {
+        cluster.done(&Vec::from_iter(command.split(' ')));
+    }
     // A domain update, and a resync, are in the catalog's past.
     cluster.deactivate(Node::B1);
     cluster.activate(Node::B1);
@@ -87,6 +102,11 @@ pub fn keep_data(program: &Path, file: &Path) {
     load.until_acknowledged(100, SOON);
     cluster.kill_at_once(&Node::ALL);
     assert!(load.join().acknowledged >= 100);
+    pack(&cluster, file);
+}
+
+/// Keeps the data directories of a cluster that was stopped.
+fn pack(cluster: &Cluster, file: &Path) {
     let folder = cluster.folder().to_str().expect("a folder of ours");
     let file = file.to_str().expect("a file's name is text");
     // Nothing that the machine's user, or the hour, would change.

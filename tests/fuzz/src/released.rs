@@ -61,11 +61,11 @@ pub fn write() -> Vec<u8> {
     bytes
 }
 
-/// Reads what a released version wrote. How many samples and requests there were.
+/// Reads what a released version wrote that knew `level`. How many samples and requests there were.
 ///
 /// # Errors
 /// What this version does not read, or does otherwise.
-pub fn check(mut bytes: &[u8]) -> Result<(usize, usize), String> {
+pub fn check(mut bytes: &[u8], level: Level) -> Result<(usize, usize), String> {
     let mut targets: BTreeMap<&str, _> = targets::all()
         .into_iter()
         .map(|target| (target.name(), target))
@@ -89,7 +89,7 @@ pub fn check(mut bytes: &[u8]) -> Result<(usize, usize), String> {
                 .map_err(|error| format!("log {log}, request {number}: {error}"))?;
             let theirs = Answer::decode(answer)
                 .map_err(|error| format!("log {log}, answer {number}: {error}"))?;
-            if request.command.level() > Level::FIRST {
+            if request.command.level() > level {
                 return Err(format!(
                     "log {log}, request {number}: {request:?} is written in a form of a later level"
                 ));

@@ -18,6 +18,9 @@ const STOP_WITHIN: Duration = Duration::from_millis(100);
 /// Bytes in flight at most on all links together; more are lost, as on a real link.
 const FLYING_BYTES_MAX: usize = 64 << 20;
 
+/// The longest wait in the queue of a narrow link.
+const QUEUE_MAX: Duration = Duration::from_millis(100);
+
 /// The links between some nodes.
 pub struct Switch {
     shared: Arc<Shared>,
@@ -37,6 +40,8 @@ struct State {
     /// By (when it is due, its number), so that packets with equal delay keep their order.
     flying: BTreeMap<(Instant, u64), (usize, usize, Vec<u8>)>,
     flying_bytes: usize,
+    /// When a narrow link has sent all that it was given, by (from, to).
+    sent_at: BTreeMap<(usize, usize), Instant>,
     /// Bytes delivered, by (from, to).
     carried: BTreeMap<(usize, usize), u64>,
     packets: u64,
@@ -58,6 +63,7 @@ impl Switch {
             conditions: BTreeMap::new(),
             flying: BTreeMap::new(),
             flying_bytes: 0,
+            sent_at: BTreeMap::new(),
             carried: BTreeMap::new(),
             packets: 0,
             lost: 0,
@@ -153,13 +159,17 @@ impl Shared {
                 state.lost += 1;
                 continue;
             }
+            let Some(leaves) = state.departure(from, to, length) else {
+                state.lost += 1;
+                continue;
+            };
             let doubled = u64::from(condition.doubled_per_mille) > state.random.below(1000);
             for _ in 0..=usize::from(doubled) {
                 state.packets += 1;
                 state.flying_bytes += length;
                 let jitter = state.random.below(condition.jitter.as_micros() as u64 + 1);
                 let takes = condition.delay + Duration::from_micros(jitter);
-                let due = (Instant::now() + takes, state.packets);
+                let due = (leaves + takes, state.packets);
                 state
                     .flying
                     .insert(due, (from, to, packet[..length].to_vec()));
@@ -202,6 +212,20 @@ impl Shared {
 }
 
 impl State {
+    /// When a packet has left its sender; none if the queue of a narrow link is full.
+    fn departure(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        let now = Instant::now();
+        let Some(speed) = self.condition(from, to).bytes_per_second else {
+            return Some(now);
+        };
+        let sent_at = self.sent_at.entry((from, to)).or_insert(now);
+        if *sent_at > now + QUEUE_MAX {
+            return None;
+        }
+        *sent_at = now.max(*sent_at) + Duration::from_secs_f64(bytes as f64 / speed as f64);
+        Some(*sent_at)
+    }
+
     fn condition(&self, from: usize, to: usize) -> Condition {
         self.conditions
             .get(&(from, to))

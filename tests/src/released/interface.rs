@@ -1,4 +1,4 @@
-//! What people write against the programs: commands, flags and their values, keys of the configuration file, metrics, routes. One line each, so that
+//! What people write against the programs: commands, flags and their values, keys of the configuration file, metrics, routes, custom resources. One line each, so that
 //! a later version can be asked whether it still has them.
 
 use serde_json::Value;
@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-const PROGRAMS: [&str; 3] = ["domain-ctl", "isthmusd", "isthmus-csi"];
+const PROGRAMS: [&str; 4] = ["domain-ctl", "isthmusd", "isthmus-csi", "isthmus-operator"];
 /// Deeper than any command lies.
 const DEPTH_MAX: usize = 4;
 
-/// All of it, of the programs in this folder and the description of the API that goes with them.
+/// All of it, of the programs in this folder and their source tree.
 ///
 /// # Panics
 /// When a program does not answer, or the description is none.
 #[must_use]
-pub fn interface(programs: &Path, openapi: &str) -> BTreeSet<String> {
+pub fn interface(programs: &Path, source: &Path) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for program in PROGRAMS {
         let path = programs.join(program);
@@ -24,8 +24,30 @@ pub fn interface(programs: &Path, openapi: &str) -> BTreeSet<String> {
     let isthmusd = programs.join("isthmusd");
     keys(&said(&isthmusd, &["config", "reference"]), &mut lines);
     metrics(&said(&isthmusd, &["metrics"]), &mut lines);
-    routes(openapi, &mut lines);
+    let read = |file| std::fs::read_to_string(source.join(file)).expect("it is in the tree");
+    routes(&read("node/src/api/openapi.json"), &mut lines);
+    resources(&read("deploy/kubernetes/crds.yaml"), &mut lines);
     lines
+}
+
+/// The keys below `properties` in each custom resource definition, each with the fields that contain it.
+fn resources(definitions: &str, lines: &mut BTreeSet<String>) {
+    for definition in definitions.split("\n---") {
+        let mut rows = definition.lines().map(str::trim);
+        let kind = rows.find_map(|row| row.strip_prefix("plural: "));
+        let mut path: Vec<(usize, &str)> = Vec::new();
+        for row in definition.lines() {
+            let Some(key) = row.trim_start().strip_suffix(':') else {
+                continue;
+            };
+            let indent = row.len() - row.trim_start().len();
+            path.retain(|(outer, _)| *outer < indent);
+            path.push((indent, key));
+            let fields = path.windows(2).filter(|pair| pair[0].1 == "properties");
+            let fields: Vec<&str> = fields.map(|pair| pair[1].1).collect();
+            lines.extend(kind.map(|kind| format!("resource {kind} .{}", fields.join("."))));
+        }
+    }
 }
 
 fn said(program: &Path, arguments: &[&str]) -> String {

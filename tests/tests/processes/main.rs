@@ -13,6 +13,7 @@ mod clients;
 mod comparison;
 mod configuration;
 mod console;
+mod contention;
 mod deletions;
 mod diskless;
 mod domains;

@@ -1,53 +1,90 @@
-//! What the first release left behind works with this version.
+//! What the releases left behind works with this version.
 
 use crate::rounds::SOON;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use tests::cluster::Cluster;
+use tests::flood::Flood;
 use tests::patience::wait_until;
-use tests::released::{self, REGION_SECTORS, VOLUME, interface};
+use tests::released::{self, CLONE, REGION_SECTORS, SNAPSHOT, VOLUME, deadlock, interface};
 use tests::{Node, binaries, load, verify};
 
-fn kept(name: &str) -> PathBuf {
-    binaries::workspace()
-        .join("tests/released/e5612b3")
-        .join(name)
+const FIRST: &str = "e5612b3";
+const SECOND: &str = "ec19ccc";
+
+fn kept(release: &str, name: &str) -> PathBuf {
+    let folder = binaries::workspace().join("tests/released");
+    folder.join(release).join(name)
 }
 
-#[test]
-fn data_directories_of_the_first_release_killed_at_work_open_whole() {
-    let mut cluster = released::open_data(&kept("data.tar.xz"));
+fn check_exports(cluster: &Cluster, exports: &[&str]) {
     let history = released::history();
     for node in Node::DATA {
-        let mut session = verify::open(&cluster.nbd(node), VOLUME, SOON);
-        verify::check(&mut session, &mut load::lock(&history), 0..REGION_SECTORS);
-        session.close();
+        for export in exports {
+            let mut session = verify::open(&cluster.nbd(node), export, SOON);
+            verify::check(&mut session, &mut load::lock(&history), 0..REGION_SECTORS);
+            session.close();
+        }
     }
+}
+
+/// Opens a release's data at its level, and again after the level has risen.
+fn opens_whole(release: &str, level: u16, exports: &[&str]) -> Cluster {
+    let mut cluster = released::open_data(&kept(release, "data.tar.xz"));
+    check_exports(&cluster, exports);
     let updates = cluster.updates().expect("the API answers").items;
     assert_eq!(updates.len(), 2, "its past is there: {updates:?}");
     // What is written now is read by the release that wrote it first, until the level rises.
     let status = cluster.status().expect("the API answers");
-    assert_eq!((status.level, status.level_newest), (1, 3));
+    assert_eq!((status.level, status.level_newest), (level, 3));
     cluster.done(&["upgrade", "finish"]);
     // From here on each start says more of the node.
     cluster.stop_node(Node::B1);
     cluster.start_node(Node::B1);
     cluster.until_in_sync(SOON);
     let level = wait_until("all know it", SOON, || cluster.status());
-    assert_eq!(level.level, 2);
+    assert_eq!(level.level, 3);
+    check_exports(&cluster, exports);
+    cluster
 }
 
 #[test]
-fn nothing_is_gone_that_people_write_against_the_first_release() {
+fn data_directories_of_the_first_release_killed_at_work_open_whole() {
+    opens_whole(FIRST, 1, &[VOLUME]);
+}
+
+#[test]
+fn data_directories_of_the_second_release_open_with_their_snapshots_clones_and_schedules() {
+    let snapshot = format!("{VOLUME}@{SNAPSHOT}");
+    let cluster = opens_whole(SECOND, 2, &[VOLUME, &snapshot, CLONE]);
+    assert!(cluster.done(&["get", "schedules"]).contains("yearly"));
+    let labelled = cluster.done(&["get", "volumes", "-l", "app=shop"]);
+    assert!(labelled.contains(VOLUME), "{labelled}");
+}
+
+#[test]
+fn journals_that_the_second_release_left_deadlocked_recover() {
+    let cluster = released::open_data(&kept(SECOND, "deadlock.tar.xz"));
+    for (volume, node) in deadlock::volumes() {
+        let mut flood = Flood::open(&cluster.nbd(node), &volume, SOON);
+        flood.send();
+        flood.finish();
+    }
+    cluster.until_in_sync(SOON);
+}
+
+#[test]
+fn nothing_is_gone_that_people_write_against_a_release() {
     let isthmusd = binaries::isthmusd();
     let programs = isthmusd.parent().expect("a program lies in a folder");
-    let openapi = binaries::workspace().join("node/src/api/openapi.json");
-    let openapi = fs::read_to_string(openapi).expect("the API's description");
-    let today = interface::interface(programs, &openapi);
-    let released = read(&kept("interface.txt"));
-    assert!(released.len() > 500, "{} lines", released.len());
-    let gone: Vec<&String> = released.difference(&today).collect();
-    assert!(gone.is_empty(), "gone: {gone:#?}");
+    let today = interface::interface(programs, binaries::workspace());
+    for release in [FIRST, SECOND] {
+        let released = read(&kept(release, "interface.txt"));
+        assert!(released.len() > 500, "{} lines", released.len());
+        let gone: Vec<&String> = released.difference(&today).collect();
+        assert!(gone.is_empty(), "gone since {release}: {gone:#?}");
+    }
 }
 
 fn read(file: &Path) -> BTreeSet<String> {
