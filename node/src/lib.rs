@@ -6,6 +6,7 @@
 
 #![allow(rustdoc::private_intra_doc_links)]
 
+mod admission;
 mod api;
 mod attach;
 mod boot;

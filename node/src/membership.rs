@@ -32,6 +32,7 @@ pub async fn join(
     config: Config,
     store: Store,
     links: Links,
+    is_member: bool,
     objection: impl Fn() -> Option<Finding>,
 ) -> anyhow::Result<Option<Finding>> {
     while kvdb.admission() == Admission::Calling && kvdb.metrics().stopped.is_none() {
@@ -58,20 +59,19 @@ pub async fn join(
     }
     let record = || Box::new(record(&config, config.this_member()));
     if is_diskless {
-        let command = Command::Node(NodeCommand::Add {
-            node: store.node,
-            record: record(),
-            is_diskless: true,
-        });
-        propose(&kvdb, &config, "be one of its nodes", command).await?;
+        add(&kvdb, &config).await?;
     }
     // Its start may have to wait until it has caught up, and it catches up only with a leader that knows where it is.
     let has_moved = (kvdb.catalog().nodes.get(&store.node))
         .is_some_and(|known| known.peer_address != record().peer_address);
     if has_moved && !is_diskless && kvdb.admission() == Admission::CatchingUp {
-        say_where(&kvdb, &config, store.node).await?;
+        say_where(&kvdb, &config).await?;
     }
     admitted(&kvdb, &links, &store).await;
+    if !is_member && !is_diskless {
+        // A start names only the id, and would replace the store of the node that owns it. Older peers have not checked the claim.
+        add(&kvdb, &config).await?;
+    }
     let machine = (
         crate::boot::boot_id()?,
         crate::boot::lock_id(&config.data_dir)?,
@@ -90,17 +90,12 @@ pub async fn join(
     }
     if answer == Answer::Refused(Refusal::UnknownNode(store.node)) && !is_diskless {
         // It was not there when the cluster was formed: it comes to it now.
-        let add = Command::Node(NodeCommand::Add {
-            node: store.node,
-            record: record(),
-            is_diskless: false,
-        });
-        propose(&kvdb, &config, "be one of its nodes", add).await?;
+        add(&kvdb, &config).await?;
         propose(&kvdb, &config, "register this start", command).await?;
     } else {
         accepted("register this start", answer)?;
         if !is_diskless {
-            say_where(&kvdb, &config, store.node).await?;
+            say_where(&kvdb, &config).await?;
         }
     }
     tracing::info!(node = config.node, "registered with the cluster");
@@ -135,14 +130,26 @@ fn start_command(
     }
 }
 
+/// The command that adds this node to the cluster, or updates its addresses.
+pub fn add_command(config: &Config) -> Command {
+    let member = config.this_member();
+    Command::Node(NodeCommand::Add {
+        node: config.node_id(),
+        record: Box::new(record(config, member)),
+        is_diskless: config.role_of(member) == NodeRole::Diskless,
+    })
+}
+
+async fn add(kvdb: &Kvdb, config: &Config) -> anyhow::Result<()> {
+    match propose_any(kvdb, config, "be one of its nodes", add_command(config)).await? {
+        Answer::Refused(refusal) => Err(crate::admission::refusal(config, &refusal.to_string())),
+        _ => Ok(()),
+    }
+}
+
 /// The node may have moved since the cluster heard of it last.
-async fn say_where(kvdb: &Kvdb, config: &Config, node: NodeId) -> anyhow::Result<()> {
-    let record = Box::new(record(config, config.this_member()));
-    let command = Command::Node(NodeCommand::Add {
-        node,
-        record,
-        is_diskless: false,
-    });
+async fn say_where(kvdb: &Kvdb, config: &Config) -> anyhow::Result<()> {
+    let command = add_command(config);
     let answer = propose_any(kvdb, config, "update this node's addresses", command).await?;
     if let Answer::Refused(refusal) = answer {
         tracing::warn!(%refusal, "the cluster did not accept this node's details from its configuration file");

@@ -11,15 +11,19 @@ use clap::Args;
 use isthmus_config::{Config, Listen, Member, MemberRole, NodeRole, Tls};
 use isthmus_engine::NodeId;
 use isthmus_transport::{Authority, CertificateFiles};
+use isthmusd_data_path::random;
 use std::fs::File;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+/// Ids that are picked without `--id`: above those that people choose.
+const PICKED_IDS: std::ops::Range<u32> = 100_000..10_000_000;
+
 /// What the node is to be.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  isthmusd config new-node --name a2 --id 4 --domain site-a --peer 10.0.1.11\n  isthmusd config new-node --like a1.toml --name a2 --id 4 --domain site-a --peer 10.1.0.12:9540\nFrom an installed node's file, or with --output, it writes a bundle for isthmusd config install. Otherwise it writes separate files next to the existing node's.\nThe node joins automatically. The other nodes need no change or restart."
+    after_help = "Examples:\n  isthmusd config new-node --name a2 --domain site-a --peer 10.0.1.11\n  isthmusd config new-node --like a1.toml --name a2 --id 4 --domain site-a --peer 10.1.0.12:9540\nFrom an installed node's file, or with --output, it writes a bundle for isthmusd config install. Otherwise it writes separate files next to the existing node's.\nThe node joins automatically. The other nodes need no change or restart."
 )]
 pub struct NewNode {
     /// An existing node's configuration file [default: /etc/isthmus/isthmusd.toml]
@@ -28,9 +32,9 @@ pub struct NewNode {
     /// The node's name
     #[arg(long)]
     name: String,
-    /// An id that no node has ever used; domain-ctl get nodes shows the current ones
+    /// An id that no node has ever used [default: a random one]
     #[arg(long)]
-    id: u32,
+    id: Option<u32>,
     /// The cluster domain it belongs to
     #[arg(long)]
     domain: String,
@@ -91,7 +95,8 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     let tls = authority.parent().unwrap_or(Path::new(""));
     // Version 0.1 had no HTTPS, so its files get what they always got, whatever their names.
     let is_installed = like.ends_with("isthmusd.toml") && config.listen.https.is_some();
-    let config = derived(config, wanted, like).map_err(anyhow::Error::msg)?;
+    let id = wanted.id.map_or_else(|| free_id(&config.members), Ok)?;
+    let config = derived(config, wanted, id, like).map_err(anyhow::Error::msg)?;
     if is_installed || wanted.like.is_none() || wanted.bundle != BundleFlags::default() {
         return write_bundle(config, wanted, &authority);
     }
@@ -99,7 +104,7 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     let file = folder.join(format!("{}.toml", wanted.name));
     anyhow::ensure!(!file.exists(), "{} exists already", file.display());
     let issuer = issuer(&authority, config.cluster.id.0)?;
-    let files = issuer.issue(tls, &wanted.name, NodeId(wanted.id))?;
+    let files = issuer.issue(tls, &wanted.name, NodeId(id))?;
     let text = toml::to_string(&config).context("can't write the configuration")?;
     File::create_new(&file)
         .and_then(|mut out| out.write_all(text.as_bytes()))
@@ -113,6 +118,14 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
         wanted.name,
         wanted.name
     ))
+}
+
+/// Picks an id at random. Counting up would not do: no file lists the nodes that were added later, and not even the cluster knows of
+/// bundles that were not started yet. The cluster refuses the rare collision.
+fn free_id(members: &[Member]) -> anyhow::Result<u32> {
+    let first = PICKED_IDS.start + u32::try_from(random::number()? % PICKED_IDS.len() as u64)?;
+    let free = (first..u32::MAX).find(|id| members.iter().all(|member| member.id != *id));
+    free.context("no node id is free")
 }
 
 /// Gives a derived configuration the paths and listeners of an installed node, and writes its bundle.
@@ -176,13 +189,13 @@ fn issuer(authority: &Path, cluster: u64) -> anyhow::Result<Authority> {
 }
 
 /// The configuration of the new node: all as it is for the other one, but for what is its own.
-fn derived(mut config: Config, wanted: &NewNode, like: &Path) -> Result<Config, String> {
+fn derived(mut config: Config, wanted: &NewNode, id: u32, like: &Path) -> Result<Config, String> {
     let api = wanted.api.unwrap_or(SocketAddr::from((
         [127, 0, 0, 1],
         FirstPorts::USUAL.api_port,
     )));
     let mut member = Member {
-        id: wanted.id,
+        id,
         name: wanted.name.clone(),
         domain: wanted.domain.clone(),
         role: wanted.diskless.then_some(MemberRole::Diskless),
@@ -233,7 +246,7 @@ fn make_room(members: &mut Vec<Member>, wanted: &NewNode, like: &Path) -> Result
         let place = members.iter().position(|member| member.name == *name);
         let place = place.ok_or_else(|| format!("--replaces: {name:?} is not a [[member]] in {}: correct the name, or leave the flag out", like.display()))?;
         let old = members.remove(place);
-        if old.id == wanted.id || old.name == wanted.name {
+        if Some(old.id) == wanted.id || old.name == wanted.name {
             return Err(format!(
                 "the new node can't have the name or the id of {name}: choose a name and an id that have never been used"
             ));

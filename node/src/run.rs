@@ -3,6 +3,7 @@
 //! Order of starting: what is needed is there ([`prerequisites`]), lock, store (this start is counted before anything else), the API's socket (a port in use is found before
 //! anything is made), kvdb, data path, transport, membership, API. Order of stopping: the reverse.
 
+use crate::admission::{self, Refused};
 use crate::api::listeners::{Listeners, https_aliases, https_url};
 use crate::api::server::{self, Reception};
 use crate::certificates::keeper::Keeper;
@@ -141,7 +142,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let outlet = Outlet::default();
     let directory = OpenDirectory::open(config)?;
     let kvdb = start_kvdb(config, &mut store, &outlet).await?;
-    let record = Record::open(&config.data_dir, &store, kvdb.is_initialized().await?)?;
+    let is_member = kvdb.is_initialized().await?;
+    let record = Record::open(&config.data_dir, &store, is_member)?;
     let founding = Founding::new(plan, record, store.lineage.clone(), &kvdb, &outlet);
     let founding = Arc::new(founding);
     let visitors = Visitors::start(config, &kvdb)?;
@@ -185,7 +187,16 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     });
     own.links.probe_these(&neighbours.now());
     let diagnostics = Arc::new(Collector::new(Arc::clone(&own), config));
-    let transport = start_transport(config, &kvdb, &data_path, &own, &diagnostics, &data)?;
+    let refused = Refused::default();
+    let switchboard = Switchboard {
+        kvdb: kvdb.clone(),
+        data_path: Arc::clone(&data_path),
+        own: Arc::clone(&own),
+        diagnostics: Arc::clone(&diagnostics),
+        refused: refused.clone(),
+        runtime: tokio::runtime::Handle::current(),
+    };
+    let transport = start_transport(config, switchboard, is_member, &data)?;
     outlet.open(Arc::clone(&transport));
     own.keeper.begin()?;
     founding.follow();
@@ -236,6 +247,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         config.clone(),
         store.clone(),
         own.links.clone(),
+        is_member,
         lookout.objection(),
     ));
     parts.run(
@@ -266,6 +278,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
                 Err(error) => anyhow::anyhow!("joining the cluster ended: {error}"),
             }
         } => Err(refused),
+        reason = refused.wait() => Err(admission::refusal(config, &reason)),
         ended = parts.ended() => Err(ended),
         () = revival::due(Arc::clone(&own)) => Ok(End::Revives),
     };
@@ -402,12 +415,11 @@ async fn start_data_path(
 
 fn start_transport(
     config: &Config,
-    kvdb: &Kvdb,
-    data_path: &Arc<dyn DataPath>,
-    own: &Arc<OwnState>,
-    diagnostics: &Arc<Collector>,
+    switchboard: Switchboard,
+    is_member: bool,
     data: &DataThread,
 ) -> anyhow::Result<Arc<Transport>> {
+    let own = &switchboard.own;
     let mut settings = isthmus_transport::Config::new(
         config.node_id(),
         config.cluster.id.0,
@@ -422,13 +434,9 @@ fn start_transport(
         isthmus_config::Bulk::Tls => isthmus_transport::Bulk::Tls,
         isthmus_config::Bulk::Quic => isthmus_transport::Bulk::Quic,
     };
-    let switchboard = Switchboard {
-        kvdb: kvdb.clone(),
-        data_path: Arc::clone(data_path),
-        own: Arc::clone(own),
-        diagnostics: Arc::clone(diagnostics),
-        runtime: tokio::runtime::Handle::current(),
-    };
+    if !is_member {
+        settings.claim = Some(admission::claim(config)?);
+    }
     Ok(Arc::new(Transport::start_on(
         settings,
         Arc::new(switchboard),

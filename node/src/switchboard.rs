@@ -1,5 +1,6 @@
 //! Who gets what peers send.
 
+use crate::admission::{self, Refused};
 use crate::certificates::signing;
 use crate::cluster::{errands, images, placing};
 use crate::diagnostics::Collector;
@@ -33,6 +34,8 @@ pub struct Switchboard {
     pub own: Arc<OwnState>,
     /// Its part of a support bundle.
     pub diagnostics: Arc<Collector>,
+    /// Set when a peer refuses this node's id or name.
+    pub refused: Refused,
     /// The node's runtime: the transport's own thread does nothing but move bytes.
     pub runtime: Handle,
 }
@@ -72,6 +75,14 @@ impl Handler for Switchboard {
 
     fn was_removed(&self, _told_by: NodeId) {
         self.own.removals.note_told();
+    }
+
+    fn check_claim(&self, claim: &[u8]) -> Result<(), String> {
+        admission::check(&self.kvdb.catalog(), claim)
+    }
+
+    fn claim_refused(&self, _told_by: NodeId, reason: String) {
+        self.refused.set(reason);
     }
 
     fn frame(&self, peer: NodeId, session: SessionId, lane: Lane, frame: Bytes) {

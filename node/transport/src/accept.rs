@@ -1,5 +1,6 @@
 //! Being dialed: handshakes, bounded in number and time; who is it; to which session does the connection belong.
 
+use crate::admission::{self, ADMISSION_PROTOCOL};
 use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::introduction;
 use crate::peer::{Greeted, Peer};
@@ -146,6 +147,12 @@ async fn greeting_quic(shared: &Shared, connection: &Connection) -> Result<Found
         return Ok(Found::Part);
     }
     let protocol = spoken(connection);
+    if protocol.as_deref() == Some(ADMISSION_PROTOCOL) {
+        let answered = admission::answer(shared, connection).await;
+        return answered
+            .map(|()| Found::Part)
+            .map_err(|error| error.to_string());
+    }
     if protocol.as_deref() == Some(INTRODUCTION_PROTOCOL) {
         let heard = introduction::hear(shared, connection).await;
         return heard
@@ -154,6 +161,7 @@ async fn greeting_quic(shared: &Shared, connection: &Connection) -> Result<Found
     }
     let peer = &peer_with(shared, &peer_certificates(connection))?;
     check_dialing(shared, peer)?;
+    admission::granted(shared, peer).await;
     if protocol.as_deref() == Some(LINEAGE_PROTOCOL) {
         let heard = generation::answer(connection, &shared.lineage).await;
         peer.met(heard.map_err(|error| error.to_string())?);

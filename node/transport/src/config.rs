@@ -33,6 +33,8 @@ pub struct Config {
     pub bulk: Bulk,
     /// Where other nodes reach this one: `host:port`. It introduces itself with it to those with which it has no session; none: to nobody.
     pub address: Option<String>,
+    /// Set on a node that is not a member yet. Each peer must accept these bytes ([`crate::Handler::check_claim`]) before any other contact.
+    pub claim: Option<Vec<u8>>,
     /// The other nodes that are known, each with its `host:port`. Names are resolved at each try. More may be known later
     /// ([`crate::Transport::know`]), and others introduce themselves.
     pub peers: Vec<(NodeId, String)>,
@@ -67,6 +69,7 @@ impl Config {
             listen,
             bulk: Bulk::Tls,
             address: None,
+            claim: None,
             peers: Vec::new(),
             certificates,
             idle_timeout: Duration::from_secs(2),

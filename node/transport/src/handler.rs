@@ -42,6 +42,15 @@ pub trait Handler: Send + Sync + 'static {
     fn refused_removed(&self, _node: NodeId, _from: SocketAddr) {}
     /// The peer refuses this node, because it was removed from the cluster. Said again at each try.
     fn was_removed(&self, _told_by: NodeId) {}
+    /// Checks the [`crate::Config::claim`] of a node that wants to join.
+    ///
+    /// # Errors
+    /// Why it may not join: one line for its operator.
+    fn check_claim(&self, _claim: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+    /// The peer refuses this node's claim. Called again at each retry.
+    fn claim_refused(&self, _told_by: NodeId, _reason: String) {}
     /// Answers a call with at most [`crate::CALL_BYTES_MAX`] bytes; a longer answer is not sent, and the call fails.
     /// `service` and `request` are the peer's word. The answer's future is dropped when the session ends before it is done.
     fn call(&self, peer: NodeId, service: u8, request: Bytes) -> Answer;

@@ -22,9 +22,10 @@
 //! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
 //! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` and `backlog` (lanes over TLS), `calls`, `serving` (until its end).
-//! 6. How a session comes up: `twins` (a node that runs twice), `removal`, `dial`, `introduction` (which nodes there are, and where), `accept`.
+//! 6. How a session comes up: `admission` (of a new node), `twins` (a node that runs twice), `removal`, `dial`, `introduction` (which nodes there are, and where), `accept`.
 
 mod accept;
+mod admission;
 mod backlog;
 mod budget;
 mod calls;

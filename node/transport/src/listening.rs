@@ -1,5 +1,6 @@
 //! Where a node is reached: one address, by QUIC over UDP and by TLS over TCP.
 
+use crate::admission::ADMISSION_PROTOCOL;
 use crate::config::Config;
 use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::identity::Identity;
@@ -35,6 +36,7 @@ pub(crate) struct Handshakes {
     pub(crate) quic_client: quinn::ClientConfig,
     /// For introductions.
     pub(crate) quic_introduction: quinn::ClientConfig,
+    pub(crate) quic_admission: quinn::ClientConfig,
     pub(crate) tls_server: Arc<rustls::ServerConfig>,
     pub(crate) tls_client: Arc<rustls::ClientConfig>,
     /// For tunnels.
@@ -100,6 +102,18 @@ impl Handshakes {
         quic_server
             .alpn_protocols
             .push(INTRODUCTION_PROTOCOL.to_vec());
+        // First, because the server's order decides, and a new node offers both.
+        quic_server
+            .alpn_protocols
+            .insert(0, ADMISSION_PROTOCOL.to_vec());
+        let mut joining = client.clone();
+        joining.alpn_protocols = vec![ADMISSION_PROTOCOL.to_vec(), INTRODUCTION_PROTOCOL.to_vec()];
+        let (_, quic_admission) = quic::configurations(
+            &quic_server,
+            &joining,
+            config.idle_timeout,
+            config.keep_alive,
+        )?;
         let mut introducing = client.clone();
         introducing.alpn_protocols = vec![INTRODUCTION_PROTOCOL.to_vec()];
         let (_, quic_introduction) = quic::configurations(
@@ -124,6 +138,7 @@ impl Handshakes {
             quic_server,
             quic_client,
             quic_introduction,
+            quic_admission,
             tls_server: Arc::new(server),
             tls_client: Arc::new(client),
             tls_tunnel: Arc::new(tunneling),

@@ -47,6 +47,8 @@ pub(crate) struct Peer {
     gathering: Mutex<Option<Gathering>>,
     /// The process and attempt of the newest session that this peer dialed.
     established: Mutex<Option<(u64, u64)>>,
+    /// Whether the peer has accepted this node's claim (`admission`).
+    pub(crate) has_admitted: tokio::sync::watch::Sender<bool>,
     pub(crate) twins: Twins,
     pub(crate) obstacle: LastObstacle,
 }
@@ -62,6 +64,7 @@ impl Peer {
             heard: Mutex::new(Instant::now()),
             gathering: Mutex::new(None),
             established: Mutex::new(None),
+            has_admitted: tokio::sync::watch::Sender::new(false),
             twins: Twins::default(),
             obstacle: LastObstacle::default(),
         }

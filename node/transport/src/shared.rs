@@ -35,6 +35,8 @@ pub(crate) struct Shared {
     pub(crate) idle_timeout: Duration,
     /// Where others reach this node.
     pub(crate) address: Option<String>,
+    /// See [`Config::claim`].
+    pub(crate) claim: Option<Vec<u8>>,
     pub(crate) known: Known,
     /// Random; names this process to its peers.
     pub(crate) process: u64,
@@ -132,6 +134,7 @@ pub(crate) fn share(
         bulk: config.bulk,
         idle_timeout: config.idle_timeout,
         address: config.address.clone(),
+        claim: config.claim.clone(),
         known,
         process,
         queue_bytes_max: Class::ALL.map(|class| match class {

@@ -357,6 +357,8 @@ async fn serve(
                 continue;
             }
         };
+        let asking = crate::admission::request(Arc::clone(&shared), Arc::clone(&peer));
+        tasks.spawn(asking);
         if shared.me < peer.node {
             tasks.spawn(dial_forever(Arc::clone(&shared), Arc::clone(&peer)));
         }

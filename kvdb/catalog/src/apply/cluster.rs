@@ -59,7 +59,13 @@ impl Catalog {
             )));
         }
         let mut others = self.nodes.iter().filter(|(other, _)| **other != id);
-        if id.0 == 0 || others.any(|(_, other)| other.name == record.name) {
+        if let Some((other, _)) = others.find(|(_, other)| other.name == record.name) {
+            return Err(Refusal::Invalid(format!(
+                "the name {} belongs to the node with id {}, and names differ",
+                record.name, other.0
+            )));
+        }
+        if id.0 == 0 {
             return Err(Refusal::Invalid(format!(
                 "node {}: ids begin at 1, and names differ",
                 record.name
