@@ -28,6 +28,18 @@ pub struct ByteRange {
     pub bytes: u64,
 }
 
+impl ByteRange {
+    /// `bytes 0-4095, 8192-12287`: the first and last byte of each range.
+    #[must_use]
+    pub fn list(ranges: &[ByteRange]) -> String {
+        let last = |it: &ByteRange| it.offset.saturating_add(it.bytes).saturating_sub(1);
+        let each = ranges
+            .iter()
+            .map(|it| format!("{}-{}", it.offset, last(it)));
+        format!("bytes {}", each.collect::<Vec<_>>().join(", "))
+    }
+}
+
 /// Says which replica is right where those of a volume differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

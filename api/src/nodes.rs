@@ -256,6 +256,9 @@ pub struct DiskState {
     /// Blocks found bad and not yet repaired or overwritten.
     #[serde(default)]
     pub bad_blocks: u64,
+    /// The first few ranges of these; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bad_ranges: Vec<crate::ByteRange>,
     /// Blocks found bad since its node was started.
     #[serde(default)]
     pub checksum_errors: u64,

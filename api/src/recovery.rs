@@ -117,6 +117,15 @@ pub struct Recovery {
     pub answering: Vec<String>,
     /// Those that do not: they must be off, and will follow when they meet this one.
     pub silent: Vec<String>,
+    /// What is newer than the saved catalog, and stays.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<String>,
+    /// What the saved catalog can't get back, and later choices that it undoes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
+    /// What becomes of data that neither catalog knows; left out before version 0.3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub unknown_data: String,
 }
 
 /// Names the replica of a volume that counts.

@@ -85,6 +85,9 @@ pub struct BadBlocks {
     pub repaired: u64,
     /// Neither repaired nor overwritten yet.
     pub still_bad: u64,
+    /// The first few ranges of these; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<crate::ByteRange>,
 }
 
 /// A replica that is being brought back.

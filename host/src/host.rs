@@ -1,5 +1,6 @@
 //! The host: the volumes of one node, their journal, and the loop that lets them go on. How they are found at a start: `opening`; how they come and go: `replicas`.
 
+mod adoption;
 mod chores;
 mod closed;
 mod marks;
@@ -38,7 +39,6 @@ use std::sync::Arc;
 
 pub use scrub::ScrubPace;
 
-const JOURNAL_FOLDER: &str = "journal";
 const JOURNAL_TAG: u16 = 1;
 /// Volumes that make checkpoints to recycle the journal at a time: after a failover, thousands have a record in the same segment.
 const RECYCLERS_MAX: usize = 16;
@@ -86,6 +86,7 @@ pub struct Host<D: Disk, R> {
     /// Those of them that could not be made, and when that is tried again.
     unmade: BTreeSet<VolumeId>,
     next_making: Time,
+    adoption: adoption::Adoption,
     chores: Chores<R>,
     tags: BTreeMap<u16, VolumeId>,
     next_tag: u16,
@@ -366,6 +367,7 @@ impl<D: Disk, R> Host<D, R> {
             .chain(scrub.map(|due| due.max(self.next_scrub)))
             .chain(self.turns.deadline())
             .chain(self.next_making())
+            .chain(self.adoption.deadline())
             .min()
     }
 
@@ -375,6 +377,7 @@ impl<D: Disk, R> Host<D, R> {
         outputs.events.append(&mut self.announced);
         self.look_at_chores(now, outputs);
         self.make_again(now, outputs);
+        self.propose_adoptions(now, outputs);
         self.scrub(now);
         self.call_turns(now, outputs);
         self.schedule.wake_due(now);

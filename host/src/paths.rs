@@ -2,6 +2,10 @@
 
 use isthmus_engine::VolumeId;
 
+pub(crate) const JOURNAL_FOLDER: &str = "journal";
+/// A copy of the last journal that was replaced because of damage. Only `salvage` reads it.
+pub(crate) const DAMAGED_JOURNAL_FOLDER: &str = "journal-damaged";
+
 pub(crate) fn folder(volume: VolumeId) -> String {
     format!("volumes/{}", volume.0)
 }

@@ -25,8 +25,8 @@ mod tally;
 mod telling;
 
 pub(crate) use images::{OriginQuestion, Recipient};
-pub(crate) use recovery::Stored;
-pub use recovery::{Recovering, ReplicaError};
+pub use recovery::{Contents, Image, Recovering, ReplicaError};
+pub(crate) use recovery::{Offline, Stored};
 
 use crate::credit::Ledger;
 use crate::digest::Digest;
@@ -350,6 +350,7 @@ impl<R> Replica<R> {
                 .map(|(replica, _, regions)| (replica, regions.dirty_bytes()))
                 .collect(),
             bad_blocks: self.mending.bad_count(),
+            bad_ranges: self.mending.bad_ranges(),
             checksum_errors: self.tally.bad_blocks,
             repaired_blocks: self.mending.mended(),
             compared: self.comparison.status(&self.tally),

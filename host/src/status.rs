@@ -230,6 +230,8 @@ pub struct VolumeStatus {
     pub dirty: Vec<(ReplicaId, u64)>,
     /// Blocks found bad and not yet repaired or written since, as far as this process knows.
     pub bad_blocks: u64,
+    /// The first few runs of these.
+    pub bad_ranges: Vec<BlockRange>,
     /// Blocks found bad since this process started.
     pub checksum_errors: u64,
     /// Of these, repaired from a peer.

@@ -4,7 +4,7 @@
 //! A record's head is the same in the journal and on the wire, so it is made once for both:
 //!
 //! ```text
-//! 0   u8   1 (record)         1   u8   kind: 0 write, 1 clear, 2 cut   2  u16  flags: 1, that it is held is enough
+//! 0   u8   1 (record)         1   u8   kind: 0 write, 1 clear, 2 cut   2  u16  flags: 1, that it is held is enough; 2, it has bad blocks
 //! 4   u32  generation, 8 u32 number: the sender's epoch           12 u32  generation, 16 u32 number: the record's epoch
 //! 20  u64  seq                28  u64  committed                  36 u64  first block      44 u64  blocks
 //! 52  u32  checksum of each block (write only), then the blocks; of a cut, u64: its snapshot
@@ -35,7 +35,7 @@ use std::time::Duration;
 pub const RECORD_BLOCKS_MAX: u64 = 256;
 /// Bytes that a tagged value may take.
 const VALUE_BYTES_MAX: usize = 4 << 20;
-const HEAD_BYTES: usize = 52;
+pub(crate) const HEAD_BYTES: usize = 52;
 /// Bytes behind a message that has both a digest and a lease.
 const LEASE_BEHIND_DIGEST: usize = Digest::BYTES + 4;
 
@@ -45,6 +45,8 @@ const LEASE_BEHIND_CREDIT: usize = 12;
 const TAG_RECORD: u8 = 1;
 /// A flag of a record: its holder need not make it durable before it says that it has it. Unknown flags are passed over.
 const HELD_IS_ENOUGH: u16 = 1;
+/// A flag of a record: some blocks went bad on a disk. They keep their checksums, so they stay bad wherever the record is applied.
+const HAS_BAD_BLOCKS: u8 = 2;
 /// A message between replicas.
 pub const TAG_MESSAGE: u8 = 2;
 /// A change, in the journal.
@@ -80,6 +82,15 @@ impl Payload {
             .map(|(block, number)| block_checksum(volume, number, block))
             .collect();
         Payload { data, checksums }
+    }
+
+    /// The blocks that do not match their checksums.
+    #[must_use]
+    pub fn bad_blocks(&self, volume: VolumeId, range: BlockRange) -> Vec<u64> {
+        let blocks = (range.start..).zip(self.data.chunks_exact(BLOCK_BYTES as usize));
+        let bad = (blocks.zip(self.checksums.iter()))
+            .filter(|((number, block), it)| block_checksum(volume, *number, block) != **it);
+        bad.map(|((number, _), _)| number).collect()
     }
 
     /// Whether every block still is what its checksum says.
@@ -207,7 +218,7 @@ pub fn decode_record(bytes: &Bytes, volume: VolumeId) -> Result<Record, Malforme
             }
         }
     };
-    if !payload.is_sound(volume, range) {
+    if !has_bad_blocks(bytes) && !payload.is_sound(volume, range) {
         return Err(malformed("a block is not what its checksum says"));
     }
     let entry = Entry {
@@ -225,6 +236,22 @@ pub fn decode_record(bytes: &Bytes, volume: VolumeId) -> Result<Record, Malforme
         held_is_enough: u16::from_le_bytes([bytes[2], bytes[3]]) & HELD_IS_ENOUGH != 0,
         payload,
     })
+}
+
+/// Whether a record, or its head, is flagged as having bad blocks.
+#[inline]
+#[must_use]
+pub fn has_bad_blocks(record: &[u8]) -> bool {
+    record.get(2).is_some_and(|it| it & HAS_BAD_BLOCKS != 0)
+}
+
+/// A copy of a record, or of its head, with that flag.
+pub(crate) fn with_bad_blocks(record: &[u8]) -> Bytes {
+    let mut record = record.to_vec();
+    if let Some(flags) = record.get_mut(2) {
+        *flags |= HAS_BAD_BLOCKS;
+    }
+    record.into()
 }
 
 /// What the journal holds of a record whose blocks are in the store.

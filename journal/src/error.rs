@@ -4,8 +4,15 @@ use crate::layout::Lsn;
 use std::io;
 
 // Linux' numbers, the same for all processors.
+const EIO: i32 = 5;
 const ENFILE: i32 = 23;
 const EMFILE: i32 = 24;
+
+/// Whether the disk could not read the place at all, as with a bad sector.
+#[must_use]
+pub fn is_media_error(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(EIO)
+}
 
 /// What to do, if the error is that no more files may be open.
 #[must_use]

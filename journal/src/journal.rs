@@ -126,8 +126,22 @@ impl Journal {
         tag: u16,
         each: &mut dyn FnMut(Lsn, StreamId, Bytes),
     ) -> Result<Journal, JournalError> {
+        Journal::open_with(disk, folder, tag, &|_| None, each)
+    }
+
+    /// As [`Journal::open`], but records that fail their checksums are offered to `rescue`.
+    ///
+    /// # Errors
+    /// Those of [`Journal::open`].
+    pub fn open_with<D: Disk>(
+        disk: &mut D,
+        folder: &str,
+        tag: u16,
+        rescue: crate::layout::Rescue<'_>,
+        each: &mut dyn FnMut(Lsn, StreamId, Bytes),
+    ) -> Result<Journal, JournalError> {
         let description = Description::read(disk, folder)?;
-        let recovered = recovery::recover(disk, folder, description, each)?;
+        let recovered = recovery::recover(disk, folder, description, rescue, each)?;
         Ok(Journal {
             identity: description.identity,
             shape: description.shape,

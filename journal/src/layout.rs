@@ -16,6 +16,11 @@
 //!    0  stream                  8  payload bytes            12  CRC-32 of the payload
 //! ```
 
+mod rescue;
+
+pub use rescue::{DamagedRecord, Rescue};
+
+use crate::bit_flip;
 use bytes::Bytes;
 use isthmus_mutation::Mutation;
 use std::fmt;
@@ -152,6 +157,16 @@ impl GroupHeader {
             && header.head_sequence <= header.sequence.saturating_add(1);
         sound.then_some(header)
     }
+
+    /// As [`GroupHeader::decode`], also if one bit is flipped.
+    pub(crate) fn decode_corrected(bytes: &[u8]) -> Option<GroupHeader> {
+        let magic = u32::from_le_bytes(*bytes.first_chunk()?) ^ u32::from_le_bytes(MAGIC);
+        let bytes = bytes
+            .get(..HEADER_BYTES)
+            .filter(|_| magic.count_ones() <= 1)?;
+        GroupHeader::decode(bytes)
+            .or_else(|| bit_flip::search(bytes, HEADER_BYTES, GroupHeader::decode))
+    }
 }
 
 /// One record's entry in its group's table.
@@ -219,11 +234,24 @@ pub fn records(
     header: &GroupHeader,
     group: &Bytes,
 ) -> Result<Vec<(StreamId, Bytes)>, &'static str> {
+    rescued_records(header, group, false, &|_| None)
+}
+
+/// As [`records`], with damaged payloads offered to `rescue`.
+pub(crate) fn rescued_records(
+    header: &GroupHeader,
+    group: &Bytes,
+    was_durable: bool,
+    rescue: Rescue<'_>,
+) -> Result<Vec<(StreamId, Bytes)>, &'static str> {
     let table_end = HEADER_BYTES + header.records as usize * ENTRY_BYTES;
-    let table = group
+    let mut table = group
         .get(HEADER_BYTES..table_end)
-        .ok_or("the group's table is cut off")?;
-    if crc32fast::hash(table) != header.table_checksum && !Mutation::TakeTornTail.is_on() {
+        .ok_or("the group's table is cut off")?
+        .to_vec();
+    let syndrome = crc32fast::hash(&table) ^ header.table_checksum;
+    if syndrome != 0 && !bit_flip::correct(&mut table, syndrome) && !Mutation::TakeTornTail.is_on()
+    {
         return Err("the checksum of the group's table is wrong");
     }
     let mut records = Vec::with_capacity(header.records as usize);
@@ -234,13 +262,20 @@ pub fn records(
         };
         let stream = StreamId(u64::from(word(0)) | u64::from(word(4)) << 32);
         let end = at.saturating_add(word(8) as usize);
-        let payload = group
-            .get(at..end)
-            .ok_or("a record reaches past the end of its group")?;
-        if crc32fast::hash(payload) != word(12) && !Mutation::TakeTornTail.is_on() {
-            return Err("the checksum of a record is wrong");
+        if end > group.len() {
+            return Err("a record reaches past the end of its group");
         }
-        records.push((stream, group.slice(at..end)));
+        let mut payload = group.slice(at..end);
+        if crc32fast::hash(&payload) != word(12) && !Mutation::TakeTornTail.is_on() {
+            let damaged = DamagedRecord {
+                stream,
+                payload,
+                checksum: word(12),
+                was_durable,
+            };
+            payload = rescue(&damaged).ok_or("the checksum of a record is wrong")?;
+        }
+        records.push((stream, payload));
         at = end;
     }
     Ok(records)

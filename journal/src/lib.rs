@@ -13,8 +13,9 @@
 //! * A segment is overwritten only after it is *durably* known that no stream needs anything in it.
 //!
 //! Reading order: [`error`], [`shape`], [`layout`] (bytes on disk), `segments` (what is still needed), [`journal`],
-//! `journal/syncing` (written and not durable), `journal/doubling`, `recovery`. The format and its reasons are in `docs/decisions/0002-journal-format.md`.
+//! `journal/syncing` (written and not durable), `journal/doubling`, `recovery`, [`bit_flip`] (damage). The format and its reasons are in `docs/decisions/0002-journal-format.md`.
 
+pub mod bit_flip;
 pub mod disk;
 pub mod error;
 pub mod journal;
@@ -26,5 +27,5 @@ pub mod shape;
 pub use disk::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, OpIds};
 pub use error::{Full, JournalError};
 pub use journal::{Journal, RECORD_BYTES_MAX, RECORD_PARTS_MAX};
-pub use layout::{Lsn, StreamId};
+pub use layout::{DamagedRecord, Lsn, Rescue, StreamId};
 pub use shape::Shape;

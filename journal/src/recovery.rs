@@ -11,7 +11,7 @@
 
 use crate::disk::{Disk, FileId};
 use crate::error::JournalError;
-use crate::layout::{self, GroupHeader, Lsn, PAGE_BYTES, Place, StreamId};
+use crate::layout::{self, GroupHeader, Lsn, PAGE_BYTES, Place, Rescue, StreamId};
 use crate::segments::Segments;
 use crate::shape::{Description, Shape, segment_path};
 use bytes::Bytes;
@@ -37,9 +37,10 @@ pub(crate) fn recover<D: Disk>(
     disk: &mut D,
     folder: &str,
     description: Description,
+    rescue: Rescue<'_>,
     each: &mut dyn FnMut(Lsn, StreamId, Bytes),
 ) -> Result<Recovered, JournalError> {
-    let mut recovery = Recovery::open(disk, folder, description)?;
+    let mut recovery = Recovery::open(disk, folder, description, rescue)?;
     recovery.scan()?;
     recovery.make_durable()?;
     let recovered = recovery.walk(each)?;
@@ -53,6 +54,7 @@ pub(crate) fn recover<D: Disk>(
 struct Recovery<'a, D> {
     disk: &'a mut D,
     folder: &'a str,
+    rescue: Rescue<'a>,
     identity: u64,
     shape: Shape,
     files: Vec<FileId>,
@@ -81,6 +83,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         disk: &'a mut D,
         folder: &'a str,
         description: Description,
+        rescue: Rescue<'a>,
     ) -> Result<Recovery<'a, D>, JournalError> {
         let Description { identity, shape } = description;
         let mut files = Vec::new();
@@ -111,6 +114,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
         Ok(Recovery {
             disk,
             folder,
+            rescue,
             identity,
             shape,
             files,
@@ -166,7 +170,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
     /// The header of a group of this journal at this very place, whichever use of the file it is from.
     fn header(&mut self, segment: u32, offset: u64) -> Result<Option<GroupHeader>, JournalError> {
         let (identity, shape) = (self.identity, self.shape);
-        let header = GroupHeader::decode(self.page(segment, offset)?);
+        let header = GroupHeader::decode_corrected(self.page(segment, offset)?);
         Ok(header.filter(|header| {
             header.identity == identity
                 && shape.file_of(header.sequence) == segment
@@ -345,7 +349,9 @@ impl<'a, D: Disk> Recovery<'a, D> {
             .disk
             .read_now(self.files[segment as usize], place.offset, &mut bytes);
         read.map_err(self.failed("read", segment))?;
-        Ok(layout::records(&header, &Bytes::from(bytes)).map(|records| (header, records)))
+        let was_durable = header.end() <= self.durable.next();
+        let records = layout::rescued_records(&header, &bytes.into(), was_durable, self.rescue);
+        Ok(records.map(|records| (header, records)))
     }
 
     fn damaged(&self, tail: Place, next: Lsn, wrong: &str) -> JournalError {

@@ -67,7 +67,7 @@ pub use metrics::KvdbMetrics;
 pub use peers::Peers;
 pub use runtime::{Runtime, Tokio};
 pub use start::{Own, Upkeep};
-pub use storage::{AwaitedDisk, DiskOwner, force, format, format_with};
+pub use storage::{AwaitedDisk, DiskOwner, Remains, force, format, format_with, remains};
 pub use watch::CatalogWatch;
 pub use wire::{GivenVote, given_vote};
 

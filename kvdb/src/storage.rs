@@ -7,6 +7,7 @@ mod blocking;
 mod forced;
 mod owner;
 mod records;
+mod remains;
 mod retained;
 mod snapshots;
 mod writer;
@@ -15,6 +16,7 @@ pub use forced::force;
 pub(crate) use owner::Storage;
 pub use owner::{AwaitedDisk, DiskOwner};
 pub(crate) use records::Record;
+pub use remains::{Remains, remains};
 pub(crate) use snapshots::{StoredSnapshot, bytes as snapshot_bytes, parse as parse_snapshot};
 pub(crate) use writer::{Flushed, Recovered, recover};
 

@@ -40,16 +40,6 @@ pub fn check(catalog: &Catalog, claim: &[u8]) -> Result<(), String> {
     }
 }
 
-/// The error with which a refused node exits.
-pub fn refusal(config: &Config, reason: &str) -> anyhow::Error {
-    anyhow::anyhow!(
-        "the cluster refuses node {}: {reason}. To add this machine, make a new bundle with isthmusd config new-node (use a new name, and \
-         leave out --id), empty {}, and install the bundle",
-        config.node,
-        config.data_dir.display()
-    )
-}
-
 /// Carries a peer's refusal from the transport to the node's main task. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Refused(watch::Sender<String>);

@@ -28,6 +28,7 @@ mod guard;
 mod input;
 pub mod intake;
 mod kubernetes;
+mod last_copy;
 mod links;
 pub mod listeners;
 mod login;

@@ -148,9 +148,12 @@ pub fn apply(folder: &Path, store: &mut Store, change: Change) -> anyhow::Result
                 let refused = |refusal: Refusal| KvdbError::Store(refusal.to_string());
                 let mut catalog = match catalog {
                     None => held,
-                    Some(saved) => Arc::unwrap_or_clone(saved)
-                        .restored_over(&held, cluster, &before)
-                        .map_err(refused)?,
+                    Some(saved) => {
+                        Arc::unwrap_or_clone(saved)
+                            .restored_over(&held, cluster, &before)
+                            .map_err(refused)?
+                            .0
+                    }
                 };
                 match catalog.apply(&request) {
                     Answer::Refused(refusal) => Err(refused(refusal)),

@@ -19,6 +19,7 @@ mod diagnosis;
 mod diagnostics;
 mod founding;
 mod generation;
+mod kvdb_recovery;
 mod latencies;
 mod limits;
 mod links;
@@ -36,6 +37,7 @@ mod renewal;
 mod reports;
 mod rollback;
 mod run;
+mod salvage;
 mod sampling;
 mod series;
 mod setup;
@@ -93,6 +95,10 @@ enum Command {
         /// The attachment's folder
         folder: PathBuf,
     },
+    /// List the volumes in a stopped node's data directory, or copy one to a raw file
+    Salvage(salvage::Options),
+    /// Force a new generation on the last data node, if its kvdb files are damaged
+    RecoverKvdb(kvdb_recovery::Options),
     /// List the Prometheus metrics (same as docs/metrics.md)
     #[command(after_help = "Example:\n  isthmusd metrics | grep resync")]
     Metrics,
@@ -156,7 +162,7 @@ enum ConfigCommand {
 /// Does what the command line says.
 pub fn main() -> ExitCode {
     match act(Arguments::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(error) => {
             // Where even this can't be written, the exit code says it.
             let _ = writeln!(std::io::stderr(), "error: {error:#}");
@@ -165,8 +171,10 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn act(arguments: Arguments) -> anyhow::Result<()> {
-    match arguments.command {
+fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let done = match arguments.command {
+        Command::Salvage(options) => return salvage::run(&options),
+        Command::RecoverKvdb(options) => kvdb_recovery::run(&options),
         Command::Run {
             config,
             form_without,
@@ -216,5 +224,6 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
             let page = isthmus_manual::page(Arguments::command(), &command);
             say(&page.map_err(anyhow::Error::msg)?)
         }
-    }
+    };
+    done.map(|()| ExitCode::SUCCESS)
 }

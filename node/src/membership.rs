@@ -140,9 +140,19 @@ pub fn add_command(config: &Config) -> Command {
     })
 }
 
+/// The error with which a refused node exits.
+pub fn refused(config: &Config, reason: &str) -> anyhow::Error {
+    anyhow::anyhow!(
+        "the cluster refuses node {}: {reason}. To add this machine, make a new bundle with isthmusd config new-node (use a new name, and \
+         leave out --id), empty {}, and install the bundle",
+        config.node,
+        config.data_dir.display()
+    )
+}
+
 async fn add(kvdb: &Kvdb, config: &Config) -> anyhow::Result<()> {
     match propose_any(kvdb, config, "be one of its nodes", add_command(config)).await? {
-        Answer::Refused(refusal) => Err(crate::admission::refusal(config, &refusal.to_string())),
+        Answer::Refused(refusal) => Err(refused(config, &refusal.to_string())),
         _ => Ok(()),
     }
 }

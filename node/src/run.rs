@@ -278,7 +278,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
                 Err(error) => anyhow::anyhow!("joining the cluster ended: {error}"),
             }
         } => Err(refused),
-        reason = refused.wait() => Err(admission::refusal(config, &reason)),
+        reason = refused.wait() => Err(membership::refused(config, &reason)),
         ended = parts.ended() => Err(ended),
         () = revival::due(Arc::clone(&own)) => Ok(End::Revives),
     };
@@ -376,7 +376,8 @@ async fn start_kvdb(config: &Config, store: &mut Store, outlet: &Outlet) -> anyh
     }
     // kvdb polls its disk from its own thread; nobody has to be woken.
     let disk = open_disk(&config.data_dir)?;
-    Ok(Kvdb::start(settings, disk, Arc::new(KvdbPeers(outlet.clone()))).await?)
+    let started = Kvdb::start(settings, disk, Arc::new(KvdbPeers(outlet.clone()))).await;
+    started.map_err(|error| anyhow::anyhow!("{error}. {}", crate::kvdb_recovery::ADVICE))
 }
 
 fn format(data_dir: &Path, folder: &str) -> anyhow::Result<()> {

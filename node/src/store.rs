@@ -193,7 +193,14 @@ pub fn owner(folder: &Path) -> Option<(u64, NodeId)> {
 /// Whether a node makes this name in its data directory. An operator may keep other things there.
 fn is_a_nodes(name: &str) -> bool {
     let names = [
-        "founding", "in-use", "journal", "lock", "raft", "store", "volumes",
+        "founding",
+        "in-use",
+        "journal",
+        "journal-damaged",
+        "lock",
+        "raft",
+        "store",
+        "volumes",
     ];
     names.contains(&name.trim_end_matches(".new")) || name.starts_with("raft-")
 }

@@ -171,7 +171,7 @@ pub struct Summary {
     pub swapped: u64,
     /// Slots that a start has read because the journal names them.
     pub replayed: u64,
-    /// Runs that ended early because such a slot had rotted at a volume's only member.
+    /// Bad blocks that starts found in such slots.
     pub rotted: u64,
 }
 

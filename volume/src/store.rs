@@ -4,7 +4,7 @@
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
 //! `holes`, `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
 //! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin` and `ballast` (space),
-//! `checkpoint`, `opening`, `staging` and `successors` (streams). The format and its rules are in decisions 3, 28 and 52.
+//! `checkpoint`, `opening`, `rebuild` (of a damaged map page), `staging` and `successors` (streams). The format and its rules are in decisions 3, 28 and 52.
 //!
 //! Invariants:
 //! * A block is never read while it is written: conflicting parts of operations run in the order of their submission.
@@ -28,6 +28,7 @@ mod merge;
 mod opening;
 mod parts;
 mod reads;
+mod rebuild;
 mod requests;
 mod slots;
 mod staging;
@@ -228,6 +229,8 @@ pub struct VolumeStore {
     jobs: BTreeMap<OpId, Job>,
     /// A read waits for a write that the disk has or gets.
     hurried: bool,
+    /// Metadata that was damaged at opening, and was recovered.
+    recovered: Vec<&'static str>,
     /// Operations that the disk has not taken yet.
     outbox: VecDeque<(OpId, DiskOp)>,
     events: Vec<StoreEvent>,

@@ -259,7 +259,11 @@ fn plan(planned: &Recovery, from_file: bool) -> String {
         [] => "none".to_owned(),
         names => names.join(", "),
     };
-    format!(
+    let lines = |label: &str, lines: &[String]| -> String {
+        let lines = lines.iter().filter(|line| !line.is_empty());
+        lines.map(|line| format!("{label:13}{line}\n")).collect()
+    };
+    let plan = format!(
         "Survivor:    {} in {}\n\
          Begins with: revision {} {}\n\
          Volumes:     {}, each unavailable until you choose its replica\n\
@@ -275,7 +279,10 @@ fn plan(planned: &Recovery, from_file: bool) -> String {
         planned.volumes,
         all(&planned.answering),
         all(&planned.silent)
-    )
+    );
+    plan + &lines("Kept:", &planned.kept)
+        + &lines("Not kept:", &planned.lost)
+        + &lines("Note:", std::slice::from_ref(&planned.unknown_data))
 }
 
 /// `recover volume …`.

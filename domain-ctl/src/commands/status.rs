@@ -150,7 +150,7 @@ fn details(status: &Status) -> String {
     }
     let lines = status.bad_blocks.iter().map(|blocks| {
         let (found, repaired, still_bad) = (blocks.found, blocks.repaired, blocks.still_bad);
-        let counts = volumes::bad_blocks(found, repaired, still_bad);
+        let counts = volumes::bad_blocks(found, repaired, still_bad, &blocks.ranges);
         format!(
             "  {} at {}: bad blocks: {counts}\n",
             blocks.volume, blocks.node

@@ -344,7 +344,7 @@ fn text(volume: &Volume, now_ms: u64) -> String {
         let disk = &replica.disk;
         if disk.checksum_errors + disk.bad_blocks > 0 {
             let (found, repaired) = (disk.checksum_errors, disk.repaired_blocks);
-            let blocks = bad_blocks(found, repaired, disk.bad_blocks);
+            let blocks = bad_blocks(found, repaired, disk.bad_blocks, &disk.bad_ranges);
             text.push_str(&format!("Bad blocks at {}: {blocks}\n", replica.node));
         }
     }
@@ -389,12 +389,21 @@ fn state(state: &ReplicaState) -> String {
 }
 
 /// `12 found, 11 repaired, 1 still bad`.
-pub fn bad_blocks(found: u64, repaired: u64, still_bad: u64) -> String {
+pub fn bad_blocks(
+    found: u64,
+    repaired: u64,
+    still_bad: u64,
+    ranges: &[isthmus_api::ByteRange],
+) -> String {
     let left = match still_bad {
         0 => "none still bad".to_owned(),
         some => coloured(&format!("{some} still bad"), Colour::Red),
     };
-    format!("{found} found, {repaired} repaired, {left}")
+    let place = match ranges {
+        [] => String::new(),
+        ranges => format!(" ({})", isthmus_api::ByteRange::list(ranges)),
+    };
+    format!("{found} found, {repaired} repaired, {left}{place}")
 }
 
 /// How far a resync is: `SyncInProgress (10 MiB of 40 MiB, 5 MiB/s, 6s left)`.

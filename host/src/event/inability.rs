@@ -83,7 +83,9 @@ impl fmt::Display for Inability {
                 "it comes back by itself once the original volume's replica here has resynced"
             }
             FaultKind::Failing => "look at the disk, then restart the node",
-            FaultKind::Lost => "if it is the only one in the set, what it lost can't be made good",
+            FaultKind::Lost => {
+                "if it is the only one in the set, domain-ctl explain volume shows how to go on"
+            }
         };
         write!(formatter, "{what}; {next}")
     }

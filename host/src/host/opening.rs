@@ -5,15 +5,14 @@ use super::chores::Chores;
 use super::marks::Marking;
 use super::schedule::Schedule;
 use super::tags::FIRST_VOLUME_TAG;
-use super::{
-    Host, HostError, Identity, JOURNAL_FOLDER, JOURNAL_GROUPS_IN_FLIGHT, JOURNAL_TAG, ScrubPace,
-};
+use super::{Host, HostError, Identity, JOURNAL_GROUPS_IN_FLIGHT, JOURNAL_TAG, ScrubPace};
 use crate::event::Event;
 use crate::lives::{Lives, owner_of, stream_of};
 use crate::pace::Pace;
-use crate::paths::{folder, mark_of};
+use crate::paths::{DAMAGED_JOURNAL_FOLDER, JOURNAL_FOLDER, folder, mark_of};
 use crate::questions::QuestionNumbers;
 use crate::replica::{Recovering, Replica, ReplicaError, Streaming};
+use crate::rescue::rescue;
 use crate::turns::Turns;
 use isthmus_engine::{ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Shape, StreamId};
@@ -57,6 +56,10 @@ impl<D: Disk, R> Host<D, R> {
             }
             opened => opened?,
         };
+        let is_copy_needed = folders.recovering.values().any(Recovering::is_lost);
+        if !is_copy_needed && !disk.list(DAMAGED_JOURNAL_FOLDER)?.is_empty() {
+            disk.remove(DAMAGED_JOURNAL_FOLDER)?;
+        }
         let Folders {
             recovering,
             closed,
@@ -93,6 +96,7 @@ impl<D: Disk, R> Host<D, R> {
             closed,
             unmade: BTreeSet::new(),
             next_making: now,
+            adoption: super::adoption::Adoption::default(),
             chores: Chores::new(),
             tags,
             next_tag,
@@ -169,10 +173,11 @@ impl<R> Folders<R> {
     pub fn replay<D: Disk>(&mut self, disk: &mut D) -> Result<Journal, JournalError> {
         let mut unknown = BTreeSet::new();
         let recovering = &mut self.recovering;
-        let mut journal = Journal::open(
+        let mut journal = Journal::open_with(
             disk,
             JOURNAL_FOLDER,
             JOURNAL_TAG,
+            &rescue,
             &mut |lsn, stream, record| {
                 let (volume, life) = owner_of(stream);
                 match recovering.get_mut(&volume.0) {
@@ -218,7 +223,7 @@ impl<R> Folders<R> {
                 self.closed.insert(*volume, reason);
                 continue;
             }
-            tracing::error!(%volume, %error, "RECORDS LOST: their blocks can't be read");
+            tracing::error!(%volume, %error, "RECORDS LOST: they can't be read");
             let (me, settings) = self.who;
             let marked = mark_as_lost(disk, *volume).map_err(|error| error.to_string());
             let reopened = marked.and_then(|()| {
@@ -269,7 +274,31 @@ pub(super) fn give_journal_up<D: Disk>(
         let error = error.to_string();
         announced.push((volume, Event::JournalLost { error }));
     }
+    if let Err(error) = copy_damaged_journal(disk) {
+        tracing::warn!(%error, "can't keep a copy of the damaged journal");
+        disk.remove(DAMAGED_JOURNAL_FOLDER)?;
+    }
     disk.remove(JOURNAL_FOLDER)
+}
+
+/// Keeps the journal's intact records for `salvage`: they may be the last copy of acknowledged writes.
+fn copy_damaged_journal<D: Disk>(disk: &mut D) -> io::Result<()> {
+    const CHUNK_BYTES: u64 = 4 << 20;
+    disk.remove(DAMAGED_JOURNAL_FOLDER)?;
+    for name in disk.list(JOURNAL_FOLDER)? {
+        let source = disk.open(&format!("{JOURNAL_FOLDER}/{name}"))?;
+        let length = disk.length(source)?;
+        let target = disk.create(&format!("{DAMAGED_JOURNAL_FOLDER}/{name}"), length, false)?;
+        for offset in (0..length).step_by(CHUNK_BYTES as usize) {
+            let mut chunk = vec![0; CHUNK_BYTES.min(length - offset) as usize];
+            disk.read_now(source, offset, &mut chunk)?;
+            let used = chunk.iter().rposition(|byte| *byte != 0);
+            if let Some(last) = used {
+                disk.write_now(target, offset, &chunk[..=last])?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn mark_as_lost<D: Disk>(disk: &mut D, volume: VolumeId) -> io::Result<()> {

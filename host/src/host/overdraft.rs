@@ -3,8 +3,8 @@
 //! Such a journal can take neither a second copy of its records nor those of its peers, and so nothing is ever committed. The records
 //! can't be dropped, because some of them may have been acknowledged. The journal is doubled instead, until they are within its credit.
 
-use super::JOURNAL_FOLDER;
 use crate::credit::Ledger;
+use crate::paths::JOURNAL_FOLDER;
 use crate::replica::Replica;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError};

@@ -40,6 +40,7 @@ impl<D: Disk, R> Host<D, R> {
         {
             self.follow(now, &catalog, *volume, record, outputs);
         }
+        self.check_for_adoption(&concerned);
     }
 
     /// Tells a replica that was made aside what kvdb has committed by now.

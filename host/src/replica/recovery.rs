@@ -1,5 +1,10 @@
 //! Coming back: the last checkpoint, then the journal behind it.
 
+mod offline;
+
+pub(crate) use offline::Offline;
+pub use offline::{Contents, Image};
+
 use super::Replica;
 use super::checkpoint::{Behind, Checkpoint, STATE_VERSION, State, first_state};
 use super::clients::{Attachment, Merges, Requests};
@@ -15,6 +20,7 @@ use super::telling::Told;
 use crate::digest::Digest;
 use crate::event::Event;
 use crate::paths::{folder, mark_of, short_mark_of};
+use crate::rescue::UNREADABLE;
 use crate::wire::{self, TAG_CHANGE, TAG_IMAGES, decode_placed, decode_record, decode_value};
 use bytes::Bytes;
 use isthmus_catalog::Origin;
@@ -59,6 +65,9 @@ impl Stored {
         let has = |mark: String| (files.iter()).any(|name| mark.ends_with(&format!("/{name}")));
         let (lost, short) = (has(mark_of(folder)), has(short_mark_of(folder)));
         let (store, state, spec) = VolumeStore::open(disk, folder, tag)?;
+        for what in store.recovered_metadata() {
+            tracing::warn!(volume = %spec.volume, "the replica's {what} was damaged, and was recovered; check the disk");
+        }
         Ok(Stored {
             store,
             state,
@@ -231,7 +240,7 @@ impl<R> Recovering<R> {
         if lsn < self.replay_from || self.broken.is_some() || self.lost {
             return;
         }
-        if self.postponed.is_empty() && decode_placed(record).is_none() {
+        if self.postponed.is_empty() && decode_placed(record).is_none() && *record != UNREADABLE {
             self.replay_whole(record);
         } else {
             self.postponed.push(record.clone());
@@ -241,23 +250,38 @@ impl<R> Recovering<R> {
     /// The journal is read to its end: replays what has waited for the disk.
     ///
     /// # Errors
-    /// Blocks that a record names can't be read, or are not what it says (`InvalidData`). This value is of no use then.
+    /// A record is unreadable (`InvalidData`), or the slots that it names are. This value is of no use then.
     pub fn replay_postponed<D: Disk>(&mut self, disk: &mut D) -> io::Result<()> {
-        for mut record in std::mem::take(&mut self.postponed) {
-            if let Some((place, range, head)) = decode_placed(&record) {
-                let (replica, mut whole) = (&mut self.replica, head.to_vec());
-                replica.store.read_staged(place, range, disk, &mut whole)?;
-                record = whole.into();
-                decode_record(&record, replica.volume)
-                    .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.0))?;
-                // It frees their slots.
-                replica.want_checkpoint();
-            }
+        for record in std::mem::take(&mut self.postponed) {
+            let record = self.with_blocks(record, disk)?;
             if self.broken.is_none() {
                 self.replay_whole(&record);
             }
         }
         Ok(())
+    }
+
+    /// The record with the blocks that it names in the store. A bad one among them costs only that block.
+    fn with_blocks<D: Disk>(&mut self, record: Bytes, disk: &mut D) -> io::Result<Bytes> {
+        let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
+        if record == UNREADABLE {
+            return Err(invalid("a record in the journal is unreadable".to_owned()));
+        }
+        let Some((place, range, head)) = decode_placed(&record) else {
+            return Ok(record);
+        };
+        let (replica, mut whole) = (&mut self.replica, head.to_vec());
+        replica.store.read_staged(place, range, disk, &mut whole)?;
+        let mut record = Bytes::from(whole);
+        if decode_record(&record, replica.volume).is_err() {
+            if !Mutation::LoseRecordsToBadBlock.is_on() {
+                record = wire::with_bad_blocks(&record);
+            }
+            decode_record(&record, replica.volume).map_err(|error| invalid(error.0))?;
+        }
+        // It frees their slots.
+        replica.want_checkpoint();
+        Ok(record)
     }
 
     fn replay_whole(&mut self, record: &Bytes) {
@@ -272,6 +296,13 @@ impl<R> Recovering<R> {
     fn replay_record(&mut self, bytes: &Bytes) -> Result<(), String> {
         let replica = &mut self.replica;
         let record = decode_record(bytes, replica.volume).map_err(|error| error.0)?;
+        if wire::has_bad_blocks(bytes) {
+            let bad = record
+                .payload
+                .bad_blocks(replica.volume, record.entry.range);
+            tracing::warn!(volume = %replica.volume, count = bad.len(), first = bad.first(), "bad blocks: found in a replayed write");
+            replica.tally.bad_blocks += bad.len() as u64;
+        }
         // The volume had grown since the last checkpoint.
         replica.grow_to(record.entry.range.end());
         if self.durable.replay_entry(record.entry)? {
@@ -299,7 +330,7 @@ impl<R> Recovering<R> {
                 .take_committed(0)
                 .ok_or("a committed record is not in the window")?;
             assert_eq!(doubtful.entry, applied, "window and log go together");
-            replica.apply_one(doubtful.entry, doubtful.payload);
+            replica.apply_committed(doubtful);
         }
         Ok(())
     }

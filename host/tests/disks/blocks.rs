@@ -152,7 +152,7 @@ fn a_damaged_header_is_made_good_with_its_whole_extent() {
         world.crash(0);
         world.start(0);
         for page in world.disk(0).page_offsets(HEADERS) {
-            world.disk(0).flip_bit(HEADERS, page + 200, 1);
+            (0..2).for_each(|bit| world.disk(0).flip_bit(HEADERS, page + 200, bit));
         }
         world.attach(0, 1);
         assert!(world.holds(0, 1, 3, 2, 7), "seed {seed}");

@@ -6,7 +6,7 @@ use isthmus_host::FaultKind;
 use isthmus_journal::{Disk, Journal, StreamId};
 use std::time::Duration;
 
-/// Damages a record in the middle of what a node's journal holds.
+/// Damages a group's header, beyond correction, in the middle of what a node's journal holds.
 pub fn damage_journal(world: &mut World, node: usize) {
     let paths: Vec<String> = world
         .disk(node)
@@ -23,9 +23,10 @@ pub fn damage_journal(world: &mut World, node: usize) {
         .max_by_key(|(_, pages)| pages.len())
         .unwrap();
     assert!(pages.len() > 20, "there is something in the middle");
-    world
-        .disk(node)
-        .flip_bit(&path, pages[pages.len() / 2] + 100, 2);
+    let disk = world.disk(node);
+    let is_group = |at: &&u64| disk.peek(&path, **at, 4).unwrap() == b"IJGr";
+    let group = *pages[pages.len() / 2..].iter().find(is_group).unwrap();
+    (0..2).for_each(|bit| disk.flip_bit(&path, group + 10, bit));
 }
 
 #[test]
@@ -76,7 +77,7 @@ fn damage_last_group(world: &mut World, node: usize) {
         Some((path, last))
     });
     let (path, last) = used.max_by_key(|(_, last)| *last).unwrap();
-    world.disk(node).flip_bit(&path, last + 10, 2);
+    (0..2).for_each(|bit| world.disk(node).flip_bit(&path, last + 10, bit));
 }
 
 #[test]
@@ -354,15 +355,15 @@ fn the_only_replica_in_the_set_stays_out_with_what_it_lost() {
 }
 
 #[test]
-fn extents_whose_map_is_damaged_are_made_anew_once_the_set_is_without_them() {
+fn extents_whose_superblock_is_destroyed_are_made_anew_once_the_set_is_without_them() {
     let mut world = World::new(9, &[8]);
     world.attach(0, 1);
     world.write(0, 1, 0, BLOCKS_A_MIB, 7).unwrap();
     world.run_for(Duration::from_secs(2));
     world.checkpoint(1);
     world.crash(1);
-    for page in world.disk(1).page_offsets("volumes/1/map") {
-        world.disk(1).flip_bit("volumes/1/map", page + 100, 1);
+    for sector in 0..16 {
+        (world.disk(1)).flip_bit("volumes/1/superblock", sector * 512 + 100, 1);
     }
     world.start(1);
     world.run_until("it is out", |world| !world.is_in_set(1, 1));

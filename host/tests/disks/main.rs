@@ -17,6 +17,7 @@ mod figures;
 mod growth;
 mod images;
 mod journal;
+mod last_copy;
 mod leases;
 #[path = "../../../tests/src/length.rs"]
 mod length;

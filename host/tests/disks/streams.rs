@@ -381,13 +381,13 @@ fn crashed_in_a_stream(world: &mut World) -> u64 {
 }
 
 #[test]
-fn a_replica_with_a_flipped_bit_in_named_blocks_loses_its_records_and_comes_back_compared() {
+fn a_flipped_bit_in_named_blocks_is_repaired_from_the_peer() {
     let mut world = served(10, &[64]);
     let at = crashed_in_a_stream(&mut world);
     world.disk(1).flip_bit(DATA, at + 100, 3);
     world.start(1);
-    assert_eq!(fault(&world, 1), Some(FaultKind::Lost));
-    world.run_until("it is out", |world| !world.is_in_set(1, 1));
+    assert_eq!(fault(&world, 1), None);
+    assert_eq!(world.status(1, 1).checksum_errors, 1);
     assert_both_hold(&mut world, &content(0, 0..3));
 }
 

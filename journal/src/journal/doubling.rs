@@ -95,7 +95,7 @@ impl Journal {
         disk.read_now(source, 0, &mut bytes)?;
         let (head, head_first) = self.segments.head();
         let mut offset = 0;
-        while let Some(header) = bytes.get(offset..).and_then(GroupHeader::decode)
+        while let Some(header) = bytes.get(offset..).and_then(GroupHeader::decode_corrected)
             && (header.identity, header.sequence) == (self.identity, sequence)
         {
             let moved = GroupHeader {

@@ -22,15 +22,15 @@ fn written(seed: u64, groups: u64) -> World {
 }
 
 #[test]
-fn a_flipped_bit_in_any_record_but_the_last_is_damage_at_that_record() {
+fn a_changed_byte_in_any_record_but_the_last_is_damage_at_that_record() {
     let mut random = Random::new(9);
     for round in 0..300 {
         let mut world = written(round, 10);
         let group = random.below(9);
         let offset = group * 4096 + random.below(72 + 16 + 3_000);
-        world
-            .disk
-            .flip_bit("journal/segment-0000", offset, random.below(8) as u8);
+        for bit in [random.below(4), 4 + random.below(4)] {
+            (world.disk).flip_bit("journal/segment-0000", offset, bit as u8);
+        }
         match recover(&mut world.disk) {
             Err(JournalError::Damaged {
                 segment,
@@ -48,12 +48,33 @@ fn a_flipped_bit_in_any_record_but_the_last_is_damage_at_that_record() {
 }
 
 #[test]
+fn one_flipped_bit_anywhere_is_corrected_also_in_the_last_group() {
+    let mut random = Random::new(9);
+    for round in 0..300 {
+        let mut world = written(round, 10);
+        let (_, expected) = recover(&mut world.disk).unwrap();
+        let within = [72, 72 + 16, 72 + 16 + 3_000][round as usize % 3];
+        let offset = round % 10 * 4096 + random.below(within);
+        (world.disk).flip_bit("journal/segment-0000", offset, random.below(8) as u8);
+        let mut records = Vec::new();
+        let mut each = |lsn, stream, payload| records.push((lsn, stream, payload));
+        let rescue = isthmus_journal::DamagedRecord::corrected;
+        Journal::open_with(&mut world.disk, FOLDER, TAG, &rescue, &mut each).unwrap();
+        assert_eq!(records.len(), expected.len(), "offset {offset}");
+        let mut original = Random::new(round);
+        for (.., found) in records {
+            assert!(found == payload(&mut original, 3_000), "offset {offset}");
+        }
+    }
+}
+
+#[test]
 fn a_bad_last_group_is_a_torn_tail() {
     for offset in [0, 70, 80, 2_000] {
         let mut world = written(1, 10);
-        world
-            .disk
-            .flip_bit("journal/segment-0000", 9 * 4096 + offset, 0);
+        for bit in [0, 1] {
+            (world.disk).flip_bit("journal/segment-0000", 9 * 4096 + offset, bit);
+        }
         let (journal, records) = recover(&mut world.disk).unwrap();
         assert_eq!((records.len(), journal.next()), (9, Lsn(10)));
     }

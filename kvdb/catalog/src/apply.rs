@@ -3,11 +3,12 @@
 //! [`Catalog::apply`] finds repeats, hands the command to its topic (`dispatch`), and records what changed. Each topic's functions first
 //! check everything, then change: a refusal leaves the catalog exactly as it was. Reading order: `cluster` (form),
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
-//! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `levels`
+//! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
 //! volume's sets, `snapshots`, `clones`, `restores`, `schedules`, `access` (credentials, the authority), and `audit`.
 
 mod access;
+mod adoption;
 mod attachments;
 mod audit;
 mod clones;
@@ -27,10 +28,13 @@ mod nodes;
 mod places;
 mod replicas;
 mod restores;
+mod saved;
 mod schedules;
 mod sets;
 mod snapshots;
 mod volumes;
+
+pub use saved::Differences;
 
 use crate::answer::{Answer, Refusal};
 use crate::command::{ClusterCommand, Command, Request};

@@ -182,6 +182,15 @@ fn decode_payload<T: DeserializeOwned>(
     Ok((value, decoder.reader().peek_read(1).is_none()))
 }
 
+/// The XOR of the checksum that an envelope has and the one that it should have; none if it is too short.
+#[must_use]
+pub fn syndrome(bytes: &[u8]) -> Option<u32> {
+    let (header, payload) = bytes.split_first_chunk::<ENVELOPE_BYTES>()?;
+    let u16_at = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
+    let stored = u32::from_le_bytes(*header.last_chunk()?);
+    Some(stored ^ checksum(u16_at(4), Kind(u16_at(6)), payload))
+}
+
 fn checksum(schema: u16, kind: Kind, payload: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&schema.to_le_bytes());

@@ -30,6 +30,7 @@ impl Catalog {
             volumes,
             snapshots,
             next_snapshot: _,
+            unheard_images: _,
             schedules: _,
             cluster_name: _,
             revision: _,

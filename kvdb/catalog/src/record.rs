@@ -14,6 +14,7 @@ mod replica;
 mod schedule;
 mod snapshot;
 mod snapshots;
+mod unheard;
 mod volume;
 mod volumes;
 
@@ -36,6 +37,7 @@ pub use snapshot::{
     Cut, Origin, Restore, RestoreEnd, SnapshotMember, SnapshotRecord, SnapshotState,
 };
 pub use snapshots::Snapshots;
+pub use unheard::{Inventory, UnheardImages};
 pub use volume::{
     Deletion, Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,
 };

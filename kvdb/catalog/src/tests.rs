@@ -17,6 +17,7 @@ mod nodes;
 mod places;
 mod properties;
 mod replicas;
+mod saved;
 mod snapshots;
 mod voters;
 

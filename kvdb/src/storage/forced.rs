@@ -1,17 +1,17 @@
 //! The store with which a forced generation begins: what one survivor holds of the catalog, changed, and this survivor as the only member.
 
 use futures_util::FutureExt;
-use isthmus_catalog::{Answer, Catalog, Lineage, codec};
-use isthmus_engine::{Incarnation, NodeId, VolumeId};
+use isthmus_catalog::{Catalog, Lineage, codec};
+use isthmus_engine::{Incarnation, NodeId};
 use isthmus_journal::Disk;
+use openraft::EmptyNode;
 use openraft::impls::leader_id_adv::LeaderId;
-use openraft::{EmptyNode, EntryPayload};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::blocking::Blocking;
 use super::snapshots::StoredSnapshot;
-use super::writer::{Flushed, Recovered, Work, Writer};
-use super::{Record, format};
+use super::writer::{Flushed, Work, Writer};
+use super::{Record, format, remains};
 use crate::error::KvdbError;
 use crate::group::{LogId, MemberId, Membership, SnapshotMeta, Vote, kind};
 use crate::runtime::{self, Tokio};
@@ -21,6 +21,8 @@ use crate::runtime::{self, Tokio};
 /// one that was none, a leader could have made one. What others had committed and this member does not hold is lost, which is why
 /// `change` has to make a new generation of it. The lineage of what `change` returns names the new group. `identity` is as for
 /// [`super::format()`].
+///
+/// Of a damaged store, the part before the damage counts.
 ///
 /// To be called while nobody runs on either store. What is in `to` is removed first.
 ///
@@ -37,8 +39,7 @@ pub fn force<D: Disk>(
 ) -> Result<Lineage, KvdbError> {
     let store = |error: &dyn std::fmt::Display| KvdbError::Store(error.to_string());
     let mut disk = Blocking::new(disk);
-    let (_, recovered) = Writer::<Tokio>::open(&mut disk, from)?;
-    let catalog = change(all_that_is_held(recovered)?)?;
+    let catalog = change(remains(&mut disk, from)?.catalog)?;
     let lineage = catalog.lineage.clone();
     let member = MemberId::of(node, incarnation, &lineage);
 
@@ -88,31 +89,4 @@ pub fn force<D: Disk>(
         result.map_err(|error| store(&error))?;
     }
     Ok(lineage)
-}
-
-/// The catalog with every entry of the log applied.
-fn all_that_is_held(recovered: Recovered) -> Result<Catalog, KvdbError> {
-    let (mut catalog, applied) = match &recovered.snapshot {
-        Some(snapshot) => {
-            let catalog = Catalog::decode(&snapshot.catalog)
-                .map_err(|error| KvdbError::Store(error.to_string()))?;
-            (catalog, snapshot.meta.last_log_id.map(|last| last.index))
-        }
-        None => (Catalog::default(), None),
-    };
-    let mut heard: BTreeSet<VolumeId> = catalog.volumes.keys().copied().collect();
-    for (entry, _) in recovered.entries {
-        if applied.is_some_and(|applied| entry.log_id.index <= applied) {
-            continue;
-        }
-        if let EntryPayload::Normal(proposal) = entry.payload
-            && let Answer::Volume(made) = catalog.apply(&proposal.0)
-        {
-            heard.insert(made);
-        }
-    }
-    // A deletion that is only in the log may never have been agreed on: others may have served the volume since. Their replicas are kept.
-    let gone = heard.iter().filter(|id| !catalog.volumes.contains_key(*id));
-    catalog.unheard.extend(gone.map(|id| (id.0, id.0 + 1)));
-    Ok(catalog)
 }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_catalog::codec::{self, CodecError, ENVELOPE_BYTES, PAYLOAD_BYTES_MAX};
-use isthmus_journal::{Disk, DiskOp};
+use isthmus_journal::{Disk, DiskOp, bit_flip};
 use std::io;
 
 use crate::group::{LogId, SnapshotMeta, kind};
@@ -14,6 +14,8 @@ use crate::group::{LogId, SnapshotMeta, kind};
 const LENGTH_BYTES: usize = 4;
 /// Bytes of Raft's description at most: 1024 members would fit.
 const META_BYTES_MAX: usize = 1 << 20;
+/// Bytes in which each bit is tried in turn: the description of 256 members would fit.
+const SEARCHED_BYTES_MAX: usize = 16 << 10;
 const FILE_BYTES_MAX: u64 =
     (LENGTH_BYTES + META_BYTES_MAX + ENVELOPE_BYTES + PAYLOAD_BYTES_MAX) as u64;
 
@@ -45,21 +47,26 @@ pub(super) fn remove_all<D: Disk>(disk: &mut D, folder: &str) -> io::Result<()> 
 }
 
 impl SnapshotFiles {
-    /// The newest whole snapshot, if any.
+    /// The newest whole snapshot, if any. A log that is `purged` up to an index proves that a snapshot was written completely: if none
+    /// reaches that far, a flipped bit is looked for.
     ///
     /// # Errors
     /// What the disk says.
     pub(super) fn open<D: Disk>(
         disk: &mut D,
         folder: &str,
+        purged: Option<u64>,
     ) -> io::Result<(SnapshotFiles, Option<StoredSnapshot>)> {
-        let mut newest: Option<(u64, StoredSnapshot)> = None;
-        for number in 0..2 {
-            if let Some((number, snapshot)) = read(disk, &path(folder, number))?
-                && newest.as_ref().is_none_or(|(newest, _)| *newest < number)
-            {
-                newest = Some((number, snapshot));
-            }
+        let files = [read(disk, &path(folder, 0))?, read(disk, &path(folder, 1))?];
+        let newest_by = |parse: fn(&[u8]) -> Option<(u64, StoredSnapshot)>| {
+            let parsed = files.iter().filter_map(|bytes| parse(bytes));
+            parsed.max_by_key(|(number, _)| *number)
+        };
+        let mut newest = newest_by(parse);
+        let covered = newest.as_ref().and_then(|(_, it)| it.meta.last_log_id);
+        if covered.map(|last| last.index) < purged {
+            tracing::warn!("kvdb's snapshot is damaged; check the disk");
+            newest = newest_by(|bytes| parse(bytes).or_else(|| parse_corrected(bytes)));
         }
         let number = newest.as_ref().map_or(0, |(number, _)| *number);
         Ok((
@@ -111,7 +118,8 @@ impl SnapshotFiles {
     }
 }
 
-fn read<D: Disk>(disk: &mut D, path: &str) -> io::Result<Option<(u64, StoredSnapshot)>> {
+/// A snapshot file's content; empty if there is no such file.
+fn read<D: Disk>(disk: &mut D, path: &str) -> io::Result<Vec<u8>> {
     let file = match disk.open(path) {
         Ok(file) => file,
         Err(error)
@@ -120,17 +128,35 @@ fn read<D: Disk>(disk: &mut D, path: &str) -> io::Result<Option<(u64, StoredSnap
                 io::ErrorKind::NotFound | io::ErrorKind::IsADirectory
             ) =>
         {
-            return Ok(None);
+            return Ok(Vec::new());
         }
         Err(error) => return Err(error),
     };
     let length = disk.length(file)?;
     if length > FILE_BYTES_MAX {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
     disk.read_now(file, 0, &mut bytes)?;
-    Ok(parse(&bytes))
+    Ok(bytes)
+}
+
+/// As [`parse`], for a file with one flipped bit.
+fn parse_corrected(bytes: &[u8]) -> Option<(u64, StoredSnapshot)> {
+    let meta_bytes = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
+    let catalog_at = LENGTH_BYTES + meta_bytes;
+    let in_payload = || {
+        let mut bytes = bytes.to_vec();
+        let syndrome = codec::syndrome(bytes.get(catalog_at..)?)?;
+        bit_flip::correct(&mut bytes[catalog_at + ENVELOPE_BYTES..], syndrome);
+        // A long catalog may seem corrected by chance.
+        let is_sound = |it: &StoredSnapshot| {
+            Catalog::decode(&it.catalog).is_ok_and(|it| it.broken_rules().is_empty())
+        };
+        parse(&bytes).filter(|(_, snapshot)| is_sound(snapshot))
+    };
+    let before_payload = (catalog_at + ENVELOPE_BYTES).min(SEARCHED_BYTES_MAX);
+    in_payload().or_else(|| bit_flip::search(bytes, before_payload, parse))
 }
 
 /// A snapshot file's content.
@@ -153,4 +179,30 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<(u64, StoredSnapshot)> {
             catalog: Bytes::copy_from_slice(catalog),
         },
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_flipped_bit_anywhere_in_a_file_is_corrected() {
+        let snapshot = StoredSnapshot {
+            meta: SnapshotMeta::default(),
+            catalog: Catalog::default().encode().unwrap().into(),
+        };
+        let sound = bytes(7, &snapshot).unwrap();
+        for at in 0..sound.len() {
+            let mut damaged = sound.clone();
+            damaged[at] ^= 1 << (at % 8);
+            let (number, found) = parse(&damaged)
+                .or_else(|| parse_corrected(&damaged))
+                .unwrap();
+            assert_eq!(
+                (number, &found.catalog),
+                (7, &snapshot.catalog),
+                "byte {at}"
+            );
+        }
+    }
 }

@@ -19,6 +19,7 @@ use std::io;
 
 use super::journal_folder;
 use super::records::Record;
+use super::remains::rescue;
 use super::retained::Replay;
 use super::snapshots::{SnapshotFiles, StoredSnapshot};
 use crate::error::KvdbError;
@@ -138,15 +139,17 @@ impl<R: Runtime> Writer<R> {
             Some((record, is_rewritten)) => replay.apply(record, is_rewritten),
             None => unknown += 1,
         };
-        let journal = Journal::open(disk, &journal_folder(folder), JOURNAL_TAG, &mut each)
+        let journal = journal_folder(folder);
+        let journal = Journal::open_with(disk, &journal, JOURNAL_TAG, &rescue, &mut each)
             .map_err(|error| store(&error))?;
         if unknown > 0 {
             return Err(KvdbError::Store(format!(
                 "{unknown} records are of an unknown kind: start the release that wrote them"
             )));
         }
+        let purged = replay.current().purged.as_ref().map(|(index, _)| *index);
         let (snapshots, snapshot) =
-            SnapshotFiles::open(disk, folder).map_err(|error| store(&error))?;
+            SnapshotFiles::open(disk, folder, purged).map_err(|error| store(&error))?;
         let recovered = recovered(&replay, snapshot)?;
         let writer = Writer {
             journal,
@@ -388,7 +391,7 @@ fn recovered(replay: &Replay, snapshot: Option<StoredSnapshot>) -> Result<Recove
     let retained = replay.current();
     let damaged = |what: &str| {
         KvdbError::Store(format!(
-            "{what}; empty this node's data directory, so that it rejoins as a new member"
+            "{what}; if the other nodes have all data, empty this node's data directory, so that it rejoins as a new member"
         ))
     };
     if !retained.is_whole() {

@@ -44,6 +44,29 @@ impl DirectoryLock {
         let _ = file.set_len(written as u64);
         Ok(DirectoryLock { _file: file })
     }
+
+    /// Keeps nodes out of `root` without writing anything. A directory without a lock file has no running node.
+    ///
+    /// # Errors
+    /// As [`DirectoryLock::acquire`].
+    pub fn acquire_for_reading(root: &Path) -> io::Result<Option<DirectoryLock>> {
+        let mut file = match File::open(root.join("lock")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => file?,
+        };
+        match flock(&file, FlockOperation::NonBlockingLockShared) {
+            Ok(()) => Ok(Some(DirectoryLock { _file: file })),
+            Err(rustix::io::Errno::WOULDBLOCK) => Err(io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                format!(
+                    "the data directory {} is in use by {}; stop the node first",
+                    root.display(),
+                    holder(&mut file)
+                ),
+            )),
+            Err(error) => Err(error.into()),
+        }
+    }
 }
 
 fn holder(file: &mut File) -> String {

@@ -108,6 +108,7 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
         &[Kind::Inodes, Kind::OpenFiles, Kind::FileSize],
     );
     let said = facts.with_names(node, fault.map_or(&runtime.reason, |fault| &fault.reason));
+    let is_short = shortage.is_some() && fault.is_none();
     let (why, next) = match (fault.map(|fault| fault.kind), shortage) {
         (Some(FaultKind::Lost), _) => (said, String::new()),
         (Some(FaultKind::Origin), _) => (said, origin_cure(facts, volume)),
@@ -119,6 +120,10 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
         ),
         (None, None) => (said, format!("check the log of {name}")),
     };
+    let last_resort = super::last_copy::remedies(facts, node, volume)
+        .into_iter()
+        .next();
+    let next = (last_resort.filter(|_| !is_short)).map_or(next, |remedy| remedy.command);
     Some((format!("{name} can't use its replica: {why}"), next))
 }
 

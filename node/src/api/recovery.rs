@@ -6,6 +6,7 @@ use crate::api::changes::{operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
 use crate::api::input;
+use crate::api::last_copy;
 use crate::api::older_copies;
 use crate::api::reads;
 use crate::api::routes::Api;
@@ -18,8 +19,9 @@ use isthmus_api::{
     ApiError, KvdbSnapshot, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence, VolumeRecovery,
     VolumeRole, VolumeRuntime,
 };
+use isthmus_catalog::apply::Differences;
 use isthmus_catalog::{
-    Catalog, Command, DomainRole, Lineage, Refusal, ReplicaCommand, VolumeRecord,
+    Catalog, Command, DomainRole, Level, Lineage, Refusal, ReplicaCommand, VolumeRecord,
 };
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
@@ -71,16 +73,18 @@ pub async fn recover_kvdb<A: ClusterAccess>(
     let mut why = input::reason(&wanted.reason)?;
     let facts = reads::facts(api.cluster.as_ref()).await;
     let before = api.cluster.lineage();
-    let held = Arc::clone(&facts.catalog);
+    let held = Arc::clone(&facts.whole_catalog);
     let saved = match &wanted.snapshot {
         None if held.cluster_id == 0 => return Err(nothing_held()),
         None => None,
         Some(snapshot) => Some(Arc::new(read(snapshot)?)),
     };
-    if let Some(saved) = &saved {
-        let restored = Catalog::clone(saved);
-        restored.restored_over(&held, api.cluster.cluster_id(), &before)?;
-    }
+    let (begins_with, differences) = match &saved {
+        Some(saved) => {
+            Catalog::clone(saved).restored_over(&held, api.cluster.cluster_id(), &before)?
+        }
+        None => (Catalog::clone(&held), Differences::default()),
+    };
     if let Some(saved) = &saved {
         let from = format!("restored from a copy of revision {}", saved.revision);
         why = match why.as_str() {
@@ -89,8 +93,7 @@ pub async fn recover_kvdb<A: ClusterAccess>(
         };
     }
     let cause = operator(&headers, why);
-    let begins_with = saved.as_ref().unwrap_or(&held);
-    let survivor = survivor(&facts, begins_with)?;
+    let survivor = survivor(&facts, &begins_with)?;
     if facts.confirmed && saved.is_none() {
         let error = ApiError::new("kvdb has a majority: there is nothing to recover")
             .because(format!("the voters {} agree", voters(&facts)))
@@ -110,10 +113,13 @@ pub async fn recover_kvdb<A: ClusterAccess>(
         domain: survivor.1,
         from: before.to_string(),
         generation: None,
-        revision: begins_with.revision,
+        revision: saved.as_ref().unwrap_or(&held).revision,
         volumes: u32::try_from(begins_with.volumes.len()).unwrap_or(u32::MAX),
         answering: names(answering),
         silent: names(silent),
+        kept: differences.kept,
+        lost: differences.lost,
+        unknown_data: begins_with.fate_of_unknown_data().to_owned(),
     };
     if wanted.dry_run {
         return Ok((StatusCode::OK, Json(recovery)));
@@ -180,10 +186,12 @@ pub async fn recover_volume<A: ClusterAccess>(
     let Some(from) = wanted.from else {
         return Ok(Json(answer));
     };
-    if !answer.unproven {
+    let chosen = replicas.iter().find(|(_, replica)| replica.node == from);
+    let is_last_copy =
+        chosen.is_some_and(|(it, _)| last_copy::may_accept_loss(&facts, *it, volume));
+    if !answer.unproven && !is_last_copy {
         return Err(Refusal::Proven(name).into());
     }
-    let chosen = replicas.iter().find(|(_, replica)| replica.node == from);
     let Some((node, chosen)) = chosen else {
         let holders: Vec<&str> = (replicas.iter())
             .map(|(_, replica)| replica.node.as_str())
@@ -204,6 +212,12 @@ pub async fn recover_volume<A: ClusterAccess>(
         .collect();
     let older = older_copies::lack(&facts, *node, volume);
     better.extend(older.map(|lack| format!("{from} would go on from {lack}")));
+    let has_lost_records = last_copy::has_lost_records(&facts, *node, volume);
+    if has_lost_records {
+        better.push(format!(
+            "{from} has lost the writes since its last checkpoint"
+        ));
+    }
     if facts.catalog.stranded(volume).is_some() {
         better.push("the disks of all in-sync replicas were rolled back".to_owned());
     } else if !chosen.was_in_sync {
@@ -230,13 +244,15 @@ pub async fn recover_volume<A: ClusterAccess>(
         node: *node,
         incarnation,
     };
-    propose(
-        &api,
-        id,
-        cause,
-        Command::Replica(ReplicaCommand::Name { volume, replica }),
-    )
-    .await?;
+    let command = match has_lost_records && facts.catalog.level >= Level::THIRD {
+        true => ReplicaCommand::AcceptLoss {
+            volume,
+            replica,
+            epoch: record.epoch,
+        },
+        false => ReplicaCommand::Name { volume, replica },
+    };
+    propose(&api, id, cause, Command::Replica(command)).await?;
     answer.unproven = false;
     answer.named = Some(from);
     Ok(Json(answer))

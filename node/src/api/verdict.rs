@@ -331,6 +331,7 @@ fn bad_blocks(volume: &Volume) -> impl Iterator<Item = BadBlocks> {
         found: replica.disk.checksum_errors,
         repaired: replica.disk.repaired_blocks,
         still_bad: replica.disk.bad_blocks,
+        ranges: replica.disk.bad_ranges.clone(),
     })
 }
 

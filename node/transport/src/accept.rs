@@ -1,6 +1,6 @@
 //! Being dialed: handshakes, bounded in number and time; who is it; to which session does the connection belong.
 
-use crate::admission::{self, ADMISSION_PROTOCOL};
+use crate::admission;
 use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::introduction;
 use crate::peer::{Greeted, Peer};
@@ -14,7 +14,8 @@ use crate::trust::is_node;
 use crate::tunnel::Tunnel;
 use crate::twins::{self, Verdict};
 use crate::wire::{
-    Class, Greeting, HELLO_BYTES, Hello, INTRODUCTION_PROTOCOL, Violation, encode_welcome,
+    ADMISSION_PROTOCOL, Class, Greeting, HELLO_BYTES, Hello, INTRODUCTION_PROTOCOL, Violation,
+    encode_welcome,
 };
 use bytes::Buf;
 use quinn::{Connection, Incoming, VarInt};
@@ -161,7 +162,7 @@ async fn greeting_quic(shared: &Shared, connection: &Connection) -> Result<Found
     }
     let peer = &peer_with(shared, &peer_certificates(connection))?;
     check_dialing(shared, peer)?;
-    admission::granted(shared, peer).await;
+    shared.admitted_by(peer).await;
     if protocol.as_deref() == Some(LINEAGE_PROTOCOL) {
         let heard = generation::answer(connection, &shared.lineage).await;
         peer.met(heard.map_err(|error| error.to_string())?);

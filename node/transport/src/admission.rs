@@ -14,13 +14,12 @@ use crate::peer::Peer;
 use crate::quic::spoken;
 use crate::removal;
 use crate::shared::Shared;
+use crate::wire::ADMISSION_PROTOCOL;
 use quinn::{Connection, VarInt};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-
-pub(crate) const ADMISSION_PROTOCOL: &[u8] = b"isthmus-admission/1";
 
 /// Size limit of a claim and of a refusal.
 const BYTES_MAX: usize = 4096;
@@ -50,14 +49,6 @@ pub(crate) async fn request(shared: Arc<Shared>, peer: Arc<Peer>) {
     }
     // Ends the tasks that wait for this peer. A forgotten peer gets no session.
     peer.has_admitted.send_replace(true);
-}
-
-/// Returns once this node may have contact with the peer.
-pub(crate) async fn granted(shared: &Shared, peer: &Peer) {
-    if shared.claim.is_some() {
-        // Fails only without a sender, and the peer holds one.
-        let _ = peer.has_admitted.subscribe().wait_for(|it| *it).await;
-    }
 }
 
 /// The peer's reason for refusing the claim, if it does.

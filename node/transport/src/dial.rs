@@ -37,7 +37,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 
 /// Keeps a session with the peer, until it is forgotten or the transport stops.
 pub(crate) async fn dial_forever(shared: Arc<Shared>, peer: Arc<Peer>) {
-    crate::admission::granted(&shared, &peer).await;
+    shared.admitted_by(&peer).await;
     let mut pause = PAUSE_MIN;
     // Since the last session: the address that was good is tried first, then the others.
     let mut tries = 0;

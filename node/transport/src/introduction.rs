@@ -47,7 +47,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 /// Introduces this node to the peer whenever there is no session, until the peer is forgotten or the transport stops.
 pub(crate) async fn repeat(shared: Arc<Shared>, peer: Arc<Peer>) {
     let Some(own) = &shared.address else { return };
-    crate::admission::granted(&shared, &peer).await;
+    shared.admitted_by(&peer).await;
     while !peer.is_forgotten() {
         sleep(shared.shortened(PERIOD)).await;
         if peer.session().is_some() {

@@ -1,6 +1,5 @@
 //! Where a node is reached: one address, by QUIC over UDP and by TLS over TCP.
 
-use crate::admission::ADMISSION_PROTOCOL;
 use crate::config::Config;
 use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::identity::Identity;
@@ -8,7 +7,7 @@ use crate::quic;
 use crate::trust;
 use crate::tunnel::TUNNEL_PROTOCOL;
 use crate::validity::{Clock, Validity};
-use crate::wire::INTRODUCTION_PROTOCOL;
+use crate::wire::{ADMISSION_PROTOCOL, INTRODUCTION_PROTOCOL};
 use parking_lot::Mutex;
 use quinn::Endpoint;
 use std::io;

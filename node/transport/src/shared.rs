@@ -71,6 +71,14 @@ impl Shared {
         )
     }
 
+    /// Returns once this node may have contact with the peer (`admission`).
+    pub(crate) async fn admitted_by(&self, peer: &Peer) {
+        if self.claim.is_some() {
+            // Fails only without a sender, and the peer holds one.
+            let _ = peer.has_admitted.subscribe().wait_for(|it| *it).await;
+        }
+    }
+
     /// The number of a try to reach a peer.
     pub(crate) fn next_attempt(&self) -> u64 {
         self.attempts.fetch_add(1, Ordering::Relaxed) + 1

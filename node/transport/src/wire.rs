@@ -19,6 +19,9 @@ pub const PROTOCOL: &[u8] = b"isthmus/1";
 /// What is spoken instead by a node that introduces itself.
 pub(crate) const INTRODUCTION_PROTOCOL: &[u8] = b"isthmus-introduction/1";
 
+/// The protocol by which a new node asks whether its identity is free.
+pub(crate) const ADMISSION_PROTOCOL: &[u8] = b"isthmus-admission/1";
+
 const MAGIC: [u8; 4] = *b"ISTH";
 
 /// Bytes of a [`Hello`].

@@ -35,9 +35,9 @@ impl SharedDisk {
         self.0.lock().dump(path)
     }
 
-    /// Turns one bit of the file.
+    /// Turns two bits of the file: one would be corrected.
     pub fn damage(&self, path: &str) {
-        self.0.lock().flip_bit(path, 40, 3);
+        (3..5).for_each(|bit| self.0.lock().flip_bit(path, 40, bit));
     }
 
     /// As [`SimulatedDisk::fail_writes`].

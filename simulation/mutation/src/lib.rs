@@ -144,11 +144,13 @@ pub enum Mutation {
     ReuseNamedSuccessor,
     /// Recovery takes the successors that it has read for free slots.
     ReuseReplayedSuccessor,
+    /// A bad block in a replayed stream costs the replica all its records (I18).
+    LoseRecordsToBadBlock,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 68] = [
+    pub const ALL: [Mutation; 69] = [
         Mutation::AcknowledgeBeforePeers,
         Mutation::IgnoreCredit,
         Mutation::IgnoreLinkWindow,
@@ -217,6 +219,7 @@ impl Mutation {
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,
+        Mutation::LoseRecordsToBadBlock,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

@@ -272,7 +272,9 @@ impl Simulation {
                 host.set_keeps_older_copies(self.scenario.world.keeps_older_copies);
                 host.set_writes_streams_once(self.scenario.world.writes_streams_once);
                 host.set_paces_links(self.scenario.world.paces_links);
-                self.check_records_are_kept(index, &marks, host.disk_mut());
+                let replicas = host.status(Time(0));
+                let bad_blocks = replicas.iter().map(|it| it.checksum_errors).sum();
+                self.check_records_are_kept(index, &marks, host.disk_mut(), bad_blocks);
                 let closed = format!("{:?}", host.closed());
                 if !host.closed().is_empty() {
                     self.fail(
@@ -642,7 +644,6 @@ impl Simulation {
         for index in self.nodes.indexes() {
             self.send_marks(index);
             self.look_at_images(index);
-            self.end_after_rot(index);
             self.check_standing(index);
             if let Err((rule, what)) = self.check_node(index) {
                 let id = self.nodes[index].id;
@@ -652,7 +653,6 @@ impl Simulation {
     }
 
     fn check_node(&mut self, index: usize) -> Result<(), Broken> {
-        let rotted = self.rotted_volumes(index);
         let node = &mut self.nodes[index];
         let (id, incarnation) = (node.id, node.store.incarnation);
         let Some(host) = &mut node.host else {
@@ -668,7 +668,7 @@ impl Simulation {
             // Nothing is left of an earlier one, so it can't be one that forgot (seed 797496240165).
             if epoch == Epoch::ZERO && engine.log().end() == Seq::ZERO && !engine.is_whole() {
                 progress.is_made_anew(id, incarnation, *volume);
-            } else if engine.configuration_is_durable() && !rotted.contains(volume) {
+            } else if engine.configuration_is_durable() {
                 progress
                     .epoch_is_durable(id, incarnation, *volume, epoch)
                     .map_err(|what| ("progress", what))?;

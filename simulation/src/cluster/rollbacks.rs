@@ -207,7 +207,7 @@ impl Simulation {
                 && !replica.engine().is_damaged();
             let what = currency::takes_part(epoch, end, mark)
                 .err()
-                .filter(|_| counts && !self.rotted_volumes(index).contains(volume))?;
+                .filter(|_| counts)?;
             Some(format!("{} {volume}: {what}", node.id))
         });
         if let Some(what) = behind {

@@ -169,6 +169,7 @@ mod searching {
             Mutation::NameBlocksTooEarly
                 | Mutation::ReuseNamedSuccessor
                 | Mutation::ReuseReplayedSuccessor
+                | Mutation::LoseRecordsToBadBlock
         )
     }
 

@@ -35,6 +35,7 @@ mod recovery;
 mod released;
 mod rounds;
 mod rows;
+mod salvage;
 mod schedules;
 mod service;
 mod snapshots;

@@ -197,3 +197,46 @@ fn two_replicas_in_each_site_ride_through_the_loss_of_a_node_and_of_a_site() {
         "{shown:?}"
     );
 }
+
+#[test]
+fn a_new_node_with_a_used_id_is_refused_while_the_owner_is_down() {
+    let mut cluster = Cluster::start(&Options::with_volume(8 << 20));
+    let store = cluster.add_store(Node::A1);
+    until_registered(&cluster, "store-1");
+    cluster.done(&[
+        "add", "replica", "volume", DEMO, "--node", "store-1", "--wait",
+    ]);
+    let used = cluster.worker(store).id;
+    cluster.kill_worker(store);
+    let (folder, addresses) = (cluster.folder().to_owned(), cluster.next_addresses());
+    let isthmusd = |words: String| {
+        let mut command = std::process::Command::new("timeout");
+        command.arg("60").arg(tests::binaries::isthmusd());
+        command
+            .current_dir(&folder)
+            .args(words.split(' '))
+            .output()
+            .unwrap()
+    };
+    for (name, flags) in [
+        ("other", "--domain site-b"),
+        ("worker", "--domain site-a --diskless"),
+    ] {
+        let (peer, api) = (addresses.peer(), addresses.api());
+        let new = format!("config new-node --like b1.toml --name {name} --peer {peer} --api {api}");
+        assert!(
+            isthmusd(format!("{new} --id {used} {flags}"))
+                .status
+                .success()
+        );
+        let said = String::from_utf8(isthmusd(format!("run --config {name}.toml")).stderr).unwrap();
+        assert!(
+            said.contains("is that of node store-1") && said.contains("new-node"),
+            "{said}"
+        );
+        assert!(!said.contains("session with a peer is up"), "{said}");
+    }
+    cluster.start_worker(store);
+    until_registered(&cluster, "store-1");
+    cluster.until_in_sync(SOON);
+}

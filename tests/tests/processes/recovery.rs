@@ -89,7 +89,7 @@ fn a_survivor_goes_on_alone_with_every_acknowledged_write_and_the_others_follow(
 }
 
 #[test]
-fn a_saved_kvdb_is_restored_and_replicas_of_volumes_that_it_does_not_know_are_kept() {
+fn a_saved_kvdb_is_restored_and_what_the_replicas_got_since_is_kept() {
     let mut cluster = Cluster::start(&Options::with_volume(64 << 20));
     let history = history(0x5a7e);
     let load = load_at(&cluster, Node::A1, &history, &steady(SECTORS, 3), 200);
@@ -106,6 +106,8 @@ fn a_saved_kvdb_is_restored_and_replicas_of_volumes_that_it_does_not_know_are_ke
         "{status}"
     );
     cluster.done(&["create", "volume", "later", "--size", "16MiB"]);
+    cluster.done(&["expand", "volume", "later", "--size", "32MiB"]);
+    cluster.done(&["create", "snapshot", "tonight", "--volume", DEMO]);
     let load = load_at(&cluster, Node::A1, &history, &steady(SECTORS, 4), 200);
     assert_eq!(load.finish().refused, 0);
 
@@ -125,6 +127,11 @@ fn a_saved_kvdb_is_restored_and_replicas_of_volumes_that_it_does_not_know_are_ke
     let said = cluster.refused(&snapshot("restore"));
     assert!(said.contains("--others-are-off"), "{said}");
 
+    let plan = cluster.done(&[&snapshot("restore")[..], &["--dry-run"]].concat());
+    assert!(
+        plan.contains("volume later") && plan.contains("snapshot tonight"),
+        "{plan}"
+    );
     cluster.done(&[&snapshot("restore")[..], &["--others-are-off"]].concat());
     let begun = generation(&cluster, Node::A1);
     wait_until("the others follow", SOON, || {
@@ -133,25 +140,21 @@ fn a_saved_kvdb_is_restored_and_replicas_of_volumes_that_it_does_not_know_are_ke
             .all(|one| *one == begun && one.is_some())
             .then_some(())
     });
-    assert!(
-        cluster.volume("later").is_none(),
-        "the copy does not know it"
-    );
-    let kept = cluster.folder().join("b1/volumes/2");
-    assert!(kept.exists(), "its replicas are kept: {}", kept.display());
+    assert_eq!(cluster.volume("later").map(|it| it.bytes), Some(32 << 20));
 
     // Both replicas answer and hold the same: nothing is given up by naming one.
     wait_until("both replicas say what they hold", SOON, || {
-        let all = recovery_of(&cluster, DEMO).replicas;
-        all.iter()
+        let all = [DEMO, "later"].map(|volume| recovery_of(&cluster, volume).replicas);
+        (all.iter().flatten())
             .all(|replica| replica.whole == Some(true))
             .then_some(())
     });
     cluster.done(&["recover", "volume", "--all", "--from", "b1"]);
+    tests::verify::open(&cluster.nbd(Node::B1), "demo@tonight", SOON).close();
     check_at(&cluster, Node::B1, &history, SECTORS);
     cluster.until_in_sync(SOON);
     assert_replicas_identical(&cluster, SECTORS);
-    // A new volume takes nothing of the one that is not known.
+    // A new volume takes no id that was used.
     cluster.done(&["create", "volume", "new", "--size", "16MiB"]);
     let new = cluster.volume("new").expect("it was made");
     assert!(new.id > 2, "{}", new.id);

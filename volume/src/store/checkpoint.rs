@@ -334,8 +334,9 @@ impl VolumeStore {
             state: waiting.state,
         }
         .encode(self.spec.volume, generation);
-        for at in (0..root.len()).step_by(ROOT_WRITE_BYTES) {
-            let bytes = root.slice(at..root.len().min(at + ROOT_WRITE_BYTES));
+        let file = Root::with_copy(&root, self.checkpoints.root_room[root_index(generation)]);
+        for at in (0..file.len()).step_by(ROOT_WRITE_BYTES) {
+            let bytes = file.slice(at..file.len().min(at + ROOT_WRITE_BYTES));
             pending.push_back(PageWrite::Root {
                 offset: at as u64,
                 bytes,

@@ -9,6 +9,8 @@ use super::holes::Holes;
 use super::layers::Cover;
 use bytes::Bytes;
 use isthmus_engine::VolumeId;
+use isthmus_journal::bit_flip;
+use std::borrow::Cow;
 
 /// Blocks in an extent, and in a slot.
 pub(super) const EXTENT_BLOCKS: u64 = 256;
@@ -70,6 +72,19 @@ fn crc(page: &[u8]) -> u32 {
     hasher.update(&[0; 4]);
     hasher.update(&page[CRC_AT + 4..]);
     hasher.finalize()
+}
+
+/// The page, with its flipped bit corrected if it has exactly one (decision 60).
+fn corrected(page: &[u8]) -> Cow<'_, [u8]> {
+    let syndrome = u32::from_le_bytes(get(page, CRC_AT)) ^ crc(page);
+    let mut page = Cow::Borrowed(page);
+    if syndrome.is_power_of_two() {
+        let crc = crc(&page);
+        put(page.to_mut(), CRC_AT, crc.to_le_bytes());
+    } else if syndrome != 0 && page.len() <= bit_flip::CORRECTED_BYTES_MAX {
+        bit_flip::correct(page.to_mut(), syndrome);
+    }
+    page
 }
 
 /// What each page begins with.
@@ -265,6 +280,12 @@ impl Header {
         Bytes::from(page)
     }
 
+    /// The extent and the generation that a sound header page of this slot names.
+    pub(super) fn identify(page: &[u8], volume: VolumeId, slot: u32) -> Option<(u32, u64)> {
+        let head = Head::check(page, MAGIC_HEADER).ok()?;
+        (head.volume == volume && head.own[1] == slot).then_some((head.own[0], head.generation))
+    }
+
     pub(super) fn decode(
         page: &[u8],
         volume: VolumeId,
@@ -274,6 +295,7 @@ impl Header {
         if page.len() != PAGE_BYTES {
             return Err(PageFault::Damaged);
         }
+        let page = &*corrected(page);
         let head = Head::check(page, MAGIC_HEADER)?;
         let stamp = Stamp::new(entry.stamp.copy(), head.generation);
         if head.volume != volume || head.own != [extent, entry.slot] || stamp != entry.stamp {
@@ -325,6 +347,7 @@ pub(super) fn decode_map_page(
     if page.len() != PAGE_BYTES {
         return Err(PageFault::Damaged);
     }
+    let page = &*corrected(page);
     let head = Head::check(page, MAGIC_MAP)?;
     if head
         != (Head {
@@ -336,10 +359,18 @@ pub(super) fn decode_map_page(
     {
         return Err(PageFault::Foreign);
     }
+    Ok(unchecked_entries(page))
+}
+
+/// The entries of a map page that may be damaged.
+pub(super) fn unchecked_entries(page: &[u8]) -> Entries {
     let (entries, _) = page[HEAD_BYTES..].as_chunks::<8>();
-    Ok(std::array::from_fn(|index| {
-        u64::from_le_bytes(entries[index])
-    }))
+    std::array::from_fn(|index| u64::from_le_bytes(entries[index]))
+}
+
+/// Whether two pages carry the same checksum.
+pub(super) fn have_same_checksum(one: &[u8], other: &[u8]) -> bool {
+    get::<4>(one, CRC_AT) == get::<4>(other, CRC_AT)
 }
 
 /// What makes a checkpoint current.
@@ -390,6 +421,26 @@ impl Superblock {
         best
     }
 
+    /// The superblock of the next checkpoint, if `file` begins with that checkpoint's complete root.
+    pub(super) fn next_from_root(&self, file: &[u8]) -> Option<Superblock> {
+        let head = file.get(..HEAD_BYTES)?;
+        let is_layered = u16::from_le_bytes(get(head, 4)) == VERSION_LAYERED;
+        let pages = u64::from(u32::from_le_bytes(get(head, 28)));
+        let root_bytes = (HEAD_BYTES as u64
+            + pages * ROOT_PAGE_BYTES[usize::from(is_layered)] as u64)
+            .checked_add(u64::from_le_bytes(get(head, 32)))?
+            .checked_add(u64::from_le_bytes(get(head, 40)))?;
+        let root = file.get(..usize::try_from(root_bytes).ok()?)?;
+        let head = Head::check(root, MAGIC_ROOT).ok()?;
+        let is_next = head.generation.checked_sub(1) == Some(self.generation);
+        (is_next && head.volume == self.volume).then(|| Superblock {
+            generation: head.generation,
+            root_bytes,
+            root_crc: crc32fast::hash(root),
+            ..*self
+        })
+    }
+
     fn decode_sector(sector: &[u8; SECTOR_BYTES]) -> Result<Superblock, PageFault> {
         let head = Head::check(sector, MAGIC_SUPERBLOCK)?;
         if head.own[0] != EXTENT_BLOCKS as u32 {
@@ -433,6 +484,32 @@ pub(super) struct Root {
 const ROOT_PAGE_BYTES: [usize; 2] = [16, 20];
 
 impl Root {
+    /// Where the second copy of a root of this length lies in its file. Versions before 0.3 neither write nor read it.
+    pub(super) fn copy_offset(root_bytes: u64) -> u64 {
+        root_bytes.next_multiple_of(PAGE_BYTES as u64)
+    }
+
+    /// What is written to a root file of `room` bytes: the root, and a second copy if that fits.
+    pub(super) fn with_copy(root: &Bytes, room: u64) -> Bytes {
+        let offset = Root::copy_offset(root.len() as u64);
+        if offset + root.len() as u64 > room {
+            return root.clone();
+        }
+        let padding = vec![0; offset as usize - root.len()];
+        [root, padding.as_slice(), root].concat().into()
+    }
+
+    /// As [`Root::decode`], also if one bit is flipped.
+    pub(super) fn decode_corrected(
+        bytes: &[u8],
+        superblock: &Superblock,
+    ) -> Result<Root, StoreError> {
+        match bytes.len() {
+            ..HEAD_BYTES => Root::decode(bytes, superblock),
+            _ => Root::decode(&corrected(bytes), superblock),
+        }
+    }
+
     pub(super) fn encode(&self, volume: VolumeId, generation: u64) -> Bytes {
         let holes = self.holes.as_ref().map(Holes::encode).unwrap_or_default();
         let mut out = vec![0; HEAD_BYTES];

@@ -6,14 +6,16 @@ use super::checkpoint::{
 };
 use super::extent_map::ExtentMap;
 use super::format::{
-    EXTENT_BLOCKS, Entry, MapPageName, PAGE_BYTES, PAGE_ENTRIES, PageFault, Root, SLOT_BYTES,
-    Superblock, decode_map_page,
+    EXTENT_BLOCKS, Entries, Entry, MapPageName, PAGE_BYTES, PAGE_ENTRIES, PageFault, Root,
+    SLOT_BYTES, StoredPage, Superblock, decode_map_page,
 };
 use super::growth::{headers_bytes, map_bytes};
 use super::header_cache::HeaderCache;
 use super::layers::Layers;
+use super::rebuild;
 use super::slots::Slots;
 use super::{BLOCKS_MAX, CLEAN_HEADERS_MAX, Files, StoreError, VolumeSpec, VolumeStore};
+use isthmus_journal::error::is_media_error;
 use isthmus_journal::{Disk, FileId, OpIds};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -43,7 +45,7 @@ impl VolumeStore {
         if spec.blocks == 0 || spec.blocks > BLOCKS_MAX {
             return Err(StoreError::Size(spec.blocks));
         }
-        match read_superblock(disk, folder) {
+        match read_superblock(disk, folder, &mut Vec::new()) {
             Err(StoreError::NotFormatted) => {}
             Ok(_) | Err(StoreError::Damaged(_) | StoreError::Version { .. }) => {
                 return Err(StoreError::AlreadyFormatted);
@@ -71,7 +73,7 @@ impl VolumeStore {
         }
         let first = create(disk, folder, "root.0", ROOT_GROWTH_BYTES)?;
         create(disk, folder, "root.1", ROOT_GROWTH_BYTES)?;
-        disk.write_now(first, 0, &root)
+        disk.write_now(first, 0, &Root::with_copy(&root, ROOT_GROWTH_BYTES))
             .map_err(StoreError::io(format!("write {folder}/root.0")))?;
         // Last, since its content is what makes the folder a volume.
         let file = create(disk, folder, "superblock", SUPERBLOCK_BYTES)?;
@@ -92,7 +94,9 @@ impl VolumeStore {
         folder: &str,
         tag: u16,
     ) -> Result<(VolumeStore, Vec<u8>, VolumeSpec), StoreError> {
-        let (file, superblock) = read_superblock(disk, folder)?;
+        let mut recovered = Vec::new();
+        let (file, superblock) = read_superblock(disk, folder, &mut recovered)?;
+        let has_damaged_page = !recovered.is_empty();
         let files = Files {
             superblock: file,
             roots: [open(disk, folder, "root.0")?, open(disk, folder, "root.1")?],
@@ -108,14 +112,24 @@ impl VolumeStore {
         let map_pairs = count_of(length(files.map)?, map_bytes(1));
         let by_headers = count_of(length(files.headers)?, headers_bytes(1));
         let capacity = by_headers.min(count_of(length(files.data)?, SLOT_BYTES));
-        let root = read_root(disk, &files, &superblock, root_room)?;
+        let root = read_root(disk, &files, &superblock, root_room, &mut recovered)?;
         let mut slots = Slots::default();
         slots.grow(capacity);
-        let map = read_map(disk, &files, &superblock, &root, map_pairs, &mut slots)?;
+        let map = read_map(
+            disk,
+            &files,
+            (&superblock, &root),
+            map_pairs,
+            &mut slots,
+            &mut recovered,
+        )?;
         // What was read may be in the page cache only (the last process was killed, or its last write failed). The next
         // checkpoint overwrites what the one before refers to, so this one has to hold first.
-        let offset = superblock_offset(superblock.generation);
-        disk.write_now(file, offset, &superblock.encode())
+        let (offset, pages) = match has_damaged_page {
+            true => (0, 2),
+            false => (superblock_offset(superblock.generation), 1),
+        };
+        disk.write_now(file, offset, &superblock.encode().repeat(pages))
             .map_err(StoreError::io(format!("write {folder}/superblock")))?;
         let spec = VolumeSpec {
             volume: superblock.volume,
@@ -151,10 +165,17 @@ impl VolumeStore {
             checkpoints: Checkpoints::new(superblock.generation, root_room),
             jobs: BTreeMap::new(),
             hurried: false,
+            recovered,
             outbox: VecDeque::new(),
             events: Vec::new(),
         };
         Ok((store, root.state, spec))
+    }
+
+    /// Which metadata was damaged at opening and was recovered from elsewhere. Corrected bits are not listed.
+    #[must_use]
+    pub fn recovered_metadata(&self) -> &[&'static str] {
+        &self.recovered
     }
 
     /// Removes the volume in `folder`, whatever its state. Absent is fine.
@@ -201,11 +222,38 @@ fn read<D: Disk>(
     Ok(buffer)
 }
 
+/// As [`read`], for metadata that can be recovered from elsewhere: a bad sector reads as a damaged page.
+fn read_or_blank<D: Disk>(
+    disk: &mut D,
+    file: FileId,
+    offset: u64,
+    bytes: usize,
+    what: &str,
+) -> Result<Vec<u8>, StoreError> {
+    match read(disk, file, offset, bytes, what) {
+        Err(StoreError::Io { source, .. }) if is_media_error(&source) => Ok(vec![0; bytes]),
+        read => read,
+    }
+}
+
+/// The whole root file of a generation.
+fn read_root_file<D: Disk>(
+    disk: &mut D,
+    folder: &str,
+    generation: u64,
+) -> Result<Vec<u8>, StoreError> {
+    let file = open(disk, folder, ["root.0", "root.1"][root_index(generation)])?;
+    let length = disk.length(file);
+    let length = length.map_err(StoreError::io(format!("length of a root of {folder}")))?;
+    read(disk, file, 0, length as usize, "root")
+}
+
 /// The newest superblock. A crash can tear one of the two pages but never spoils all of its sectors, so a page without any
-/// sound sector is damage that may hide the newest checkpoint.
+/// sound sector is damage that may hide the newest checkpoint. The root files show whether it does.
 fn read_superblock<D: Disk>(
     disk: &mut D,
     folder: &str,
+    recovered: &mut Vec<&'static str>,
 ) -> Result<(FileId, Superblock), StoreError> {
     let path = format!("{folder}/superblock");
     let file = match disk.open(&path) {
@@ -217,6 +265,12 @@ fn read_superblock<D: Disk>(
     let bytes = read(disk, file, 0, SUPERBLOCK_BYTES as usize, "superblock")?;
     let (first, second) = bytes.split_at(superblock_offset(1) as usize);
     let blank = |page: &[u8]| page.iter().all(|byte| *byte == 0);
+    // Formatting writes the superblock last. Only a checkpoint writes the second root file.
+    let is_unfinished = (blank(first) || blank(second))
+        && match read_root_file(disk, folder, 1) {
+            Err(StoreError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => true,
+            root => blank(&root?),
+        };
     match (Superblock::decode(first), Superblock::decode(second)) {
         (Ok(first), Ok(second)) => Ok((
             file,
@@ -226,9 +280,14 @@ fn read_superblock<D: Disk>(
                 second
             },
         )),
-        // Formatting was interrupted: it writes both pages before it is done.
-        (Err(PageFault::Damaged), _) if blank(first) => Err(StoreError::NotFormatted),
-        (_, Err(PageFault::Damaged)) if blank(second) => Err(StoreError::NotFormatted),
+        (Err(PageFault::Damaged), Err(PageFault::Damaged)) if is_unfinished => {
+            Err(StoreError::NotFormatted)
+        }
+        (Ok(sound), Err(PageFault::Damaged)) | (Err(PageFault::Damaged), Ok(sound)) => {
+            let next = read_root_file(disk, folder, sound.generation.wrapping_add(1))?;
+            recovered.push("superblock");
+            Ok((file, sound.next_from_root(&next).unwrap_or(sound)))
+        }
         (Err(fault), _) | (_, Err(fault)) => Err(StoreError::of_page("superblock", fault)),
     }
 }
@@ -238,49 +297,38 @@ fn read_root<D: Disk>(
     files: &Files,
     superblock: &Superblock,
     root_room: [u64; 2],
+    recovered: &mut Vec<&'static str>,
 ) -> Result<Root, StoreError> {
     let index = root_index(superblock.generation);
     let blocks = superblock.blocks;
     if superblock.root_bytes > root_room[index] || blocks == 0 || blocks > BLOCKS_MAX {
         return Err(StoreError::Damaged("root"));
     }
-    let bytes = read(
-        disk,
-        files.roots[index],
-        0,
-        superblock.root_bytes as usize,
-        "root",
-    )?;
-    Root::decode(&bytes, superblock)
+    let (file, length) = (files.roots[index], superblock.root_bytes as usize);
+    let first = read_or_blank(disk, file, 0, length, "root")?;
+    match Root::decode(&first, superblock) {
+        Err(StoreError::Damaged(_)) => recovered.push("root"),
+        decoded => return decoded,
+    }
+    let offset = Root::copy_offset(superblock.root_bytes);
+    let second = read_or_blank(disk, file, offset, length, "root")?;
+    Root::decode(&second, superblock)
+        .or_else(|_| Root::decode_corrected(&first, superblock))
+        .or_else(|_| Root::decode_corrected(&second, superblock))
 }
 
 fn read_map<D: Disk>(
     disk: &mut D,
     files: &Files,
-    superblock: &Superblock,
-    root: &Root,
+    (superblock, root): (&Superblock, &Root),
     map_pairs: u32,
     slots: &mut Slots,
+    recovered: &mut Vec<&'static str>,
 ) -> Result<ExtentMap, StoreError> {
     let damaged = || StoreError::Damaged("map");
     let extents = superblock.blocks.div_ceil(EXTENT_BLOCKS);
     let mut map = ExtentMap::new();
-    let mut last = None;
-    for stored in &root.pages {
-        let key = Some((stored.index, stored.layer));
-        let is_in_volume = u64::from(stored.index) * u64::from(PAGE_ENTRIES) < extents;
-        if std::mem::replace(&mut last, key) >= key || !is_in_volume || stored.location >= map_pairs
-        {
-            return Err(damaged());
-        }
-        let page = read(disk, files.map, map_offset(stored), PAGE_BYTES, "map")?;
-        let name = MapPageName {
-            volume: superblock.volume,
-            layer: stored.layer,
-            index: stored.index,
-        };
-        let entries = decode_map_page(&page, name, stored.generation)
-            .map_err(|fault| StoreError::of_page("map", fault))?;
+    let mut add = |stored: &StoredPage, entries: &Entries, slots: &mut Slots| {
         for (at, entry) in entries.iter().enumerate() {
             let Some(Entry { slot, .. }) = Entry::unpack(*entry) else {
                 continue;
@@ -290,8 +338,41 @@ fn read_map<D: Disk>(
                 return Err(damaged());
             }
         }
-        map.add_stored(*stored, &entries);
+        map.add_stored(*stored, entries);
+        Ok(())
+    };
+    let mut last = None;
+    let mut to_rebuild = BTreeMap::new();
+    for stored in &root.pages {
+        let key = Some((stored.index, stored.layer));
+        let is_in_volume = u64::from(stored.index) * u64::from(PAGE_ENTRIES) < extents;
+        if std::mem::replace(&mut last, key) >= key || !is_in_volume || stored.location >= map_pairs
+        {
+            return Err(damaged());
+        }
+        let page = read_or_blank(disk, files.map, map_offset(stored), PAGE_BYTES, "map")?;
+        let name = MapPageName {
+            volume: superblock.volume,
+            layer: stored.layer,
+            index: stored.index,
+        };
+        match decode_map_page(&page, name, stored.generation) {
+            Ok(entries) => add(stored, &entries, slots)?,
+            // Headers don't name their layer, so two damaged pages of the same extents can't be told apart.
+            Err(PageFault::Damaged) if !to_rebuild.contains_key(&stored.index) => {
+                to_rebuild.insert(stored.index, (stored, name, page));
+            }
+            Err(fault) => return Err(StoreError::of_page("map", fault)),
+        }
     }
+    for (stored, name, page) in to_rebuild.values() {
+        let free = (0..slots.capacity()).filter(|slot| slots.is_free(*slot));
+        let entries = rebuild::map_page(disk, files, (*name, stored.generation), page, free)
+            .map_err(StoreError::io("rebuild the volume's damaged map"))?;
+        add(stored, &entries, slots)?;
+        recovered.push("map");
+    }
+    (to_rebuild.values()).for_each(|(stored, ..)| map.become_dirty(**stored));
     map.find_free_locations();
     Ok(map)
 }

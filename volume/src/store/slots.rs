@@ -166,6 +166,10 @@ impl Slots {
         Some(slot)
     }
 
+    pub(super) fn is_free(&self, slot: u32) -> bool {
+        (self.free.get(slot as usize / 64)).is_some_and(|word| word & (1 << (slot % 64)) != 0)
+    }
+
     /// Takes this slot, as a map that is being opened says. False when it is not there or already taken.
     pub(super) fn take_exactly(&mut self, slot: u32) -> bool {
         let bit = 1 << (slot % 64);

@@ -6,6 +6,7 @@ use super::format::{EXTENT_BLOCKS, data_offset};
 use super::{Job, VolumeStore};
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange};
+use isthmus_journal::error::is_media_error;
 use isthmus_journal::{Disk, DiskOp};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeSet, VecDeque};
@@ -221,7 +222,20 @@ impl VolumeStore {
             }
             let at = out.len();
             out.resize(at + (count * BLOCK_BYTES) as usize, 0);
-            disk.read_now(self.files.data, data_offset(slot, first), &mut out[at..])?;
+            match disk.read_now(self.files.data, data_offset(slot, first), &mut out[at..]) {
+                Err(error) if is_media_error(&error) => {}
+                read => {
+                    read?;
+                    continue;
+                }
+            }
+            // A bad sector costs its own block, which then fails its checksum.
+            for (block, to) in (first..).zip(out[at..].chunks_exact_mut(BLOCK_BYTES as usize)) {
+                match disk.read_now(self.files.data, data_offset(slot, block), to) {
+                    Err(error) if is_media_error(&error) => to.fill(0),
+                    read => read?,
+                }
+            }
         }
         Ok(())
     }

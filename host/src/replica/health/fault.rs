@@ -296,12 +296,18 @@ impl<R> Replica<R> {
         };
         match fault.way_back {
             WayBack::Waiting => {
-                if self.engine.is_outside()
-                    && !self.checkpoint.is_running()
-                    && !self.window.has_submitted()
-                {
+                if self.checkpoint.is_running() || self.window.has_submitted() {
+                    return;
+                }
+                if self.engine.is_outside() {
                     fault.way_back = WayBack::Forgotten;
                     self.forget();
+                    self.want_checkpoint();
+                } else if (context.catalog).is_loss_accepted(self.volume, self.engine.me()) {
+                    // It goes on from its last checkpoint. The dirty maps lack the lost writes, so other replicas compare everything.
+                    fault.way_back = WayBack::Forgotten;
+                    self.maps.retain_absent(|_| false);
+                    self.shortfall.settle();
                     self.want_checkpoint();
                 }
             }

@@ -25,6 +25,8 @@ const QUESTIONS_MAX: usize = 16;
 const WAITING_MAX: usize = 1024;
 /// Bad blocks remembered; more are counted, and mended when they are met.
 const BAD_MAX: usize = 65_536;
+/// Runs of bad blocks that a status lists.
+const RANGES_SHOWN_MAX: usize = 16;
 /// Questions of others that are answered at once for one volume; more are not answered, and asked again.
 const ANSWERS_MAX: usize = 16;
 /// After how long a question is asked again, and how often it is asked.
@@ -110,6 +112,27 @@ impl Mending {
     /// Blocks known as bad.
     pub fn bad_count(&self) -> u64 {
         self.bad.len() as u64
+    }
+
+    /// The first runs of blocks known as bad.
+    pub fn bad_ranges(&self) -> Vec<BlockRange> {
+        let mut ranges: Vec<BlockRange> = Vec::new();
+        for block in &self.bad {
+            let is_full = ranges.len() == RANGES_SHOWN_MAX;
+            match ranges.last_mut() {
+                Some(last) if last.end() == *block => last.count += 1,
+                _ if is_full => break,
+                _ => ranges.push(BlockRange::new(*block, 1)),
+            }
+        }
+        ranges
+    }
+
+    /// A record with these bad blocks was applied. Their repair is due at once.
+    pub fn note_applied_bad(&mut self, blocks: &[u64]) {
+        let room = BAD_MAX.saturating_sub(self.bad.len());
+        self.bad.extend(blocks.iter().take(room));
+        self.next_retry = Time::default();
     }
 
     fn is_under_way(&self, block: u64) -> bool {

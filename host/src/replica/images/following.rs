@@ -2,7 +2,8 @@
 
 use super::table::{Image, Table};
 use crate::replica::{Context, Replica};
-use isthmus_engine::{Entry, RecordKind, SnapshotId};
+use isthmus_catalog::{Catalog, Cut, Inventory};
+use isthmus_engine::{BLOCK_BYTES, Entry, RecordKind, SnapshotId};
 use isthmus_mutation::Mutation;
 
 impl<R> Replica<R> {
@@ -69,6 +70,23 @@ impl<R> Replica<R> {
             self.tell_wanted(context);
             // So that this replica is looked at, and writes go on that were held.
             self.works.wake();
+        }
+    }
+
+    /// What this replica holds, for a catalog that may not know all of it.
+    pub(crate) fn inventory(&self, catalog: &Catalog) -> Inventory {
+        let is_unheard = |image: &&Image| {
+            catalog.unheard_images.contains(image.snapshot, self.volume) && self.is_whole(image)
+        };
+        let images = self.images.table.kept().filter(is_unheard).map(|image| {
+            let (position, bytes) = (image.cut, image.blocks * BLOCK_BYTES);
+            (image.snapshot, Cut { position, bytes })
+        });
+        Inventory {
+            bytes: self.store.spec().blocks * BLOCK_BYTES,
+            epoch: self.engine.configuration().epoch,
+            origin: self.origin(),
+            images: images.collect(),
         }
     }
 

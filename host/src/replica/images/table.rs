@@ -109,6 +109,11 @@ impl Table {
         self.images.iter().map(|it| it.blocks).max().unwrap_or(0)
     }
 
+    /// Whether a resync leaves the image with this highest layer alone.
+    pub fn is_below_resync(&self, layer: u32) -> bool {
+        layer < self.whole_below
+    }
+
     pub fn floor(&self) -> u32 {
         self.origin.is_some().into()
     }

@@ -2,8 +2,9 @@
 //!
 //! What failed is tried again from the first failure on, in order, so that nothing older lands on something newer.
 
+use super::window::Doubtful;
 use crate::replica::Replica;
-use crate::wire::Payload;
+use crate::wire::{Payload, has_bad_blocks};
 use isthmus_engine::{Entry, RecordKind, Seq};
 use isthmus_volume::{Layers, StoreOp, VolumeStore};
 
@@ -15,9 +16,20 @@ impl<R> Replica<R> {
             .is_some_and(|first| first <= through)
             && let Some(doubtful) = self.window.take_committed(self.next_to_apply(through))
         {
-            self.apply_one(doubtful.entry, doubtful.payload);
+            self.apply_committed(doubtful);
         }
         self.merges_may_go_on();
+    }
+
+    /// Hands a committed record to the extents, and notes the blocks of it that went bad on a disk.
+    #[inline]
+    pub(in crate::replica) fn apply_committed(&mut self, record: Doubtful) {
+        if !has_bad_blocks(&record.head) {
+            return self.apply_one(record.entry, record.payload);
+        }
+        let bad = record.payload.bad_blocks(self.volume, record.entry.range);
+        self.apply_one(record.entry, record.payload);
+        self.mending.note_applied_bad(&bad);
     }
 
     /// Hands a committed record to the extents.

@@ -124,9 +124,13 @@ impl<R> Replica<R> {
                     doubtful.head.clone()
                 } else {
                     let checksums = &doubtful.payload.checksums;
-                    match doubtful.held_is_enough {
+                    let head = match doubtful.held_is_enough {
                         true => record_head_to_be_held(epoch, &entry, committed, checksums),
                         false => record_head(epoch, &entry, committed, checksums),
+                    };
+                    match crate::wire::has_bad_blocks(&doubtful.head) {
+                        true => crate::wire::with_bad_blocks(&head),
+                        false => head,
                     }
                 };
                 OutgoingFrame {

@@ -165,6 +165,15 @@ impl World {
         self.apply(Command::Volume(VolumeCommand::Mend { volume, from })) == Answer::Done
     }
 
+    pub fn accept_loss(&mut self, volume: u64, node: usize) {
+        let answer = self.apply(Command::Replica(ReplicaCommand::AcceptLoss {
+            volume: VolumeId(volume),
+            replica: me(node),
+            epoch: self.volume(volume).epoch,
+        }));
+        assert!(matches!(answer, Answer::Epoch(_)), "{answer:?}");
+    }
+
     pub fn expand(&mut self, volume: u64, mib: u64) {
         let answer = self.apply(Command::Volume(VolumeCommand::Expand {
             volume: VolumeId(volume),

@@ -373,6 +373,16 @@ impl Catalog {
                 bytes,
             } => self.note_overwritten(*volume, *node, *writes, *acknowledged_writes, *bytes),
             ReplicaCommand::Name { volume, replica } => self.name_replica(*volume, *replica, at_ms),
+            ReplicaCommand::AcceptLoss {
+                volume,
+                replica,
+                epoch,
+            } => self.accept_loss(*volume, *replica, *epoch, at_ms),
+            ReplicaCommand::Adopt {
+                volume,
+                replica,
+                found,
+            } => self.adopt(*volume, *replica, found, at_ms),
             ReplicaCommand::Remove {
                 volume,
                 node,

@@ -50,6 +50,15 @@ impl Catalog {
         self.lineage = self.lineage.forced(id);
         self.unheard.push((unheard, next_volume));
         self.next_volume = next_volume;
+        if self.level >= Level::THIRD {
+            let cutting = self
+                .snapshots
+                .cutting_members()
+                .map(|(_, id)| (id.0, id.0 + 1));
+            let ids = &mut self.unheard_images.ids;
+            ids.extend(cutting.collect::<std::collections::BTreeSet<_>>());
+            ids.push((self.next_snapshot, next_snapshot));
+        }
         if self.level > Level::FIRST {
             self.next_snapshot = next_snapshot;
         }
@@ -77,12 +86,22 @@ impl Catalog {
         }
         self.check_may_serve(volume, replica)?;
         self.check_others_are_off(volume, replica)?;
-        let epoch = self.epoch_after(volume.epoch)?;
         let what = format!(
             "named replica {replica} on {} as the one that counts of volume {}: what only others hold is given up",
             self.node_name(replica.node),
             volume.name
         );
+        let epoch = self.make_the_set(id, replica, at_ms)?;
+        Ok(Outcome::Audited(Answer::Epoch(epoch), what))
+    }
+
+    fn make_the_set(
+        &mut self,
+        id: VolumeId,
+        replica: ReplicaId,
+        at_ms: u64,
+    ) -> Result<Epoch, Refusal> {
+        let epoch = self.epoch_after(self.volume(id)?.epoch)?;
         let volume = self.volume_mut(id)?;
         volume.epoch = epoch;
         volume.primary = None;
@@ -100,52 +119,51 @@ impl Catalog {
         volume.attachments.clear();
         volume.drop_mark();
         self.note_protection(id, at_ms);
+        Ok(epoch)
+    }
+
+    /// The operator gives up the records that this replica has lost from its journal, and makes it the set.
+    pub(super) fn accept_loss(
+        &mut self,
+        id: VolumeId,
+        replica: ReplicaId,
+        epoch: Epoch,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let volume = self.volume(id)?;
+        let is_idle_member = volume.primary.is_none() && volume.in_sync.contains(&replica);
+        if volume.epoch != epoch || !(is_idle_member || self.is_unproven(id)) {
+            return Err(Refusal::Invalid(format!(
+                "volume {0} has changed meanwhile: see domain-ctl explain volume {0}",
+                volume.name
+            )));
+        }
+        let what = format!(
+            "volume {} goes on from the last checkpoint of its replica on {}: later writes are given up",
+            volume.name,
+            self.node_name(replica.node)
+        );
+        self.check_may_serve(volume, replica)?;
+        if self.is_unproven(id) {
+            self.check_others_are_off(volume, replica)?;
+        }
+        let epoch = self.make_the_set(id, replica, at_ms)?;
+        self.volume_mut(id)?.loss_accepted = Some(epoch);
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))
     }
 
-    /// This catalog, which was saved earlier, in the place of `held`, from which a generation is then forced. What `held` has beyond it is
-    /// given up, but replicas of volumes that only `held` knows are kept where they are, and so is the audit trail.
-    ///
-    /// # Errors
-    /// When this catalog is not one of an earlier time of the same cluster: another id, or a lineage that does not lead to `lineage`.
-    pub fn restored_over(
-        mut self,
-        held: &Catalog,
-        cluster_id: u64,
-        lineage: &Lineage,
-    ) -> Result<Catalog, Refusal> {
-        if self.cluster_id != cluster_id {
-            return Err(Refusal::OtherCluster(cluster_id));
-        }
-        if self.lineage != *lineage && !lineage.descends_from(&self.lineage) {
-            return Err(Refusal::Invalid(format!(
-                "the snapshot is of generation {}, from which the present one ({lineage}) was not forced",
-                self.lineage
-            )));
-        }
-        if held.next_volume > self.next_volume {
-            self.unheard.push((self.next_volume, held.next_volume));
-            self.next_volume = held.next_volume;
-        }
-        if self.level > Level::FIRST {
-            self.next_snapshot = self.next_snapshot.max(held.next_snapshot);
-        }
-        self.generation = lineage.number();
-        self.lineage = lineage.clone();
-        if held.revision > self.revision {
-            // What was done since is undone, not unsaid.
-            self.audit = held.audit.clone();
-            self.revision = held.revision;
-        }
-        Ok(self)
+    /// Whether this replica is to go on without the records that it has lost. That ends with the next promotion, before any new write.
+    #[must_use]
+    pub fn is_loss_accepted(&self, id: VolumeId, replica: ReplicaId) -> bool {
+        (self.volumes.get(&id))
+            .is_some_and(|it| it.loss_accepted == Some(it.epoch) && it.in_sync.contains(&replica))
     }
 
     /// Whether a volume that is not in the catalog was deleted: if not, the present generation may not have heard of it.
     #[must_use]
     pub fn was_deleted(&self, volume: VolumeId) -> bool {
-        let is_unheard = |(from, to): &(u64, u64)| (*from..*to).contains(&volume.0);
         volume.0 < self.next_volume
             && !self.volumes.contains_key(&volume)
-            && !self.unheard.iter().any(is_unheard)
+            && !self.is_unheard(volume)
     }
 }

@@ -310,6 +310,8 @@ impl Catalog {
     #[must_use]
     pub fn is_image_dropped(&self, id: SnapshotId, volume: VolumeId) -> bool {
         let record = self.snapshots.get(&id).filter(|it| !it.has_failed());
-        id.0 < self.next_snapshot && record.is_none_or(|it| !it.members.contains_key(&volume))
+        id.0 < self.next_snapshot
+            && record.is_none_or(|it| !it.members.contains_key(&volume))
+            && !self.unheard_images.contains(id, volume)
     }
 }

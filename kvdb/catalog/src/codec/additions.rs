@@ -45,7 +45,11 @@ pub(super) struct Additions {
 
 /// Schema 12. `THIRD_LEVEL_FIELDS` in `earlier.rs` counts these fields.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
-struct ThirdLevel {}
+struct ThirdLevel {
+    accepted_losses: BTreeMap<VolumeId, Epoch>,
+    unheard_snapshots: Vec<(u64, u64)>,
+    heard_images: BTreeSet<(SnapshotId, VolumeId)>,
+}
 
 impl Additions {
     pub(super) fn of(catalog: &Catalog) -> Additions {
@@ -83,7 +87,11 @@ impl Additions {
             restores: column(volumes, |it| it.restore),
             last_restores: column(volumes, |it| it.last_restore.clone()),
             schedules: catalog.schedules.clone().into_iter().collect(),
-            third: ThirdLevel {},
+            third: ThirdLevel {
+                accepted_losses: column(volumes, |it| it.loss_accepted),
+                unheard_snapshots: catalog.unheard_images.ids.clone(),
+                heard_images: catalog.unheard_images.heard.clone(),
+            },
         }
     }
 
@@ -92,6 +100,8 @@ impl Additions {
         catalog.access = self.access;
         catalog.snapshots = self.snapshots.into_iter().collect();
         catalog.next_snapshot = self.next_snapshot;
+        catalog.unheard_images.ids = self.third.unheard_snapshots;
+        catalog.unheard_images.heard = self.third.heard_images;
         catalog.schedules = self.schedules.into_iter().collect();
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);
@@ -117,6 +127,7 @@ impl Additions {
             volume.deletion = self.deletions.remove(id);
             volume.origin = self.origins.remove(id);
             volume.restore = self.restores.remove(id);
+            volume.loss_accepted = self.third.accepted_losses.remove(id);
             volume.last_restore = self.last_restores.remove(id);
             (*id, volume)
         });

@@ -247,6 +247,12 @@ forms! {
         PruneSchedule(name: String, plan: Box<SchedulePlan>, snapshots: BTreeSet<SnapshotId>)
             = [Schedule(Sc::Prune { name, plan, snapshots })];
     }
+    level 3 {
+        AcceptLoss(volume: VolumeId, replica: ReplicaId, epoch: Epoch)
+            = [Replica(R::AcceptLoss { volume, replica, epoch })];
+        Adopt(volume: VolumeId, replica: ReplicaId, found: Box<crate::Inventory>)
+            = [Replica(R::Adopt { volume, replica, found })];
+    }
 }
 
 fn deactivation(

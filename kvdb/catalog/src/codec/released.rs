@@ -99,6 +99,7 @@ impl Released {
             access: Access::default(),
             snapshots: Snapshots::default(),
             next_snapshot: 0,
+            unheard_images: crate::UnheardImages::default(),
             schedules: imbl::OrdMap::new(),
             generation: self.generation,
             lineage: self.lineage,

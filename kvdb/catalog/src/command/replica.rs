@@ -155,6 +155,25 @@ pub enum ReplicaCommand {
         /// The nodes that answer now and whose replicas of the volume are whole and able to serve, as the asking node knows.
         answering: BTreeSet<NodeId>,
     },
+    /// As `Name`, for a replica that has lost records from its journal: it goes on from its last checkpoint. Also for a member of a valid
+    /// set without a primary. Level 3.
+    AcceptLoss {
+        /// Which volume.
+        volume: VolumeId,
+        /// Which of its replicas.
+        replica: ReplicaId,
+        /// The volume's epoch as the operator saw it.
+        epoch: Epoch,
+    },
+    /// A replica holds more than the catalog of a forced generation knows. Level 3.
+    Adopt {
+        /// Which volume.
+        volume: VolumeId,
+        /// The replica.
+        replica: ReplicaId,
+        /// What it holds.
+        found: Box<crate::Inventory>,
+    },
 }
 
 /// What a node says of one of its replicas.

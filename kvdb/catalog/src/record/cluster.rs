@@ -46,6 +46,8 @@ pub struct Catalog {
     pub snapshots: Snapshots,
     /// No snapshot gets a lower id from now on. Ids begin at 1, and are never used again.
     pub next_snapshot: u64,
+    /// Images that a forced generation may not have heard of.
+    pub unheard_images: super::UnheardImages,
     /// Schedules by name.
     pub schedules: OrdMap<String, ScheduleRecord>,
     /// Who may reach the cluster.

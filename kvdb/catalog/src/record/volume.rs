@@ -79,6 +79,8 @@ pub struct VolumeRecord {
     pub restore: Option<Restore>,
     /// How the last of these ended.
     pub last_restore: Option<RestoreEnd>,
+    /// The epoch at which an operator last gave up records that its only member had lost. Empty below level 3.
+    pub loss_accepted: Option<Epoch>,
 }
 
 /// When a volume was deleted, and until when it is kept, in ms of wall-clock time since 1970.

@@ -117,12 +117,13 @@ fn a_saved_catalog_takes_the_place_of_a_later_one_of_its_own_cluster_only() {
     let restored = saved
         .clone()
         .restored_over(&held, 7, &held.lineage)
-        .unwrap();
+        .unwrap()
+        .0;
     cluster.catalog = restored;
     cluster.done(force(78));
     let catalog = &cluster.catalog;
     assert_eq!(catalog.lineage, Lineage(vec![77, 78]));
-    assert_eq!(catalog.volumes.len(), 1);
+    assert_eq!(catalog.volumes.len(), 2);
     assert!(!catalog.was_deleted(VolumeId(2)), "its replicas are kept");
     assert!(catalog.next_volume > held.next_volume && catalog.revision > held.revision);
     assert!(catalog.volumes[&DEMO].epoch > held.volumes[&DEMO].epoch);

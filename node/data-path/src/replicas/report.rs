@@ -158,10 +158,11 @@ fn disk(status: &VolumeStatus, now: Time) -> DiskState {
     // The host counts by a clock that starts with the machine; people read the wall's.
     let at = |since: Time| now_ms().saturating_sub(ms(now.since(since)));
     let compared = &status.compared;
-    let differing = compared.differing.iter().map(|range| ByteRange {
+    let in_bytes = |range: &isthmus_engine::BlockRange| ByteRange {
         offset: range.start * BLOCK_BYTES,
         bytes: range.bytes(),
-    });
+    };
+    let differing = compared.differing.iter().map(in_bytes);
     let comparison = Comparison {
         passed_at_ms: compared.passed_at.map(at),
         found_blocks: compared.found_blocks,
@@ -181,6 +182,7 @@ fn disk(status: &VolumeStatus, now: Time) -> DiskState {
             isthmus_host::OlderCopy::GivenUp => OlderCopy::GivenUp,
         }),
         bad_blocks: status.bad_blocks,
+        bad_ranges: status.bad_ranges.iter().map(in_bytes).collect(),
         checksum_errors: status.checksum_errors,
         repaired_blocks: status.repaired_blocks,
         fault: status.fault.as_ref().map(|fault| ReplicaFault {

@@ -3,7 +3,9 @@
 use super::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
-use crate::api::{causes, differences, majority, older_copies, overdue, rollbacks, volumes};
+use crate::api::{
+    causes, differences, last_copy, majority, older_copies, overdue, rollbacks, volumes,
+};
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
     Volume, size, timestamp,
@@ -21,7 +23,10 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
         record,
         shown: &shown,
     };
-    let mut remedies = story.service_remedies();
+    let members = record.in_sync.iter();
+    let mut remedies =
+        Vec::from_iter(members.flat_map(|it| last_copy::remedies(facts, it.node, id)));
+    remedies.extend(story.service_remedies());
     remedies.extend(story.sync_remedies());
     remedies.extend(shown.restore.iter().flat_map(|restore| {
         [
@@ -93,6 +98,7 @@ impl Story<'_> {
                 facts.push(lacking(replica));
             }
             facts.extend(bad_blocks(replica));
+            facts.extend(last_copy::bad_ranges(replica));
             facts.extend((replica.disk.overwritten).map(|what| overwritten(&replica.node, what)));
         }
         let nodes = self.record.replicas.iter();

@@ -126,7 +126,9 @@ impl Target for Records {
         let range = record.entry.range;
         let is_cut = matches!(record.entry.kind, RecordKind::Cut { .. });
         assert!((range.count > 0) != is_cut && range.fits(BLOCKS_MAX));
-        assert!(record.payload.is_sound(VOLUME, range));
+        assert!(
+            isthmus_host::wire::has_bad_blocks(&bytes) || record.payload.is_sound(VOLUME, range)
+        );
         let is_write = record.entry.kind == RecordKind::Write;
         assert_eq!(
             record.payload.data.len() as u64,

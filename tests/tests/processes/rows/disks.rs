@@ -115,9 +115,10 @@ fn row_12_flipped_bits_in_headers_and_in_the_journal_are_found_and_cost_nothing(
     let headers = pages(&cluster, Node::A1, "volumes/1/headers");
     assert!(!headers.is_empty(), "a checkpoint has written headers");
     for page in headers.iter().take(6) {
-        cluster
-            .disk(Node::A1)
-            .flip("volumes/1/headers", page + 100, 3);
+        // One bit alone would be corrected.
+        for bit in [3, 4] {
+            (cluster.disk(Node::A1)).flip("volumes/1/headers", page + 100, bit);
+        }
     }
     cluster.start_node(Node::A1);
     cluster.until_in_sync(SOON);
@@ -142,12 +143,12 @@ fn row_12_flipped_bits_in_headers_and_in_the_journal_are_found_and_cost_nothing(
         .collect();
     for segment in segments {
         let pages = pages(&cluster, Node::A1, &segment);
-        if let Some(page) = pages.get(pages.len() / 2) {
-            // The zeroes that fill a group up are nobody's.
-            let bytes = cluster.disk(Node::A1).read(&segment);
-            let is_written = |at: &u64| bytes[*at as usize] != 0;
-            let written = (*page..).find(is_written).expect("the page is written");
-            cluster.disk(Node::A1).flip(&segment, written, 5);
+        let bytes = cluster.disk(Node::A1).read(&segment);
+        let is_group = |page: &&u64| bytes[**page as usize..].starts_with(b"IJGr");
+        if let Some(group) = pages[pages.len() / 2..].iter().find(is_group) {
+            for bit in [5, 6] {
+                cluster.disk(Node::A1).flip(&segment, group + 10, bit);
+            }
         }
     }
     cluster.start_node(Node::A1);

@@ -32,8 +32,12 @@ fn a_damaged_header_makes_its_blocks_bad_until_they_are_written_or_cleared() {
         rig.write(BlockRange::new(256, 256));
         rig.restart();
         let at = rig.random.below(4096);
-        rig.disk
-            .flip_bit(&format!("{FOLDER}/headers"), at, (bit % 8) as u8);
+        let headers = format!("{FOLDER}/headers");
+        rig.disk.flip_bit(&headers, at, (bit % 8) as u8);
+        // One bit is corrected, and two are not.
+        rig.check_all();
+        rig.restart();
+        rig.disk.flip_bit(&headers, at, ((bit + 1) % 8) as u8);
         rig.read(BlockRange::new(0, 512));
         rig.settle();
         assert_eq!(std::mem::take(&mut rig.bad), (0..256).collect::<Vec<u64>>());
@@ -72,7 +76,7 @@ fn a_header_whose_last_write_was_lost_is_not_believed() {
 }
 
 #[test]
-fn damaged_metadata_is_refused_when_it_is_opened() {
+fn a_flipped_bit_in_metadata_costs_nothing() {
     for seed in 0..300 {
         let mut rig = Rig::new(seed, 700);
         rig.write(BlockRange::new(0, 700));
@@ -86,41 +90,71 @@ fn damaged_metadata_is_refused_when_it_is_opened() {
             .below(if name == "superblock" { 512 } else { 4096 });
         rig.disk
             .flip_bit(&format!("{FOLDER}/{name}"), at, (seed % 8) as u8);
-        match VolumeStore::open(&mut rig.disk, FOLDER, 9) {
-            // Not the current copy, or one of eight sectors.
-            Ok((store, ..)) => {
-                rig.store = store;
-                rig.check_all();
-            }
-            Err(StoreError::Damaged(_)) => assert_ne!(name, "superblock"),
-            Err(other) => panic!("{other}"),
+        if name.starts_with("root") {
+            // As version 0.2 writes it: without a second copy.
+            overwrite(&mut rig, name, 4096, &[0; 4096]);
+            rig.disk
+                .flip_bit(&format!("{FOLDER}/{name}"), at, (seed % 8) as u8);
+            rig.disk
+                .flip_bit(&format!("{FOLDER}/{name}"), at % 80, (seed % 8) as u8);
         }
+        rig.store = VolumeStore::open(&mut rig.disk, FOLDER, 9).unwrap().0;
+        rig.check_all();
     }
 }
 
+fn overwrite(rig: &mut Rig, name: &str, offset: u64, bytes: &[u8]) {
+    use isthmus_journal::Disk;
+    let file = rig.disk.open(&format!("{FOLDER}/{name}")).unwrap();
+    rig.disk.write_now(file, offset, bytes).unwrap();
+}
+
 #[test]
-fn a_superblock_page_without_a_sound_sector_is_refused() {
-    let mut rig = Rig::new(1, 700);
-    for page in 0..2 {
-        for sector in 0..8 {
-            rig.disk.flip_bit(
-                &format!("{FOLDER}/superblock"),
-                page * 4096 + sector * 512 + 20,
-                1,
-            );
+fn a_destroyed_page_of_the_map_a_root_or_the_superblock_costs_nothing() {
+    let pages = [
+        ("map", 0),
+        ("map", 1),
+        ("root.0", 0),
+        ("root.1", 0),
+        ("superblock", 0),
+        ("superblock", 1),
+    ];
+    let mut recovered = std::collections::BTreeSet::new();
+    for seed in 0..72 {
+        let mut rig = Rig::new(seed, 1500);
+        rig.write(BlockRange::new(0, 1400));
+        for round in 0..2 + seed % 2 {
+            rig.restart();
+            rig.write(BlockRange::new(3 + round, 7));
+            rig.clear(BlockRange::new(256 * (1 + round), 256));
         }
-        assert!(matches!(
-            VolumeStore::open(&mut rig.disk, FOLDER, 9),
-            Err(StoreError::Damaged("superblock"))
-        ));
-        for sector in 0..8 {
-            rig.disk.flip_bit(
-                &format!("{FOLDER}/superblock"),
-                page * 4096 + sector * 512 + 20,
-                1,
-            );
-        }
+        rig.restart();
+        rig.disk.reopen();
+        let (name, page) = pages[seed as usize / 2 % 6];
+        let fill = [0, 0xa5][seed as usize / 12 % 2];
+        let (from, bytes) = [(0, 4096), (0, 512), (64, 16)][seed as usize / 24];
+        overwrite(&mut rig, name, page * 4096 + from, &vec![fill; bytes]);
+        rig.store = VolumeStore::open(&mut rig.disk, FOLDER, 9).unwrap().0;
+        recovered.extend(rig.store.recovered_metadata().iter().copied());
+        rig.check_all();
+        rig.restart();
+        assert!(rig.store.recovered_metadata().is_empty(), "seed {seed}");
+        rig.check_all();
     }
+    assert_eq!(recovered, ["map", "root", "superblock"].into());
+}
+
+#[test]
+fn a_volume_without_a_sound_superblock_is_damaged_and_never_formatted_over() {
+    let mut rig = Rig::new(1, 700);
+    rig.write(BlockRange::new(0, 700));
+    rig.restart();
+    rig.disk.reopen();
+    overwrite(&mut rig, "superblock", 0, &[0; 8192]);
+    let opened = VolumeStore::open(&mut rig.disk, FOLDER, 9);
+    assert!(matches!(opened, Err(StoreError::Damaged("superblock"))));
+    let formatted = VolumeStore::format(&mut rig.disk, FOLDER, rig.store.spec());
+    assert!(matches!(formatted, Err(StoreError::AlreadyFormatted)));
 }
 
 #[test]

@@ -1,0 +1,57 @@
+//! What becomes of a journal record that fails its checksum (decision 60).
+//!
+//! | Damage | Replayed as |
+//! | --- | --- |
+//! | only in a write's blocks | the same write, with those blocks bad |
+//! | one bit elsewhere | the corrected record |
+//! | anything else | [`UNREADABLE`]: this replica has lost its records, and no other |
+//!
+//! The last groups may have been torn by a crash. There, only a single flipped bit counts as damage.
+
+use crate::lives::owner_of;
+use crate::wire::{self, HEAD_BYTES, decode_record};
+use bytes::Bytes;
+use crc32fast::Hasher;
+use isthmus_engine::{BLOCK_BYTES, RecordKind, VolumeId, block_checksum};
+use isthmus_journal::DamagedRecord;
+
+/// Stands for a record that can't be used. No real record is empty.
+pub(crate) const UNREADABLE: Bytes = Bytes::new();
+
+/// See [`isthmus_journal::Rescue`].
+pub(crate) fn rescue(damaged: &DamagedRecord) -> Option<Bytes> {
+    let (volume, _) = owner_of(damaged.stream);
+    let flagged = wire::with_bad_blocks(&damaged.payload);
+    let rescued = if has_sound_head(damaged, &flagged, volume) {
+        (damaged.was_durable || damaged.with_bit_flipped().is_some()).then_some(flagged)
+    } else {
+        // The blocks' own checksums confirm the correction of a long write.
+        let is_sound = |record: &Bytes| decode_record(record, volume).is_ok();
+        let write = damaged.with_bit_flipped().filter(is_sound);
+        let other = || damaged.corrected().filter(|it| !wire::is_record(it));
+        (write.or_else(other)).or(damaged.was_durable.then_some(UNREADABLE))
+    };
+    if rescued.is_some() {
+        tracing::warn!(%volume, "a record in the journal is damaged; check the disk");
+    }
+    rescued
+}
+
+/// Whether the record is a write whose damage is all in its blocks. CRCs are linear, so the record's checksum can be computed from its
+/// head alone, which holds the checksums of the blocks.
+fn has_sound_head(damaged: &DamagedRecord, flagged: &Bytes, volume: VolumeId) -> bool {
+    const ZEROES: [u8; BLOCK_BYTES as usize] = [0; _];
+    let record = decode_record(flagged, volume).ok();
+    let Some(record) = record.filter(|it| it.entry.kind == RecordKind::Write) else {
+        return false;
+    };
+    let checksums = &record.payload.checksums;
+    let mut whole = Hasher::new();
+    whole.update(&damaged.payload[..HEAD_BYTES + 4 * checksums.len()]);
+    let of_zeroes = crc32fast::hash(&ZEROES);
+    for (block, checksum) in (record.entry.range.start..).zip(checksums.iter()) {
+        let unseeded = checksum ^ block_checksum(volume, block, &ZEROES) ^ of_zeroes;
+        whole.combine(&Hasher::new_with_initial_len(unseeded, BLOCK_BYTES));
+    }
+    whole.finalize() == damaged.checksum
+}
