@@ -141,7 +141,7 @@ impl Sites {
         let (catalog, now) = (view.catalog, view.now);
         let returned: BTreeSet<DomainId> = (catalog.domains.keys())
             .filter(|id| {
-                catalog.is_failed_over_by_policy(**id) && can_hold_its_replicas(view, **id)
+                catalog.awaits_activation_by_policy(**id) && can_hold_its_replicas(view, **id)
             })
             .copied()
             .collect();

@@ -1,7 +1,7 @@
 use crate::cluster::{NODES, apply, formed, report};
 use isthmus_catalog::{
-    Answer, Catalog, Command, DomainCommand, NodeCommand, NodeEntry, ReplicaCommand, VolumeCommand,
-    VolumePolicy,
+    Answer, Catalog, Command, DomainCommand, Level, NodeCommand, NodeEntry, ReplicaCommand,
+    UpdateEnd, VolumeCommand, VolumePolicy,
 };
 use isthmus_control::moves::{GOAL_SILENCE_MAX, Moves, RELOCATION_TIME_MAX};
 use isthmus_control::policy::Sites;
@@ -292,6 +292,79 @@ fn a_site_that_came_back_is_activated_only_if_the_policy_had_deactivated_it() {
         );
         assert_eq!(activates, automatic, "{findings:?}");
     }
+}
+
+/// A cluster whose site-a was failed over by the policy, and answers again. The fence is not proven yet.
+fn failed_over(level: Level) -> World {
+    let mut world = World::new();
+    world.catalog.level = level;
+    world.done(Command::Domain(DomainCommand::FailOver {
+        domain: SITE_A,
+        answering: [NodeId(2), NodeId(3)].into(),
+    }));
+    world
+}
+
+impl World {
+    fn end_update(&mut self, end: UpdateEnd) {
+        let update = self.catalog.updates.back().unwrap().name.clone();
+        self.done(Command::Domain(DomainCommand::EndUpdate { update, end }));
+    }
+
+    fn time_update_out(&mut self) {
+        let reason = "given up after 10 minutes".to_owned();
+        self.end_update(UpdateEnd::Failed { reason });
+    }
+
+    /// Applies the activation that a new leader proposes, if it does.
+    fn is_activated_by_policy(&mut self) -> bool {
+        self.sites = None;
+        self.look(Duration::ZERO, AUTOMATIC);
+        let activation = Command::Domain(DomainCommand::Activate {
+            domain: SITE_A,
+            name: None,
+        });
+        let commands = self.look(AFTER, AUTOMATIC).commands;
+        let is_proposed = commands.iter().any(|(command, _)| *command == activation);
+        if is_proposed {
+            self.done(activation);
+        }
+        is_proposed
+    }
+}
+
+#[test]
+fn the_policy_activates_a_site_again_after_updates_have_timed_out() {
+    for level in [Level::FIRST, Level::SECOND, Level::THIRD] {
+        for is_fenced in [true, false] {
+            let mut world = failed_over(level);
+            assert!(!world.is_activated_by_policy(), "the fence is under way");
+            match is_fenced {
+                true => world.end_update(UpdateEnd::Deactivated { proof: "".into() }),
+                false => world.time_update_out(),
+            }
+            for attempt in 0..3 {
+                assert!(world.is_activated_by_policy(), "{is_fenced} {attempt}");
+                assert!(!world.is_activated_by_policy(), "it is under way");
+                world.time_update_out();
+            }
+        }
+    }
+}
+
+#[test]
+fn an_operator_can_keep_a_site_out_after_its_activation_has_timed_out() {
+    let mut world = failed_over(Level::THIRD);
+    world.end_update(UpdateEnd::Deactivated { proof: "".into() });
+    assert!(world.is_activated_by_policy());
+    world.time_update_out();
+    world.done(Command::Domain(DomainCommand::Deactivate {
+        domain: SITE_A,
+        answering: [NodeId(2), NodeId(3)].into(),
+        accepted_loss: None,
+        name: None,
+    }));
+    assert!(!world.is_activated_by_policy());
 }
 
 #[test]

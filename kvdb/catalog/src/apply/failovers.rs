@@ -4,7 +4,7 @@ use super::Outcome;
 use crate::answer::Refusal;
 use crate::level::Level;
 use crate::record::{
-    Catalog, DomainState, FailoverReport, FailoverVolume, UpdateStatus, VolumeRecord,
+    Catalog, DomainState, FailoverReport, FailoverVolume, UpdateAction, UpdateStatus, VolumeRecord,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,12 +38,23 @@ impl Catalog {
     pub fn is_failed_over_by_policy(&self, domain: DomainId) -> bool {
         let record = self.domains.get(&domain);
         let is_inactive = record.is_some_and(|record| record.state == DomainState::Inactive);
-        let mut updates = self.updates.iter().rev();
-        let last = updates
-            .find(|update| update.domain == domain)
-            .filter(|update| update.status == UpdateStatus::Successful);
-        is_inactive
-            && last.is_some_and(|update| {
+        let last = self.updates.iter().rfind(|update| update.domain == domain);
+        // This decides how a command is applied, and earlier levels forget the failover after a failed activation.
+        let is_remembered = self.level >= Level::THIRD
+            || last.is_some_and(|update| update.status == UpdateStatus::Successful);
+        is_inactive && is_remembered && self.awaits_activation_by_policy(domain)
+    }
+
+    /// Whether the domain can be activated, and its last deactivation was the policy's. Updates that timed out do not change that:
+    /// neither the proof of the fence nor later activations.
+    #[must_use]
+    pub fn awaits_activation_by_policy(&self, domain: DomainId) -> bool {
+        let record = self.domains.get(&domain);
+        let is_inactive = record.is_some_and(|record| record.state == DomainState::Inactive);
+        let deactivation = (self.updates.iter())
+            .rfind(|update| update.domain == domain && update.action == UpdateAction::Deactivate);
+        (is_inactive || self.deactivation_failed(domain))
+            && deactivation.is_some_and(|update| {
                 let mut reports = self.failovers.iter();
                 reports.any(|report| report.automatic && report.name == update.name)
             })
