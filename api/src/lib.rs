@@ -88,7 +88,8 @@ pub use snapshots::{
     SnapshotCreated, SnapshotDeleted, SnapshotList, SnapshotReplica, SnapshotState, SnapshotVolume,
 };
 pub use status::{
-    BadBlocks, DiskNotice, DiskNoticeKind, KvdbStatus, Resync, SiteLoss, Status, VolumeProblem,
+    BadBlocks, DataLoss, DiskNotice, DiskNoticeKind, KvdbStatus, Resync, SiteLoss, Status,
+    VolumeProblem,
 };
 pub use upgrade::{FinishUpgrade, Terms, Upgrade, UpgradeNode};
 pub use verdict::{Finding, Verdict, VerdictLevel};

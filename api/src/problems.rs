@@ -49,6 +49,8 @@ pub enum NodeProblemKind {
     Space,
     /// Its process may not write files as large as those of its journals.
     FileSize,
+    /// The disk of its data directory completes no I/O.
+    DiskHangs,
     /// Its kvdb can't write a snapshot, and goes on with its log.
     KvdbSnapshot,
     /// Its kvdb has stopped: it does not vote.

@@ -134,6 +134,17 @@ pub enum DiskNoticeKind {
     Clone,
 }
 
+/// A volume went on although acknowledged writes may be missing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataLoss {
+    /// The volume's name.
+    pub volume: String,
+    /// When, in ms since 1970.
+    pub at_ms: u64,
+    /// Which writes, and why.
+    pub text: String,
+}
+
 /// The cluster at one glance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
@@ -171,6 +182,9 @@ pub struct Status {
     /// Disks that went back in time, or are not proven current.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskNotice>,
+    /// Volumes that may have lost acknowledged writes within the last day. At most 100.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<DataLoss>,
     /// What is known to be wrong with nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub node_problems: Vec<NodeProblem>,

@@ -1,8 +1,10 @@
 //! The host: the volumes of one node, their journal, and the loop that lets them go on. How they are found at a start: `opening`; how they come and go: `replicas`.
 
 mod adoption;
+mod cache;
 mod chores;
 mod closed;
+mod hang;
 mod marks;
 mod measured;
 mod news;
@@ -37,6 +39,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+pub use cache::CacheEvidence;
+pub use hang::DISK_HANGS_AFTER;
 pub use scrub::ScrubPace;
 
 const JOURNAL_TAG: u16 = 1;
@@ -102,6 +106,7 @@ pub struct Host<D: Disk, R> {
     marking: Marking,
     origins: origins::Origins,
     journal_failed: bool,
+    watch: hang::DiskWatch,
     /// Replicas whose extents are damaged: they are made anew once the set is without them.
     damaged: BTreeSet<VolumeId>,
     /// What opening found, for the log.
@@ -368,6 +373,7 @@ impl<D: Disk, R> Host<D, R> {
             .chain(self.turns.deadline())
             .chain(self.next_making())
             .chain(self.adoption.deadline())
+            .chain(self.watch.deadline())
             .min()
     }
 
@@ -398,6 +404,7 @@ impl<D: Disk, R> Host<D, R> {
                 break;
             }
         }
+        self.watch_disk(now, outputs);
         at_once |= self.make_room(now, outputs);
         self.let_sleep();
         at_once

@@ -25,7 +25,7 @@ pub mod wire;
 pub use credit::Credit;
 pub use event::Event;
 pub use figures::{EpochChange, Figures, Histogram, Served, VolumeFigures};
-pub use host::{Host, HostError, Identity, ScrubPace};
+pub use host::{CacheEvidence, DISK_HANGS_AFTER, Host, HostError, Identity, ScrubPace};
 pub use output::{
     Changed, ClientError, ClientRequest, ImageRequest, Lane, Outcome, OutgoingFrame, Outputs, Run,
 };

@@ -22,6 +22,8 @@ pub struct CopyProgress {
 pub enum FaultKind {
     /// Its disk is full. It comes back by itself.
     Full,
+    /// Its disk completes no I/O. It comes back by itself once the disk does.
+    Hung,
     /// Its disk fails, or is read-only. It comes back with the next start of the node.
     Failing,
     /// Records of it were lost. It comes back by itself, compared whole, once the in-sync set is without it.

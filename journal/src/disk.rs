@@ -97,6 +97,17 @@ pub enum Done {
     Finished,
 }
 
+/// An operation in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Submitted {
+    /// Rises with each operation that the disk takes.
+    pub number: u64,
+    /// The submitter's name for it.
+    pub id: OpId,
+    /// Whether it is a read.
+    pub is_read: bool,
+}
+
 /// More operations are in flight than the disk takes; try again after a completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskBusy;
@@ -173,6 +184,13 @@ pub trait Disk {
     }
     /// Something waits for a write that is not durable: if that was kept back, to be done together with others, it is to be done now.
     fn hurry(&mut self) {}
+    /// Calls `each` for every operation that was submitted and has not completed, in any order.
+    fn each_in_flight(&self, _each: &mut dyn FnMut(Submitted)) {}
+    /// Whether a synchronous call has timed out and still waits for the device. Such a call fails with `TimedOut` and no error number, as do
+    /// all later ones until the device answers. It may still take effect.
+    fn is_blocked(&self) -> bool {
+        false
+    }
     /// Appends the operations that have completed since the last call.
     fn completed(&mut self, out: &mut Vec<(OpId, io::Result<Done>)>);
 }

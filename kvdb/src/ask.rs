@@ -270,7 +270,7 @@ impl<R: Runtime> Shared<R> {
     }
 
     async fn answer_as_leader(&self, question: &Question, deadline: InstantOf<R>) -> Reply<R> {
-        if self.leads_unproven() {
+        if self.leads_unproven() || self.stands_aside() {
             return Reply::NotLeader { leader: None };
         }
         let within = deadline

@@ -13,7 +13,7 @@ use crate::error::KvdbError;
 use crate::group::MemberId;
 use crate::log_store::LogStore;
 use crate::machine::Raft;
-use crate::metrics::KvdbMetrics;
+use crate::metrics::{KvdbMetrics, members};
 use crate::peers::Peers;
 use crate::runtime::{self, InstantOf, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
 use crate::storage::Storage;
@@ -88,7 +88,8 @@ impl<R: Runtime> Kvdb<R> {
         if let Some(why) = unwritten.log {
             metrics.stopped = Some(format!("its log can't be written: {why}"));
         }
-        if metrics.stopped.is_some() {
+        metrics.log_hangs_for = self.shared.storage.hangs_for();
+        if metrics.stopped.is_some() || self.shared.stands_aside() {
             (metrics.leader, metrics.is_leader) = (None, false);
         }
         metrics.snapshot_unwritten = unwritten.snapshot;
@@ -144,6 +145,15 @@ impl<R: Runtime> Kvdb<R> {
 impl<R: Runtime> Shared<R> {
     pub(crate) fn member(&self) -> MemberId {
         self.config.member()
+    }
+
+    /// Whether this member's log hangs, and the other voters are a majority without it. It then does not act as leader, and its node gets
+    /// the catalog from peers.
+    pub(crate) fn stands_aside(&self) -> bool {
+        self.storage.hangs_for().is_some() && {
+            let (voters, _) = members(&self.raft.metrics().borrow_watched());
+            voters.len() >= 3 || !voters.contains(&self.member())
+        }
     }
 
     pub(crate) fn catalog(&self) -> Arc<Catalog> {

@@ -34,6 +34,8 @@ pub struct KvdbMetrics {
     pub stopped: Option<String>,
     /// Why its snapshot can't be written, while that is tried again.
     pub snapshot_unwritten: Option<String>,
+    /// For how long the disk of its log has hung, while it does.
+    pub log_hangs_for: Option<Duration>,
 }
 
 pub(crate) type RaftMetrics<R> = openraft::RaftMetrics<Types<R>>;
@@ -90,6 +92,7 @@ impl KvdbMetrics {
                 .filter(|_| is_leader)
                 .map(|acknowledged| acknowledged.elapsed()),
             snapshot_unwritten: None,
+            log_hangs_for: None,
             stopped: metrics
                 .running_state
                 .as_ref()

@@ -31,9 +31,10 @@ pub(crate) async fn keep<R: Runtime>(shared: Weak<Shared<R>>) {
             false => kvdb.loyal_for(),
         };
         kvdb.raft.runtime_config().tick(rest.is_none());
-        // A leader that is behind lets the others elect another.
+        // A leader that is behind, or whose disk hangs, lets the others elect another.
         let admission = kvdb.gate.lock().admission;
         if leads
+            && !kvdb.stands_aside()
             && matches!(admission, Admission::Calling | Admission::Current)
             && kvdb.raft.trigger().heartbeat().await.is_err()
         {

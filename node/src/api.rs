@@ -32,6 +32,7 @@ mod last_copy;
 mod links;
 pub mod listeners;
 mod login;
+mod losses;
 mod majority;
 mod members;
 mod modify;

@@ -1,4 +1,4 @@
-//! Which run of its machine's kernel this process lives in: what is written and not synced is gone with it.
+//! Which run of its machine's kernel this process lives in.
 
 use isthmus_catalog::{BootId, LockId};
 use isthmusd_data_path::random;
@@ -31,10 +31,10 @@ pub fn boot_id() -> std::io::Result<BootId> {
 ///
 /// # Errors
 /// What the file system said.
-pub fn lock_id(data_dir: &Path) -> std::io::Result<LockId> {
+pub fn lock_id(data_dir: &Path, boot: BootId) -> std::io::Result<LockId> {
     let lock = std::fs::metadata(data_dir.join("lock"))?;
     Ok(LockId(
-        u128::from(lock.dev()) << 64 | u128::from(lock.ino()),
+        (u128::from(lock.dev()) << 64 | u128::from(lock.ino())) ^ boot.0,
     ))
 }
 

@@ -4,6 +4,7 @@ use crate::memory::Memory;
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind, timestamp};
 use isthmus_transport::{Obstacle, Validity};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// So long before a certificate expires it is said.
 pub const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;
@@ -162,6 +163,16 @@ pub fn threads(node: &str) -> NodeProblem {
 pub fn unmade(node: &str, reason: String) -> NodeProblem {
     let next = format!("check the disk of {node} (it retries automatically), or delete the volume");
     problem(node, Kind::Other, reason, next)
+}
+
+/// A disk completes no I/O, and reports no error.
+pub fn disk_hangs(node: &str, hangs_for: Duration) -> NodeProblem {
+    let seconds = hangs_for.as_secs();
+    let reason = format!("its disk hangs: an operation has not completed for {seconds} s");
+    let next = format!(
+        "check the disk of {node}, its controller and its paths (dmesg); the node recovers by itself once I/O completes"
+    );
+    problem(node, Kind::DiskHangs, reason, next)
 }
 
 /// A node goes on without its kvdb.

@@ -30,7 +30,7 @@ pub async fn join(
     kvdb: Kvdb,
     founding: Arc<Founding>,
     config: Config,
-    store: Store,
+    (store, machine): (Store, (BootId, LockId)),
     links: Links,
     is_member: bool,
     objection: impl Fn() -> Option<Finding>,
@@ -72,10 +72,6 @@ pub async fn join(
         // A start names only the id, and would replace the store of the node that owns it. Older peers have not checked the claim.
         add(&kvdb, &config).await?;
     }
-    let machine = (
-        crate::boot::boot_id()?,
-        crate::boot::lock_id(&config.data_dir)?,
-    );
     let mut command = start_command(&config, &store, machine, kvdb.catalog().level);
     let mut answer = propose_any(&kvdb, &config, "register this start", command.clone()).await?;
     if matches!(answer, Answer::Refused(Refusal::Invalid(_))) && command.level() == Level::FIRST {

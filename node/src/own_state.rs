@@ -24,7 +24,7 @@ use isthmusd_data_path::serve::DataPath;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// What this node says about itself.
 pub struct OwnState {
@@ -106,7 +106,7 @@ impl OwnState {
             store_bytes_used: space.map(|space| space.used_bytes),
             links: self.links.runtime(&self.outlet),
             certificates: Some(Box::new(report::runtime(&self.keeper))),
-            problems: self.problems(),
+            problems: self.problems(state.disk_hangs_for),
             terms: Some(isthmus_api::Terms {
                 level: self.terms.newest.0,
                 lease_ms: self.terms.lease_ms,
@@ -114,8 +114,10 @@ impl OwnState {
         }
     }
 
-    fn problems(&self) -> Vec<NodeProblem> {
+    fn problems(&self, disk_hangs_for: Option<Duration>) -> Vec<NodeProblem> {
         let (name, mut problems) = (&self.name, Vec::new());
+        let hangs_for = disk_hangs_for.max(self.kvdb.metrics().log_hangs_for);
+        problems.extend(hangs_for.map(|time| diagnosis::disk_hangs(name, time)));
         problems.extend(self.removals.problem());
         problems.extend(report::warnings(&self.keeper).into_iter().map(|it| it.1));
         if let Some(transport) = self.outlet.transport() {

@@ -48,7 +48,12 @@ pub fn process(catalog: &Catalog, node: NodeId, said: &NodeRuntime) -> Process {
         incarnation: known.filter(|known| known.to_string() == said.incarnation),
         starts: said.starts,
         acted_on_revision: said.acted_on_revision,
-        has_kvdb: problems.all(|problem| problem.kind != NodeProblemKind::KvdbStopped),
+        has_kvdb: !problems.any(|it| {
+            matches!(
+                it.kind,
+                NodeProblemKind::KvdbStopped | NodeProblemKind::DiskHangs
+            )
+        }),
     }
 }
 

@@ -33,7 +33,7 @@ use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
 use crate::updates_waiting::UpdatesWaiting;
 use crate::visitors::{self, Visitors};
-use crate::{control, membership, prerequisites};
+use crate::{boot, control, membership, prerequisites};
 use anyhow::Context;
 use isthmus_api::LinkAction;
 use isthmus_catalog::{Level, starts_counted};
@@ -150,8 +150,21 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let alarms = Alarms::default();
     let holds_replicas = config.role_of(config.this_member()) == NodeRole::Data;
     let lookout = Lookout::new(&config.data_dir, &store, &kvdb, &alarms, holds_replicas);
-    let data_path =
-        start_data_path(config, directory, &store, &kvdb, &outlet, &alarms, &data).await?;
+    let boot = boot::boot_id()?;
+    let process = Process {
+        life: store.life(),
+        boot,
+        kvdb: &kvdb,
+        outlet: &outlet,
+        alarms: &alarms,
+        room: crate::limits::clients::room(config),
+        data: data.handle(),
+    };
+    let data_path = start_data_path(config, directory, process).await?;
+    let machine = (
+        data_path.cache_id().unwrap_or(boot),
+        boot::lock_id(&config.data_dir, boot)?,
+    );
     let waiting = UpdatesWaiting::default();
     let generation = Generation::new(store.lineage.clone());
     let neighbours = Neighbours::new(config, &kvdb);
@@ -245,7 +258,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         kvdb.clone(),
         founding,
         config.clone(),
-        store.clone(),
+        (store.clone(), machine),
         own.links.clone(),
         is_member,
         lookout.objection(),
@@ -393,24 +406,12 @@ fn format(data_dir: &Path, folder: &str) -> anyhow::Result<()> {
 async fn start_data_path(
     config: &Config,
     directory: OpenDirectory,
-    store: &Store,
-    kvdb: &Kvdb,
-    outlet: &Outlet,
-    alarms: &Alarms,
-    data: &DataThread,
+    process: Process<'_>,
 ) -> anyhow::Result<Arc<dyn DataPath>> {
-    let process = || Process {
-        life: store.life(),
-        kvdb,
-        outlet,
-        alarms,
-        room: crate::limits::clients::room(config),
-        data: data.handle(),
-    };
     Ok(match config.role_of(config.this_member()) {
-        NodeRole::Data => Arc::new(Replicas::start(config, directory, process()).await?),
-        NodeRole::Witness => Arc::new(NoReplicas::new(kvdb.clone())),
-        NodeRole::Diskless => Arc::new(Diskless::start(config, process()).await?),
+        NodeRole::Data => Arc::new(Replicas::start(config, directory, process).await?),
+        NodeRole::Witness => Arc::new(NoReplicas::new(process.kvdb.clone())),
+        NodeRole::Diskless => Arc::new(Diskless::start(config, process).await?),
     })
 }
 

@@ -193,6 +193,7 @@ pub fn owner(folder: &Path) -> Option<(u64, NodeId)> {
 /// Whether a node makes this name in its data directory. An operator may keep other things there.
 fn is_a_nodes(name: &str) -> bool {
     let names = [
+        "cache",
         "founding",
         "in-use",
         "journal",

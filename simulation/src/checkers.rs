@@ -11,6 +11,7 @@ pub mod currency;
 mod cuts;
 mod failing_over;
 mod flushing;
+mod handover;
 pub mod history;
 mod images;
 mod keeping;
@@ -20,6 +21,7 @@ mod moments;
 mod older_copies;
 mod progress;
 mod replicas;
+mod rewinding;
 mod sectors;
 mod serving;
 mod starvation;
@@ -87,6 +89,10 @@ pub struct Checkers {
     pub keeping: Keeping,
     /// What never goes back.
     pub progress: Progress,
+    /// What was acknowledged and must not be taken back.
+    pub rewinding: rewinding::Rewinding,
+    /// Whether volumes go on while a disk hangs.
+    pub handover: handover::Handover,
     /// What each site showed at the end.
     pub replicas: Replicas,
     /// Which signs of life the failover policy knew.
@@ -109,6 +115,8 @@ impl Checkers {
             doubtful: BTreeMap::new(),
             acknowledging: Acknowledging::default(),
             flushing: Flushing::default(),
+            rewinding: rewinding::Rewinding::default(),
+            handover: handover::Handover::default(),
             losing: BTreeMap::new(),
             serving: Serving::default(),
             clocks_are_good,

@@ -6,11 +6,13 @@
 //! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
+mod caches;
 mod clients;
 mod clones;
 mod control;
 mod faults;
 mod generations;
+mod hangs;
 mod images;
 mod kvdb;
 mod link;

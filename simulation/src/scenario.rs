@@ -294,6 +294,10 @@ pub enum Fault {
     Kill { node: usize, for_us: Micros },
     /// A node loses power.
     PowerLoss { node: usize, for_us: Micros },
+    /// A node's file system drops what was not synced, and is mounted again. The machine keeps its boot id.
+    Remount { node: usize, for_us: Micros },
+    /// A node is stopped in order, and its machine is rebooted.
+    Reboot { node: usize, for_us: Micros },
     /// All data nodes lose power at once; those of site-a come back after the first time, those of site-b after the second one.
     PowerLossAtBoth { for_us: [Micros; 2] },
     /// A node's process is stopped for a while (SIGSTOP).
@@ -407,6 +411,8 @@ impl Fault {
         match self {
             Fault::Kill { node, .. }
             | Fault::PowerLoss { node, .. }
+            | Fault::Remount { node, .. }
+            | Fault::Reboot { node, .. }
             | Fault::Pause { node, .. }
             | Fault::KvdbUnreachable { node, .. }
             | Fault::CutWitness { node, .. }

@@ -74,6 +74,15 @@ fn details(status: &Status) -> String {
     let lines = status.disks.iter();
     let lines = lines.map(|disk| format!("{}: {}\n", coloured("Disk", Colour::Yellow), disk.text));
     text.push_str(&first_of(lines, "disks: domain-ctl status -o json"));
+    let lines = status.losses.iter().map(|loss| {
+        let at = timestamp::to_the_second(loss.at_ms);
+        format!(
+            "{} at {at}: {}\n",
+            coloured("Data loss", Colour::Red),
+            loss.text
+        )
+    });
+    text.push_str(&first_of(lines, "losses: domain-ctl status -o json"));
     text.push_str("Domains:\n");
     for domain in &status.domains {
         let sync = domain.sync_status.map_or(String::new(), |sync| {

@@ -154,6 +154,12 @@ impl Replica {
     /// kvdb has made this replica primary, and the epoch is on its way to the journal.
     pub(super) fn begin_promotion(&mut self, now: Time, effects: &mut Effects) {
         let Some(view) = &self.view else { return };
+        assert!(
+            view.configuration.primary != Some(self.me) || !view.rebooted.contains(&self.me),
+            "I17: {} may have lost its cache, and must not lead {:?}",
+            self.me,
+            view.configuration
+        );
         // Every primary before needed a grant of every member of its set. If this replica was one, its own promise was seen out
         // when it took the epoch. If not, the only grant that could be out is kvdb's, and none was given after this view.
         let fenced = view.released || view.granted_set.contains(&self.me);

@@ -5,11 +5,12 @@
 //! that is out already is kept by taking nothing. What it may be asked, it answers with `Unable`, so that its primary asks kvdb for
 //! the set without it. It may be able again later, and then is what it was: a replica that was away.
 
-use super::{Phase, Replica, Role};
+use super::{Member, Phase, Replica, Role};
 use crate::effect::{Effect, Effects, NotServed, ProposalKind};
 use crate::ids::NodeId;
 use crate::message::Message;
 use crate::time::Time;
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 
 impl Replica {
@@ -93,6 +94,33 @@ impl Replica {
         {
             self.configuration = view.configuration.clone();
         }
+    }
+
+    /// Whether this replica should become unable while its disk hangs. A primary should only if another member could serve without it.
+    /// Otherwise its clients are better off waiting for the disk.
+    #[must_use]
+    pub fn should_leave_hung_disk(&self, now: Time) -> bool {
+        let (Role::Primary(primary), Some(view)) = (&self.role, &self.view) else {
+            return true;
+        };
+        // Members hear nothing under an epoch that is not durable here, so their silence says nothing then.
+        let is_stuck = |member: &Member| {
+            let owes_sync = (primary.syncing).is_some_and(|asked| member.durable < asked.first);
+            self.configuration_is_durable()
+                && (member.held < self.log.end() || owes_sync)
+                && member.durable <= self.log.durable()
+                && now.since(member.could_since) >= self.settings.replica_timeout
+        };
+        let healthy = primary.members.iter().filter(|(node, member)| {
+            member.joiner.is_none()
+                && self.sessions.contains(node)
+                && !self.unable_peers.contains(node)
+                && !is_stuck(member)
+        });
+        let is_mate = |node: &NodeId| view.domains.get(node) == view.domains.get(&self.me.node);
+        let may_leave = view.may_degrade || healthy.clone().any(|(node, _)| is_mate(node));
+        let mut successors = healthy.filter(|(_, member)| !view.rebooted.contains(&member.replica));
+        may_leave && successors.next().is_some() && !Mutation::KeepRoleOnHungDisk.is_on()
     }
 
     /// Why the replica can't take part, if it can't.

@@ -17,6 +17,8 @@ pub enum Inability {
         kind: FaultKind,
         error: String,
     },
+    /// The disk has stopped completing I/O.
+    DiskHangs,
     /// The node's journal could not be written.
     JournalFailed { error: String },
     /// The node's journal did not take a record.
@@ -51,6 +53,7 @@ impl Inability {
         match self {
             Inability::FullAsSecondary | Inability::FullAsPrimary => FaultKind::Full,
             Inability::Refused { kind, .. } => *kind,
+            Inability::DiskHangs => FaultKind::Hung,
             Inability::JournalFailed { .. } | Inability::JournalRefuses => FaultKind::Failing,
             Inability::RecordsLost => FaultKind::Lost,
             Inability::OriginMissing => FaultKind::Origin,
@@ -66,6 +69,7 @@ impl fmt::Display for Inability {
                 "the disk of this node is full, and another in-sync replica has room"
             }
             Inability::Refused { work, error, .. } => &format!("{}: {error}", work.failure()),
+            Inability::DiskHangs => "the disk of this node hangs",
             Inability::JournalFailed { error } => error,
             Inability::OriginMissing => {
                 "the snapshot that this volume is a clone of is not whole on this node"
@@ -81,6 +85,9 @@ impl fmt::Display for Inability {
             FaultKind::Full => "free space: the replica then comes back by itself",
             FaultKind::Origin => {
                 "it comes back by itself once the original volume's replica here has resynced"
+            }
+            FaultKind::Hung => {
+                "check the disk: the replica comes back by itself once I/O completes"
             }
             FaultKind::Failing => "look at the disk, then restart the node",
             FaultKind::Lost => {

@@ -121,6 +121,12 @@ impl<D: Disk, R> Host<D, R> {
             return (is_news && self.catalog.in_active_domain(self.me.node))
                 .then_some(Sighting::Holds(holding));
         }
+        if record.compares_logs() {
+            let holding = replica.map_or(Holding::Nothing, |replica| self.holding(replica));
+            let is_news = record.log_ends.get(&self.me) != Some(&holding);
+            return (is_news && record.opened_set.contains(&self.me))
+                .then_some(Sighting::Holds(holding));
+        }
         // A primary that is there speaks for all.
         let is_led = (record.primary).is_some_and(|primary| self.sessions.contains(&primary.node));
         let replica =

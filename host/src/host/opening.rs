@@ -111,6 +111,7 @@ impl<D: Disk, R> Host<D, R> {
             marking: Marking::default(),
             origins: super::origins::Origins::default(),
             journal_failed: false,
+            watch: super::hang::DiskWatch::default(),
             damaged,
             announced,
             scrub: ScrubPace::default(),

@@ -15,6 +15,7 @@ mod fallback;
 mod faults;
 mod figures;
 mod growth;
+mod hung;
 mod images;
 mod journal;
 mod last_copy;

@@ -123,7 +123,7 @@ pub enum Refusal {
     },
     /// The replica lost power, and may lack acknowledged writes that another member has.
     #[error(
-        "the machine of replica {0} rebooted: the replica may lack writes that another in-sync \
+        "the machine of replica {0} rebooted, or lost its cache: the replica may lack writes that another in-sync \
          replica holds, and must catch up first"
     )]
     Rebooted(ReplicaId),

@@ -139,8 +139,8 @@ impl Catalog {
                 "only members are rebooted",
             );
             rule(
-                *rebooted != volume.opened_set,
-                "where all members are rebooted, none is",
+                !volume.compares_logs() || self.level >= crate::Level::THIRD,
+                "below level 3, where all members are rebooted, none is",
             );
             rule(
                 volume.policy.durability == Durability::Flush,

@@ -29,7 +29,7 @@ pub use domain::{
     UpdateAction, UpdateStatus,
 };
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
-pub use replica::{Committed, Holding, Holdings, Mark};
+pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
 pub use schedule::{
     Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
 };

@@ -13,6 +13,7 @@ mod fencing;
 mod generations;
 mod growth;
 mod levels;
+mod losses;
 mod nodes;
 mod places;
 mod properties;

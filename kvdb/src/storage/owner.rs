@@ -15,8 +15,8 @@ use super::snapshots::StoredSnapshot;
 use super::writer::{BATCH_MAX, Flushed, Recovered, Work, Writer};
 use crate::error::KvdbError;
 use crate::runtime::{
-    self, MpscReceiver as _, MpscSender as _, OneshotSender as _, OneshotSenderOf, ReceiverOf,
-    Runtime, SenderOf,
+    self, Instant as _, InstantOf, MpscReceiver as _, MpscSender as _, OneshotSender as _,
+    OneshotSenderOf, ReceiverOf, Runtime, SenderOf,
 };
 
 /// Pieces of work that may wait; more have to wait before they are taken.
@@ -29,6 +29,9 @@ const KEPT_BACK: Duration = Duration::from_millis(20);
 /// After how long a snapshot that could not be written is tried again.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 
+/// A disk that takes longer for a write hangs. A drive for servers retries a bad sector for up to 7 s.
+const HANGS_AFTER: Duration = Duration::from_secs(8);
+
 /// What can't be written, and why.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unwritten {
@@ -37,6 +40,9 @@ pub(crate) struct Unwritten {
     /// Until a later try succeeds.
     pub snapshot: Option<String>,
 }
+
+/// Since when the owner has waited for the disk, while it does.
+type WaitsSince<R> = Arc<Mutex<Option<InstantOf<R>>>>;
 
 /// What the owner is asked to do.
 enum Errand<R: Runtime> {
@@ -48,6 +54,7 @@ enum Errand<R: Runtime> {
 pub(crate) struct Storage<R: Runtime> {
     errands: SenderOf<R, Errand<R>>,
     unwritten: Arc<Mutex<Unwritten>>,
+    waits_since: WaitsSince<R>,
 }
 
 impl<R: Runtime> Clone for Storage<R> {
@@ -55,6 +62,7 @@ impl<R: Runtime> Clone for Storage<R> {
         Storage {
             errands: self.errands.clone(),
             unwritten: Arc::clone(&self.unwritten),
+            waits_since: Arc::clone(&self.waits_since),
         }
     }
 }
@@ -74,9 +82,10 @@ impl<R: Runtime> Storage<R> {
     ) -> Result<(Storage<R>, Recovered), KvdbError> {
         let (errands, queue) = runtime::mpsc::<R, _>(WORK_MAX);
         let (opened, is_opened) = runtime::oneshot::<R, _>();
-        let unwritten = Arc::default();
+        let (unwritten, waits_since) = (Arc::default(), Arc::default());
         let owner = DiskOwner {
             unwritten: Arc::clone(&unwritten),
+            waits_since: Arc::clone(&waits_since),
             folder,
             queue,
             opened: Some(opened),
@@ -85,7 +94,14 @@ impl<R: Runtime> Storage<R> {
         own(owner).map_err(|error| KvdbError::Store(error.to_string()))?;
         let gone = |_| KvdbError::Store("nobody owns its disk".to_owned());
         let recovered = is_opened.await.map_err(gone)??;
-        Ok((Storage { errands, unwritten }, recovered))
+        Ok((
+            Storage {
+                errands,
+                unwritten,
+                waits_since,
+            },
+            recovered,
+        ))
     }
 
     /// Hands over records; who is to hear of it hears when they are durable.
@@ -136,6 +152,12 @@ impl<R: Runtime> Storage<R> {
         self.unwritten.lock().clone()
     }
 
+    /// For how long the disk has hung, while it does.
+    pub(crate) fn hangs_for(&self) -> Option<Duration> {
+        let waited = (*self.waits_since.lock())?.elapsed();
+        (waited >= HANGS_AFTER).then_some(waited)
+    }
+
     /// Ends the owner, and returns when the disk is given up. What is asked for afterwards fails.
     pub(crate) async fn stop(&self) {
         let (done, stopped) = runtime::oneshot::<R, _>();
@@ -158,6 +180,7 @@ pub struct DiskOwner<R: Runtime> {
     queue: ReceiverOf<R, Errand<R>>,
     opened: Option<OneshotSenderOf<R, Result<Recovered, KvdbError>>>,
     unwritten: Arc<Mutex<Unwritten>>,
+    waits_since: WaitsSince<R>,
     /// Who waits for the end.
     stopped: Option<OneshotSenderOf<R, ()>>,
 }
@@ -190,7 +213,9 @@ impl<R: Runtime> DiskOwner<R> {
             {
                 flow = self.take(next, &mut writer);
             }
+            *self.waits_since.lock() = Some(runtime::now::<R>());
             writer.step(&mut disk);
+            *self.waits_since.lock() = None;
             self.unwritten.lock().log = writer.failure();
             assert!(writer.is_idle(), "a disk that blocks leaves nothing open");
             if flow.is_break() {
@@ -223,7 +248,9 @@ impl<R: Runtime> DiskOwner<R> {
             }
             writer.step(&mut disk);
             if !writer.is_idle() {
+                *self.waits_since.lock() = Some(runtime::now::<R>());
                 disk.wait().await;
+                *self.waits_since.lock() = None;
             } else if flow.is_break() {
                 break;
             } else if let Some(next) = self.queue.recv().await {

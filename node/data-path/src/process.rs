@@ -2,7 +2,7 @@
 
 use crate::alarm::Alarms;
 use crate::peers::Outlet;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{BootId, Catalog};
 use isthmus_engine::{Incarnation, NodeId};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::Room;
@@ -17,6 +17,8 @@ pub type Starting<'a, T> = Pin<Box<dyn Future<Output = anyhow::Result<T>> + 'a>>
 pub struct Process<'a> {
     /// Which start of which store it is.
     pub life: Life,
+    /// The kernel's boot id.
+    pub boot: BootId,
     /// Its member of kvdb.
     pub kvdb: &'a Kvdb,
     /// Its way to the peers.

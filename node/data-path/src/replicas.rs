@@ -1,9 +1,10 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `taking` (forwarded clients), `freezes` and `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `taking` (forwarded clients), `cache` (whether held writes survived a restart), `freezes` and `report` (what it says about itself).
 
 mod attachments;
+mod cache;
 mod exports;
 mod freezes;
 mod host_loop;
@@ -25,14 +26,18 @@ use crate::serve::CLIENTS_MAX;
 use crate::serve::{BoxFuture, DataPath, DataPathState, FiguresPage, Front};
 use anyhow::Context;
 use bytes::Bytes;
+use cache::Cache;
 use exports::NodeExports;
 use host_loop::HostLoop;
 use images::Images;
 use inputs::{Input, Inputs};
+use isthmus_catalog::BootId;
 use isthmus_config::Config;
 use isthmus_disk::FileDisk;
 use isthmus_engine::{NodeId, Settings, SnapshotId, VolumeId};
-use isthmus_host::{Host, Identity, ImageRequest, ImageStatus, Outcome, ScrubPace};
+use isthmus_host::{
+    DISK_HANGS_AFTER, Host, Identity, ImageRequest, ImageStatus, Outcome, ScrubPace,
+};
 use isthmus_journal::Shape;
 use isthmus_kvdb::Detour;
 use isthmus_nbd::{Address, Limits, Server};
@@ -53,13 +58,14 @@ const STOP_WITHIN: Duration = Duration::from_secs(3);
 /// The data path of a node that holds replicas.
 pub struct Replicas {
     inputs: Inputs,
+    cache_id: BootId,
     /// Those that are forwarded.
     clients: Clients,
     /// Takes clients that other nodes forward; none where there is no NBD server.
     taker: Option<Taker>,
     front: Option<Front>,
     server: Mutex<Option<Server>>,
-    living: Mutex<Option<JoinHandle<()>>>,
+    living: Mutex<Option<JoinHandle<Cache>>>,
 }
 
 /// The data directory, opened, before anything in it is read.
@@ -117,6 +123,7 @@ impl Replicas {
     ) -> anyhow::Result<Replicas> {
         let Process {
             life,
+            boot,
             kvdb,
             outlet,
             room,
@@ -150,6 +157,11 @@ impl Replicas {
         })
         .await?
         .with_context(|| format!("can't open the replicas in {}", config.data_dir.display()))?;
+        let (data_dir, recovered) = (config.data_dir.clone(), host.journal_written());
+        let cache = move || Cache::open(&data_dir, life, boot, recovered);
+        let cache = tokio::task::spawn_blocking(cache).await??;
+        let cache_id = cache.id();
+        host.disk_mut().block_at_most(DISK_HANGS_AFTER);
         host.set_scrub(scrub);
         host.set_keeps_older_copies(true);
         host.set_writes_streams_once(true);
@@ -170,7 +182,12 @@ impl Replicas {
             detour.clone(),
             Handle::current(),
         );
-        let living = data.spawn(host_loop.live(completions, alarms.clone()));
+        let (alarms, disk_hangs) = (alarms.clone(), host_loop.disk_hangs.subscribe());
+        let living = data.spawn(async move {
+            let mut cache = cache;
+            host_loop.live(completions, alarms, &mut cache).await;
+            cache
+        });
         let forwarded = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
         let (clients, catalogs) = (forwarded.clients(), forwarded.catalogs());
         let images = Images {
@@ -194,6 +211,7 @@ impl Replicas {
                     inputs.clone(),
                     forwarded,
                     images.clone(),
+                    disk_hangs,
                 );
                 let exports = Arc::new(exports);
                 let limits = Limits {
@@ -221,6 +239,7 @@ impl Replicas {
         });
         Ok(Replicas {
             inputs,
+            cache_id,
             clients,
             taker,
             front: server.as_ref().map(|server| Front {
@@ -259,6 +278,10 @@ impl DataPath for Replicas {
 
     fn client(&self, number: u64) -> BoxFuture<'_, Bytes> {
         Box::pin(self.clients.tell(number))
+    }
+
+    fn cache_id(&self) -> Option<BootId> {
+        Some(self.cache_id)
     }
 
     fn front(&self) -> Option<Front> {
@@ -314,9 +337,12 @@ impl DataPath for Replicas {
             // An error means that the loop has ended already.
             let _ = end.await;
             let living = self.living.lock().take();
-            if let Some(living) = living
-                && let Err(error) = living.await
-            {
+            let Some(living) = living else { return };
+            let closed = match living.await {
+                Ok(cache) => tokio::task::spawn_blocking(|| cache.close()).await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = closed {
                 tracing::error!(%error, "the host loop failed");
             }
         })

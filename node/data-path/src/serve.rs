@@ -3,7 +3,7 @@
 use crate::pages::Span;
 use bytes::Bytes;
 use isthmus_api::VolumeRuntime;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{BootId, Catalog};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientError, ImageRequest, ImageStatus, Outcome, VolumeFigures};
 use isthmus_kvdb::Kvdb;
@@ -27,6 +27,8 @@ pub struct DataPathState {
     pub volumes: Vec<VolumeRuntime>,
     /// The last times that I/O froze and thawed here.
     pub freezes: Vec<isthmus_api::SeenEvent>,
+    /// For how long its disk has hung, while it does.
+    pub disk_hangs_for: Option<std::time::Duration>,
 }
 
 /// Some volumes in figures.
@@ -66,6 +68,10 @@ pub trait DataPath: Send + Sync + 'static {
     /// What is known of the end of a client that this node forwards, by the number that it told the primary: as `forwarding` encodes it.
     fn client(&self, _number: u64) -> BoxFuture<'_, Bytes> {
         Box::pin(async { Bytes::new() })
+    }
+    /// The id of its cache (decision 16); none where it holds no replicas.
+    fn cache_id(&self) -> Option<BootId> {
+        None
     }
     /// None where it has no NBD server.
     fn front(&self) -> Option<Front> {

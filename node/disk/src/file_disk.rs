@@ -1,6 +1,7 @@
 //! [`FileDisk`]: the files of one data directory as the [`Disk`] of a host.
 
 use crate::aligned::AlignedBuffer;
+use crate::calls::Calls;
 use crate::descriptors;
 use crate::errands::Errands;
 use crate::file_table::{FileTable, Waiting};
@@ -10,11 +11,11 @@ use crate::open_file::{Attempt, OpenFile, reserve_space, write_zeroes};
 use crate::ring::{Collected, Ring};
 use crate::workers::{Completion, Completions, Job, Waker, Work, Workers};
 use bytes::Bytes;
-use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId};
+use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, Submitted};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 use std::any::Any;
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -39,6 +40,12 @@ const ZERO_FILL_BYTES_MAX: u64 = 1 << 30;
 const KEPT_BACK_MAX: usize = 32;
 const KEPT_BACK_BYTES_MAX: usize = 256 << 10;
 
+/// For so long after a durable write or a sync has completed, the device counts as alive. Otherwise the caller's thread starts no write itself:
+/// even a buffered one updates the file's time, and that waits for the file system's journal. Longer than the period of a `flush` volume's syncs.
+const ALIVE_FOR: Duration = Duration::from_millis(150);
+/// How long the caller's thread waits for a lone write: well below the time after which peers end a silent session.
+const LONE_WAIT_MAX: Duration = Duration::from_millis(500);
+
 /// Reads that miss the page cache and wait at the same time.
 const READERS: usize = 4;
 /// Buffered writes and punches at the same time.
@@ -54,7 +61,12 @@ const DURABLE_WRITERS: usize = 3;
 pub struct FileDisk {
     root: PathBuf,
     files: FileTable,
-    operations_in_flight: usize,
+    /// Each with whether its completion shows that the device is alive.
+    in_flight: HashMap<OpId, (Submitted, bool)>,
+    submitted: u64,
+    /// Until when the device counts as alive; none if the caller does not mind being blocked.
+    alive_until: Option<Instant>,
+    calls: Calls,
     bytes_in_flight: usize,
     completions: Arc<Completions>,
     readers: Workers,
@@ -109,7 +121,10 @@ impl FileDisk {
         FileDisk {
             root,
             files,
-            operations_in_flight: 0,
+            in_flight: HashMap::new(),
+            submitted: 0,
+            alive_until: None,
+            calls: Calls::default(),
             bytes_in_flight: 0,
             readers: Workers::new(1, &completions),
             writers: Workers::new(KEPT_BACK_MAX, &completions),
@@ -146,6 +161,16 @@ impl FileDisk {
         self.sweeper = Arc::new(Errands::start("disk-sweep"));
     }
 
+    /// Keeps a hung device from blocking the caller's thread for longer than `patience`, from now on: see [`Disk::is_blocked`].
+    pub fn block_at_most(&mut self, patience: Duration) {
+        self.calls = Calls::bounded(patience);
+        self.alive_until = Some(Instant::now());
+    }
+
+    fn may_write_inline(&self) -> bool {
+        self.alive_until.is_none_or(|until| Instant::now() < until)
+    }
+
     /// Closes those of the many files that were not used for some seconds. To be called at least once a second, as is
     /// [`Disk::completed`], with the time since any fixed moment.
     pub fn close_idle(&mut self, now: Duration) {
@@ -176,33 +201,31 @@ impl FileDisk {
     pub fn start(&mut self, busy: bool) {
         let alone = self.to_start.len() == 1 && self.ring.as_ref().is_some_and(Ring::is_idle);
         let short = |job: &Job| job.bytes <= LONE_BYTES_MAX && job.can_be_direct();
+        let mut waits = false;
         if self.to_start.is_empty() {
             // Only what the kernel did not take before.
         } else if !alone || !self.to_start.iter().all(short) {
             self.lone.crowd();
-        } else if self.lone.is_to_be_waited_for() && !busy {
-            return self.wait_for_it();
+        } else {
+            waits = self.lone.is_to_be_waited_for() && !busy;
         }
+        let is_inline = self.may_write_inline();
         for job in std::mem::take(&mut self.to_start) {
-            self.hand_to_ring(job);
+            self.hand_to_ring(job, is_inline);
         }
-        if let Some(ring) = &mut self.ring {
-            ring.start();
+        match &mut self.ring {
+            Some(ring) if waits && !ring.is_idle() => {
+                let start = Instant::now();
+                ring.start_and_wait(LONE_WAIT_MAX);
+                self.lone.took(start.elapsed());
+                (self.completions.waker())();
+            }
+            Some(ring) => ring.start(),
+            None => {}
         }
     }
 
-    /// Does the one write that is to start.
-    fn wait_for_it(&mut self) {
-        let Some(job) = self.to_start.pop() else {
-            return;
-        };
-        let start = Instant::now();
-        let completion = job.run(&mut self.buffer);
-        self.lone.took(start.elapsed());
-        self.completions.push(completion);
-    }
-
-    fn hand_to_ring(&mut self, job: Job) {
+    fn hand_to_ring(&mut self, job: Job, is_inline: bool) {
         let refused = match (&mut self.ring, job) {
             (
                 Some(ring),
@@ -212,7 +235,7 @@ impl FileDisk {
                     file,
                     work: Work::WriteDurably { offset, parts },
                 },
-            ) => ring.write(id, bytes, file, offset, parts).err(),
+            ) => ring.write(id, bytes, file, offset, parts, is_inline).err(),
             (_, job) => Some(job),
         };
         if let Some(job) = refused {
@@ -258,13 +281,33 @@ impl FileDisk {
         }
     }
 
+    fn admit(&mut self, id: OpId, bytes: usize, work: &Work) -> Result<(), DiskBusy> {
+        let too_large = bytes > BYTES_IN_FLIGHT_MAX.saturating_sub(self.bytes_in_flight);
+        if self.in_flight.len() >= OPERATIONS_IN_FLIGHT_MAX
+            || (too_large && self.bytes_in_flight > 0)
+        {
+            return Err(DiskBusy);
+        }
+        self.submitted += 1;
+        self.bytes_in_flight += bytes;
+        let submitted = Submitted {
+            number: self.submitted,
+            id,
+            is_read: matches!(work, Work::Read { .. }),
+        };
+        let shows_life = matches!(work, Work::WriteDurably { .. } | Work::Sync);
+        let earlier = self.in_flight.insert(id, (submitted, shows_life));
+        assert!(earlier.is_none(), "{id:?} is in flight already");
+        Ok(())
+    }
+
     fn account(&mut self, completion: Completion, out: &mut Vec<(OpId, io::Result<Done>)>) {
-        assert!(
-            self.operations_in_flight > 0,
-            "{:?} completed, but none is in flight",
-            completion.id
-        );
-        self.operations_in_flight -= 1;
+        let Some((_, shows_life)) = self.in_flight.remove(&completion.id) else {
+            panic!("{:?} completed, but is not in flight", completion.id);
+        };
+        if let Some(until) = self.alive_until.as_mut().filter(|_| shows_life) {
+            *until = Instant::now() + ALIVE_FOR;
+        }
         self.bytes_in_flight -= completion.bytes;
         out.push((completion.id, completion.result));
     }
@@ -310,27 +353,36 @@ impl Disk for FileDisk {
 
     fn create(&mut self, path: &str, bytes: u64, reserve: bool) -> io::Result<FileId> {
         let path = folders::below(&self.root, path)?;
-        folders::create_whole(&self.root, &path, |file| fill(file, bytes, reserve))?;
+        let (root, new) = (self.root.clone(), path.clone());
+        let fill = move |file: &File| fill(file, bytes, reserve);
+        self.calls
+            .run(move || folders::create_whole(&root, &new, fill))?;
         self.files.id_of(&path)
     }
 
     fn resize(&mut self, file: FileId, bytes: u64, reserve: bool) -> io::Result<()> {
-        self.files
-            .call(file, |file| file.resize(bytes, reserve))
-            .map_err(too_large_is_full)
+        let resized = self.files.call(file, |file| {
+            let file = Arc::clone(file);
+            self.calls.run(move || file.resize(bytes, reserve))
+        });
+        resized.map_err(too_large_is_full)
     }
 
     fn reserve(&mut self, file: FileId, offset: u64, bytes: u64) -> io::Result<()> {
-        self.files.call(file, |file| file.reserve(offset, bytes))
+        self.files.call(file, |file| {
+            let file = Arc::clone(file);
+            self.calls.run(move || file.reserve(offset, bytes))
+        })
     }
 
     fn length(&mut self, file: FileId) -> io::Result<u64> {
-        self.files.call(file, OpenFile::length)
+        self.files.call(file, |file| file.length())
     }
 
     fn remove(&mut self, path: &str) -> io::Result<()> {
         let path = folders::below(&self.root, path)?;
-        let leftover = folders::retire(&path)?;
+        let old = path.clone();
+        let leftover = self.calls.run(move || folders::retire(&old))?;
         self.files.forget(&path);
         if let Some(leftover) = leftover {
             self.sweeper.push(move || {
@@ -399,15 +451,8 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
             DiskOp::Write { file, parts, .. } => (*file, parts.iter().map(Bytes::len).sum()),
             DiskOp::Sync { file } | DiskOp::Punch { file, .. } => (*file, 0),
         };
-        let too_large = bytes > BYTES_IN_FLIGHT_MAX.saturating_sub(self.bytes_in_flight);
-        if self.operations_in_flight >= OPERATIONS_IN_FLIGHT_MAX
-            || (too_large && self.bytes_in_flight > 0)
-        {
-            return Err(DiskBusy);
-        }
-        self.operations_in_flight += 1;
-        self.bytes_in_flight += bytes;
         let work = Work::of(op);
+        self.admit(id, bytes, &work)?;
         let Some(open) = self.files.get(file).transpose() else {
             self.files.wait(file, Waiting { id, bytes, work });
             return Ok(());
@@ -444,22 +489,18 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
         parts: Vec<Bytes>,
     ) -> Result<(), DiskBusy> {
         let bytes: usize = parts.iter().map(Bytes::len).sum();
-        let too_large = bytes > BYTES_IN_FLIGHT_MAX.saturating_sub(self.bytes_in_flight);
-        if self.operations_in_flight >= OPERATIONS_IN_FLIGHT_MAX
-            || (too_large && self.bytes_in_flight > 0)
-        {
-            return Err(DiskBusy);
-        }
-        self.operations_in_flight += 1;
-        self.bytes_in_flight += bytes;
-        let result = match self.files.get(file) {
-            Ok(None) => {
-                let work = Work::Write { offset, parts };
+        let work = Work::Write { offset, parts };
+        self.admit(id, bytes, &work)?;
+        let is_inline = bytes <= INLINE_BYTES_MAX && self.may_write_inline();
+        let result = match (self.files.get(file), work) {
+            (Ok(None), work) => {
                 self.files.wait(file, Waiting { id, bytes, work });
                 return Ok(());
             }
-            Ok(Some(file)) if bytes > INLINE_BYTES_MAX => {
-                let work = Work::Write { offset, parts };
+            (Ok(Some(file)), Work::Write { offset, parts }) if is_inline => {
+                file.write(offset, &parts).map(|()| Done::Finished)
+            }
+            (Ok(Some(file)), work) => {
                 self.hand_to_worker(Job {
                     id,
                     bytes,
@@ -468,8 +509,7 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
                 });
                 return Ok(());
             }
-            Ok(Some(file)) => file.write(offset, &parts).map(|()| Done::Finished),
-            Err(error) => Err(error),
+            (Err(error), _) => Err(error),
         };
         self.completions.push(Completion { id, bytes, result });
         Ok(())
@@ -478,6 +518,14 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
     fn hurry(&mut self) {
         self.kept_back_bytes = 0;
         self.writers.push(self.kept_back.drain(..));
+    }
+
+    fn each_in_flight(&self, each: &mut dyn FnMut(Submitted)) {
+        self.in_flight.values().for_each(|(op, _)| each(*op));
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.calls.is_blocked()
     }
 
     fn completed(&mut self, out: &mut Vec<(OpId, io::Result<Done>)>) {

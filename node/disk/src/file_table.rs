@@ -173,7 +173,7 @@ impl FileTable {
     pub(crate) fn call<T>(
         &mut self,
         id: FileId,
-        call: impl FnOnce(&OpenFile) -> io::Result<T>,
+        call: impl FnOnce(&Arc<OpenFile>) -> io::Result<T>,
     ) -> io::Result<T> {
         let entry = self.entries.get(&id).ok_or_else(|| removed(id))?;
         if let State::Open(file) | State::Leaving(file) = &entry.state {
@@ -183,6 +183,7 @@ impl FileTable {
         let opened = self.open_for_call(&path);
         let entry = self.entry(id);
         let result = entry.resume(opened).and_then(|file| {
+            let file = Arc::new(file);
             let result = call(&file);
             entry.sync_failed = file.check_syncs().is_err();
             result

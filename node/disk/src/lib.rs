@@ -10,6 +10,7 @@
 //! `ring` (durable writes without a thread), `lone` (those that are waited for), `folders` (names, and how they are made durable), `aligned`, [`lock`], [`platform`].
 
 mod aligned;
+mod calls;
 mod descriptors;
 mod errands;
 pub mod file_disk;
@@ -21,7 +22,9 @@ pub mod modes;
 mod open_file;
 pub mod platform;
 mod ring;
+mod shared_counter;
 mod workers;
 
 pub use file_disk::FileDisk;
 pub use lock::DirectoryLock;
+pub use shared_counter::SharedCounter;

@@ -1,7 +1,7 @@
 //! Whether the caller's thread itself waits for a durable write.
 //!
 //! A short write that comes alone, write after write, is a client that waits for each: then there is nothing else to do meanwhile, and waiting
-//! in the call saves the hand-over to a kernel worker, the notification and the wake-up. On a device that answers slowly, or as soon as
+//! in the call saves the notification and a turn of the event loop. The wait is bounded, because the device may hang. On a device that answers slowly, or as soon as
 //! writes come together, the thread has better things to do.
 
 use std::time::Duration;

@@ -7,13 +7,14 @@ use crate::aligned::AlignedBuffer;
 use crate::open_file::OpenFile;
 use crate::workers::{Completion, Job, Work};
 use bytes::Bytes;
-use io_uring::{IoUring, opcode, types};
+use io_uring::{IoUring, opcode, squeue, types};
 use isthmus_journal::{Done, OpId};
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Writes in flight at most: more than a journal and a checkpoint have at a time. What comes beyond goes to a worker.
 const WRITES_MAX: u32 = 64;
@@ -91,7 +92,8 @@ impl Ring {
         })
     }
 
-    /// Takes a durable write, to be begun by [`Ring::start`]; gives it back where a worker has to do it.
+    /// Takes a durable write, to be begun by [`Ring::start`]; gives it back where a worker has to do it. Unless `is_inline`, a thread of
+    /// the kernel begins it.
     pub(crate) fn write(
         &mut self,
         id: OpId,
@@ -99,6 +101,7 @@ impl Ring {
         file: Arc<OpenFile>,
         offset: u64,
         parts: Vec<Bytes>,
+        is_inline: bool,
     ) -> Result<(), Job> {
         let length: usize = parts.iter().map(Bytes::len).sum();
         let fits = u32::try_from(length).ok();
@@ -125,6 +128,10 @@ impl Ring {
             .offset(offset)
             .build()
             .user_data(id.0);
+        let entry = match is_inline {
+            true => entry,
+            false => entry.flags(squeue::Flags::ASYNC),
+        };
         // SAFETY: the memory and the file are owned by `write`, which stays in `in_flight`, with its buffer untouched and in place (a
         // move of the owner doesn't move what it owns), until the kernel has said that the write is over.
         let pushed = unsafe { self.ring.submission().push(&entry) };
@@ -150,6 +157,18 @@ impl Ring {
         if let Err(error) = self.ring.submit() {
             tracing::debug!(%error, "the kernel takes writes later");
         }
+    }
+
+    /// The same, and waits until a write is over, for `within` at most.
+    pub(crate) fn start_and_wait(&mut self, within: Duration) {
+        // Before Linux 5.11 the wait can't be bounded.
+        if !self.ring.params().is_feature_ext_arg() {
+            return self.start();
+        }
+        let within = types::Timespec::from(within);
+        let arguments = types::SubmitArgs::new().timespec(&within);
+        // After a timeout the write is collected later, as any other. What the kernel did not take goes with the next call.
+        let _ = self.ring.submitter().submit_with_args(1, &arguments);
     }
 
     /// Hands all writes that are over to `each`.

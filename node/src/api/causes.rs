@@ -42,7 +42,7 @@ pub fn of_node(facts: &Facts, node: NodeId) -> Vec<NodeProblem> {
 
 /// What a node says whose kvdb has stopped.
 pub fn of_kvdb(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
-    first_of(facts, node, &[Kind::KvdbStopped])
+    first_of(facts, node, &[Kind::KvdbStopped, Kind::DiskHangs])
 }
 
 /// Whether a node answers, and its kvdb runs.
@@ -59,7 +59,11 @@ pub fn against_majority(facts: &Facts) -> Vec<NodeProblem> {
         .filter(|node| is_voter(facts, **node))
     {
         let problem = match facts.answers(*node) {
-            true => first_of(facts, *node, &[Kind::EmptyStore, Kind::KvdbStopped]),
+            true => first_of(
+                facts,
+                *node,
+                &[Kind::EmptyStore, Kind::KvdbStopped, Kind::DiskHangs],
+            ),
             false => of_silence(facts, *node),
         };
         if let Some(problem) = problem.filter(|problem| !found.contains(problem)) {
@@ -105,7 +109,12 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
     let shortage = first_of(
         facts,
         node,
-        &[Kind::Inodes, Kind::OpenFiles, Kind::FileSize],
+        &[
+            Kind::DiskHangs,
+            Kind::Inodes,
+            Kind::OpenFiles,
+            Kind::FileSize,
+        ],
     );
     let said = facts.with_names(node, fault.map_or(&runtime.reason, |fault| &fault.reason));
     let is_short = shortage.is_some() && fault.is_none();

@@ -76,7 +76,11 @@ fn one_volume(
         1 => "was",
         _ => "were",
     };
-    let verdict = if volume.lost {
+    let verdict = if volume.lost && volume.in_sync_after.is_subset(&volume.in_sync_before) {
+        format!(
+            "writes that were not flushed may be lost: {survivors} {were} in the in-sync set, but lost power or the cache"
+        )
+    } else if volume.lost {
         format!(
             "a loss was accepted: the in-sync set was {}, and {survivors} was not in it",
             names(&volume.in_sync_before).join(" and ")

@@ -52,6 +52,7 @@ pub fn status(facts: &Facts) -> Status {
             .collect(),
         resyncs: volumes.iter().flat_map(resyncs).take(LINES_MAX).collect(),
         disks: rollbacks::notices(facts),
+        losses: crate::api::losses::recent(facts),
         node_problems: causes::all(facts),
         nodes_silent: facts
             .catalog

@@ -144,7 +144,7 @@ fn catching_up(facts: &Facts, id: VolumeId) -> String {
         .map(|replica| facts.node_name(replica.node))
         .collect();
     format!(
-        "the machine of {} rebooted: its replica serves again once it has caught up with \
+        "the machine of {} rebooted or lost its cache: its replica serves again once it has caught up with \
          another in-sync one",
         names.join(", ")
     )

@@ -6,7 +6,7 @@ use crate::file::{Change, SimulatedFile};
 use crate::random::Random;
 use crate::temper::Temper;
 use bytes::Bytes;
-use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId};
+use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, Submitted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -682,6 +682,17 @@ impl Disk for SimulatedDisk {
             InFlight { id, path, work },
         );
         Ok(())
+    }
+
+    fn each_in_flight(&self, each: &mut dyn FnMut(Submitted)) {
+        for (&(_, number), InFlight { id, work, .. }) in &self.in_flight {
+            let (id, is_read) = (*id, matches!(work, Work::Read { .. }));
+            each(Submitted {
+                number,
+                id,
+                is_read,
+            });
+        }
     }
 
     fn completed(&mut self, out: &mut Vec<(OpId, io::Result<Done>)>) {

@@ -43,6 +43,11 @@ pub enum Ailment {
         /// From one stall to the next, on average.
         every_ms: u64,
     },
+    /// Nothing completes until the ailment is over, however long that is: a dead controller, or a lost path with queueing.
+    Hangs {
+        /// Whether only reads hang.
+        only_reads: bool,
+    },
 }
 
 /// Where it is going.
@@ -109,6 +114,8 @@ impl Temper {
                     false => 0,
                 }
             }
+            Ailment::Hangs { only_reads: true } if !matches!(op, DiskOp::Read { .. }) => 0,
+            Ailment::Hangs { .. } => self.lasts.end - now,
             Ailment::Struggles { one_in } => self.at_times(now, one_in),
             Ailment::WeakSectors { one_in } => match op {
                 DiskOp::Read { offset, length, .. } if path.starts_with(VOLUMES) => {

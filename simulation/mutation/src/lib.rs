@@ -102,6 +102,14 @@ pub enum Mutation {
     /// A node that lost power says that it runs under the same boot as before: its replicas may be promoted though others kept their
     /// memory (I3).
     ForgetReboot,
+    /// A node takes an unchanged boot id as evidence that its cache survived (I17).
+    TrustBootId,
+    /// When every member may have lost its cache, any of them leads, and nothing is reported (I17).
+    AnyLogLeads,
+    /// When every member may have lost its cache, the shortest log leads (I17).
+    ShortestLogLeads,
+    /// A primary whose disk hangs keeps its role (I15).
+    KeepRoleOnHungDisk,
     /// kvdb is told that a rebooted member has caught up before it holds what was answered.
     CaughtUpTooEarly,
     /// The failover policy goes on counting when a silent site was heard again.
@@ -150,7 +158,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 69] = [
+    pub const ALL: [Mutation; 73] = [
         Mutation::AcknowledgeBeforePeers,
         Mutation::IgnoreCredit,
         Mutation::IgnoreLinkWindow,
@@ -198,6 +206,10 @@ impl Mutation {
         Mutation::SyncOnlyTheLastGroup,
         Mutation::BeginAnewAlone,
         Mutation::ForgetReboot,
+        Mutation::TrustBootId,
+        Mutation::AnyLogLeads,
+        Mutation::ShortestLogLeads,
+        Mutation::KeepRoleOnHungDisk,
         Mutation::CaughtUpTooEarly,
         Mutation::ForgetSignsOfLife,
         Mutation::FailOverWithLoss,

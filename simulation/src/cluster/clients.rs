@@ -92,6 +92,12 @@ impl Clients {
             .all(|client| client.place == Place::Away)
     }
 
+    /// Whether a client of the volume waits for an answer, or tries to open it.
+    pub fn is_waiting_for(&self, volume: VolumeId) -> bool {
+        let mut clients = self.clients.iter().filter(|it| it.volume == volume);
+        clients.any(|it| !it.outstanding.is_empty() || matches!(it.place, Place::Attaching(_)))
+    }
+
     /// The longest time for which one of the volume's clients at these nodes has waited for an answer.
     pub fn longest_wait(
         &self,
@@ -360,6 +366,9 @@ impl Simulation {
             return;
         }
         client.outstanding.remove(&number);
+        if !matches!(outcome, Outcome::Failed(_)) {
+            self.checkers.handover.served(self.schedule.now(), volume);
+        }
         self.operation_ends(node, volume, number, outcome);
         if self.clients.clients[index].place == Place::Attached {
             self.look_after(index, MICROSECOND);

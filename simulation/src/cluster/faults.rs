@@ -8,7 +8,7 @@ use crate::scenario::{Fault, Micros, NodeSet, WITNESS};
 use crate::schedule::MICROSECOND;
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{BLOCK_BYTES, NodeId, ReplicaId, VolumeId};
-use isthmus_simulated_disk::Temper;
+use isthmus_simulated_disk::{Ailment, Temper};
 use std::collections::BTreeSet;
 
 impl Simulation {
@@ -36,6 +36,8 @@ impl Simulation {
         match fault {
             Fault::Kill { node, for_us } => self.die(node, false, for_us),
             Fault::PowerLoss { node, for_us } => self.die(node, true, for_us),
+            Fault::Remount { node, for_us } => self.remount(node, for_us),
+            Fault::Reboot { node, for_us } => self.reboot(node, for_us),
             Fault::PowerLossAtBoth { for_us } => {
                 for node in self.nodes.indexes() {
                     self.die(node, true, for_us[site_of(node)]);
@@ -142,6 +144,11 @@ impl Simulation {
                 if self.nodes.has(node) {
                     let now = self.schedule.now();
                     self.nodes[node].disk_mut().sicken(temper(now));
+                    if matches!(ailment, Ailment::Hangs { .. }) {
+                        self.checkers
+                            .handover
+                            .hangs(id_of(node), now..now + duration);
+                    }
                 }
                 self.sicken_members_disk(node, temper);
             }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use isthmus_catalog::{Catalog, Finding};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
 use isthmus_host::{
-    ClientRequest, Host, Identity, ImageRequest, Lane, Outcome, Outputs, ScrubPace,
+    CacheEvidence, ClientRequest, Host, Identity, ImageRequest, Lane, Outcome, Outputs, ScrubPace,
 };
 use isthmus_mutation::Mutation;
 use isthmus_simulated_disk::{Random, SimulatedDisk};
@@ -79,8 +79,10 @@ pub(super) struct Node {
     pub id: NodeId,
     pub domain: DomainId,
     pub store: Store,
-    /// Names the run of its kernel.
+    /// The id of its cache.
     pub boot: u128,
+    /// What its last process has left for the next one; none before the first.
+    pub evidence: Option<CacheEvidence>,
     /// Counts processes and power failures: what was on its way to an earlier life is lost.
     pub life: u64,
     pub host: Option<Box<SimulatedHost>>,
@@ -128,6 +130,7 @@ impl Node {
             domain: domain_of(index),
             store: Store::new(Incarnation(random.next_u64() | 1), 0),
             boot: index as u128 * 1000 + 1,
+            evidence: None,
             life: 0,
             host: None,
             disk: Some(new_disk(random.next_u64(), scenario)),
@@ -297,6 +300,7 @@ impl Simulation {
                         )
                     })
                     .collect();
+                self.judge_cache(index, host.journal_written());
                 self.nodes[index].host = Some(Box::new(host));
                 self.note(NAMES[index], || {
                     format!("starts (life {life}): {}", text.join("; "))
@@ -316,6 +320,10 @@ impl Simulation {
         let random_start = self.random.below(1000 * SECOND);
         let node = &mut self.nodes[index];
         if let Some(host) = node.host.take() {
+            node.evidence = Some(CacheEvidence {
+                at_stop: None,
+                in_memory: Some(host.journal_written()),
+            });
             node.disk = Some(host.into_disk());
         }
         let disk = node
@@ -325,9 +333,7 @@ impl Simulation {
         if power_lost {
             disk.advance(now);
             disk.crash();
-            if !Mutation::ForgetReboot.is_on() {
-                node.boot += 1;
-            }
+            node.evidence = Some(CacheEvidence::default());
             node.clock = NodeClock::new(now, random_start, node.rate);
         } else {
             disk.reopen();
@@ -606,6 +612,9 @@ impl Simulation {
             }
             self.note(NAMES[index], || format!("{volume}: {words}"));
         }
+        if !outputs.replies.is_empty() {
+            self.note_answered(index);
+        }
         // A frame that was handed out before an answer is on its way before it.
         let begun_anew = self.send_frames(index, outputs.frames);
         for (number, outcome) in outputs.replies {
@@ -641,6 +650,7 @@ impl Simulation {
         self.schedule.after(LOOK, Event::Look);
         self.look_at_waiting(Duration::from_nanos(LOOK));
         self.look_at_starvation();
+        self.look_at_hangs();
         for index in self.nodes.indexes() {
             self.send_marks(index);
             self.look_at_images(index);

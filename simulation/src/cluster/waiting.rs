@@ -12,6 +12,8 @@ pub(super) fn well_sites(scenario: &Scenario) -> [bool; 2] {
         match planned.fault {
             Fault::Kill { node, .. }
             | Fault::PowerLoss { node, .. }
+            | Fault::Remount { node, .. }
+            | Fault::Reboot { node, .. }
             | Fault::Pause { node, .. }
             | Fault::SlowDisk { node, .. }
             | Fault::SickDisk { node, .. }

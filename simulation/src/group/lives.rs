@@ -75,6 +75,11 @@ impl Group {
         life
     }
 
+    /// What the member's next start registers in place of its boot id.
+    pub fn set_cache_id(&mut self, index: usize, id: u128) {
+        self.members[index].boot = id;
+    }
+
     /// Ends a member's process; with `power_lost` also its machine, with what no sync covered.
     pub fn stop(&mut self, index: usize, power_lost: bool) {
         let now = self.now();

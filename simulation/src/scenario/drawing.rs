@@ -104,6 +104,9 @@ impl Scenario {
                 3..=6 => edges::resyncs_meet_sick_disks(&mut scenario, &mut random),
                 _ => late::add(&mut scenario, &mut random),
             }
+            if seed >= UNPINNED_FROM && scenario.world.versions.is_none() {
+                edges::disks_fail_quietly(&mut scenario, &mut Random::new(seed ^ 0x6861_6e67));
+            }
             let mut random = Random::new(seed ^ 0x6261_636b);
             if scenario.world.forms_at() > Level::FIRST && random.chance(1, 4) {
                 rollbacks::add(&mut scenario, &mut random);

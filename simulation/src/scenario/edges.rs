@@ -3,9 +3,10 @@
 //! then takes long or does not keep what it was given. Each is drawn for some seeds, with numbers of its own.
 //!
 //! In files of their own: `rights` (primaries that do not hear that another one may serve), `failover` (sites that are lost without an operator),
-//! `sick` (disks that do things late).
+//! `sick` (disks that do things late), `disks` (disks that lose their cache, or hang).
 
 mod contention;
+mod disks;
 mod failover;
 mod rights;
 mod sick;
@@ -19,6 +20,7 @@ use isthmus_simulated_disk::Random;
 use std::ops::Range;
 
 pub use contention::volumes_compete;
+pub use disks::disks_fail_quietly;
 pub use failover::sites_are_failed_over;
 pub use rights::rights_end_unheard;
 pub use sick::{a_site_is_sick, queues_are_full, resyncs_meet_sick_disks};

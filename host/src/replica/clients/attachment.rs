@@ -326,13 +326,6 @@ impl<R> Replica<R> {
                 node(published.node)
             ));
         }
-        if came_to != me.node && !catalog.forwards(record, came_to) {
-            return Some(format!(
-                "{} may serve {} itself: its clients are not forwarded",
-                node(came_to),
-                record.name
-            ));
-        }
         let is_elsewhere = record.primary.is_some_and(|primary| primary != me);
         if is_elsewhere
             && record.opened
@@ -388,7 +381,7 @@ impl<R> Replica<R> {
             let others = record.in_sync.iter().filter(|replica| **replica != me);
             let others: Vec<String> = others.map(|replica| node(replica.node)).collect();
             return Some(format!(
-                "the machine of {} rebooted, and its replica of {} may lack acknowledged writes that {} has: start that node; if its site is lost, deactivate it with --accept-data-loss",
+                "the machine of {} rebooted or lost its cache, and its replica of {} may lack acknowledged writes that {} has: start that node; if its site is lost, deactivate it with --accept-data-loss",
                 node(me.node),
                 record.name,
                 others.join(" or ")

@@ -3,6 +3,7 @@
 //! ```text
 //!            no space ──▶ Full ──── all applied, some slots reserved or trimmed at the others ──▶ able
 //!  able ──── EIO, read-only, journal ──▶ Failing ──── the process starts anew
+//!            no I/O completes ──▶ Hung ──── I/O completes, all applied ──▶ able
 //!            a clone without its origin ──▶ Origin ──── the origin is whole here ──▶ able
 //!            records lost (marked) ──▶ Lost ──── outside of the set ──▶ forgotten ──▶ checkpoint ──▶ mark removed ──▶ able
 //! ```
@@ -74,6 +75,8 @@ enum WayBack {
 pub(in crate::replica) fn kind_of(error: &io::Error) -> FaultKind {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FaultKind::Full,
+        // The device has reported no error: see `Disk::is_blocked`.
+        io::ErrorKind::TimedOut if error.raw_os_error().is_none() => FaultKind::Hung,
         _ => FaultKind::Failing,
     }
 }
@@ -83,6 +86,7 @@ pub(in crate::replica) fn kind_of(error: &io::Error) -> FaultKind {
 pub(in crate::replica) struct Health {
     fault: Option<Fault>,
     backoff: Backoff,
+    disk_hangs: bool,
 }
 
 impl Health {
@@ -110,7 +114,7 @@ impl Health {
     /// When to look at the fault next.
     pub fn next_look(&self) -> Option<Time> {
         let fault = self.fault.as_ref()?;
-        (fault.kind != FaultKind::Failing).then_some(fault.next_try)
+        (fault.kind != FaultKind::Failing && !self.disk_hangs).then_some(fault.next_try)
     }
 
     /// A checkpoint is durable: with it, that this replica has everything to compare.
@@ -137,7 +141,10 @@ impl<R> Replica<R> {
             if matches!(
                 (fault.kind, kind),
                 (FaultKind::Full, FaultKind::Failing)
-                    | (FaultKind::Origin, FaultKind::Full | FaultKind::Failing)
+                    | (
+                        FaultKind::Origin | FaultKind::Hung,
+                        FaultKind::Full | FaultKind::Failing
+                    )
             ) {
                 fault.kind = kind;
                 fault.reason = reason;
@@ -167,6 +174,17 @@ impl<R> Replica<R> {
         });
         self.fail_waiting(context);
         self.stop_mending();
+    }
+
+    /// Told twice a second while the disk hangs, and once when it works again. Returns whether there is anything new to do.
+    pub(crate) fn on_disk_hang(&mut self, context: &mut Context<'_, R>, hangs: bool) -> bool {
+        self.health.disk_hangs = hangs;
+        let leaves =
+            hangs && self.health.is_able() && self.engine.should_leave_hung_disk(context.now);
+        if leaves {
+            self.fail(context, Inability::DiskHangs);
+        }
+        leaves || !hangs
     }
 
     /// This replica was opened with the mark that records of it were lost.
@@ -219,6 +237,14 @@ impl<R> Replica<R> {
         }
         if fault.kind == FaultKind::Origin {
             return self.become_able(context);
+        }
+        if fault.kind == FaultKind::Hung {
+            if self.misses_records() {
+                self.apply_again();
+            } else if self.window.is_applied() && !disk.is_blocked() {
+                self.become_able(context);
+            }
+            return;
         }
         if !would_fit {
             self.ask_used(context);
@@ -352,8 +378,11 @@ impl<R> Replica<R> {
         else {
             return;
         };
-        // One that only lacks its origin makes checkpoints.
-        if matches!(fault.kind, FaultKind::Lost | FaultKind::Origin) {
+        // One that only lacks its origin makes checkpoints, and so does a hung one once its disk works.
+        if matches!(
+            fault.kind,
+            FaultKind::Lost | FaultKind::Origin | FaultKind::Hung
+        ) {
             return;
         }
         let folder = folder(self.volume);

@@ -16,8 +16,8 @@ use crate::command::{Newest, UpdateEnd};
 use crate::level::Level;
 use crate::plan::DeactivationPlan;
 use crate::record::{
-    Catalog, DomainRecord, DomainRole, DomainState, DomainUpdate, UpdateAction, UpdateStatus,
-    VolumeRecord,
+    Catalog, DomainRecord, DomainRole, DomainState, DomainUpdate, Loss, LossCause, UpdateAction,
+    UpdateStatus, VolumeRecord,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -188,12 +188,23 @@ impl Catalog {
             // By the operator's word: these replicas count from now on, whatever the old set held beyond them. Its primary has to be fenced
             // before one of these serves.
             volume.end_taken();
+            if self.level >= Level::THIRD {
+                let unprotected_since_ms = volume.unprotected_since_ms;
+                volume.loss = Some(Loss {
+                    at_ms,
+                    cause: LossCause::Accepted {
+                        unprotected_since_ms,
+                    },
+                    survivors: survivors.iter().map(|replica| replica.node).collect(),
+                });
+            }
             volume.complete.extend(&survivors);
             volume.in_sync = survivors.clone();
             volume.opened_set = survivors;
             volume.opened = true;
             volume.drop_mark();
             volume.rebooted.clear();
+            volume.log_ends.clear();
             // A mounted file system would corrupt a volume that went back in time.
             volume.attachments.clear();
         }

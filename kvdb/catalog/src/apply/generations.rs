@@ -114,6 +114,7 @@ impl Catalog {
         volume.handover = Handover::Taken;
         volume.granted_set.clear();
         volume.rebooted.clear();
+        volume.log_ends.clear();
         volume.is_set_void = false;
         // A mounted file system would corrupt a volume that went back in time.
         volume.attachments.clear();

@@ -121,7 +121,13 @@ impl Catalog {
                     is_new |= holdings.insert(replica, holding) != Some(holding);
                     settled.extend(self.settle(id, at_ms));
                 }
-                (Sighting::Holds(_), None) => {}
+                (Sighting::Holds(holding), None) => {
+                    let volume = self.volume_mut(id)?;
+                    if volume.compares_logs() && volume.opened_set.contains(&replica) {
+                        is_new |= volume.log_ends.insert(replica, holding) != Some(holding);
+                        settled.extend(self.choose_longest_log(id, at_ms));
+                    }
+                }
             }
         }
         // Losses first: the text is cut where it is long.

@@ -87,7 +87,7 @@ impl Catalog {
 
     /// Before `opened`, a set of rebooted members only, which none may lead, goes back to the last opened one, as one that would be
     /// emptied does (I3).
-    fn offer_those_who_kept_it(&mut self, id: VolumeId, at_ms: u64) {
+    pub(super) fn offer_those_who_kept_it(&mut self, id: VolumeId, at_ms: u64) {
         let Some(volume) = self.volumes.get(&id) else {
             return;
         };

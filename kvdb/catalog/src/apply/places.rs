@@ -210,12 +210,14 @@ impl Catalog {
     }
 
     /// Whether a primary may take requests of clients that came to `node`: the node that the volume is published to, if it is to any. The node
-    /// of a client that was forwarded holds no replica, and is in an active domain (I8).
+    /// of a client that was forwarded is in an active data domain (I8). It holds no replica, or its disk hung when the client came.
     #[must_use]
     pub fn lets_in(&self, volume: VolumeId, primary: NodeId, node: NodeId) -> bool {
         let published = self.published(volume);
+        let holds = |record: &VolumeRecord| record.replicas.contains(&node);
         let record = self.volumes.get(&volume);
-        let is_forwarded = record.is_some_and(|record| self.forwards(record, node));
+        let is_forwarded =
+            record.is_some_and(|record| self.forwards(record, node) || holds(record));
         let comes_here = node == primary || (is_forwarded && self.in_active_domain(node));
         comes_here && published.is_none_or(|published| published.node == node)
     }

@@ -1,18 +1,23 @@
 //! How replicas leave a volume's sets, how a primary's rights end, and since when a volume is unprotected.
 
+use crate::level::Level;
 use crate::record::{Catalog, Handover, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, ReplicaId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 
 impl Catalog {
-    /// Who has left the last opened set is no rebooted member of it. Where all that are left were rebooted, none of them is: nobody has
-    /// kept anything that another one lacks, as far as it can be known.
+    /// Keeps the `rebooted` marks within the last opened set. If every member is marked, they compare their logs (`losses`). The marks
+    /// clear at once if the volume was released with everything durable, and below level 3.
     pub(super) fn follow_rebooted(&mut self, id: VolumeId) {
         let Some(volume) = self.volumes.get_mut(&id) else {
             return;
         };
         volume.rebooted.retain(|it| volume.opened_set.contains(it));
-        if volume.rebooted == volume.opened_set {
+        volume.log_ends.clear();
+        let was_durable = volume.mark.is_some_and(|mark| mark.is_final);
+        let compares = self.level >= Level::THIRD && !was_durable && !Mutation::AnyLogLeads.is_on();
+        if volume.compares_logs() && !compares {
             volume.rebooted.clear();
         }
     }

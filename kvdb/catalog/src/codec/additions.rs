@@ -3,8 +3,8 @@
 use super::released::column;
 use crate::level::Level;
 use crate::record::{
-    Access, Attachment, Catalog, Deletion, Holdings, LockId, Mark, Origin, Restore, RestoreEnd,
-    Rollback, ScheduleRecord, SnapshotRecord,
+    Access, Attachment, Catalog, Deletion, Holdings, LockId, Loss, Mark, Origin, Restore,
+    RestoreEnd, Rollback, ScheduleRecord, SnapshotRecord,
 };
 use isthmus_engine::{Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,8 @@ struct ThirdLevel {
     accepted_losses: BTreeMap<VolumeId, Epoch>,
     unheard_snapshots: Vec<(u64, u64)>,
     heard_images: BTreeSet<(SnapshotId, VolumeId)>,
+    log_ends: BTreeMap<VolumeId, Holdings>,
+    losses: BTreeMap<VolumeId, Loss>,
 }
 
 impl Additions {
@@ -91,6 +93,10 @@ impl Additions {
                 accepted_losses: column(volumes, |it| it.loss_accepted),
                 unheard_snapshots: catalog.unheard_images.ids.clone(),
                 heard_images: catalog.unheard_images.heard.clone(),
+                log_ends: column(volumes, |it| {
+                    (!it.log_ends.is_empty()).then(|| it.log_ends.clone())
+                }),
+                losses: column(volumes, |it| it.loss.clone()),
             },
         }
     }
@@ -115,6 +121,8 @@ impl Additions {
                 volume.mark = self.marks.remove(&id);
                 volume.promotion = self.promotions.remove(&id);
                 volume.stranded = self.stranded.remove(&id);
+                volume.log_ends = self.third.log_ends.remove(&id).unwrap_or_default();
+                volume.loss = self.third.losses.remove(&id);
                 volume.ruling = self.rulings.remove(&id);
                 volume.attachments = self.attachments.remove(&id).unwrap_or_default();
                 volume.successors = self.successors.remove(&id).unwrap_or_default();

@@ -29,8 +29,8 @@ pub enum NodeCommand {
         incarnation: Incarnation,
         /// Of its store, this start included; with this start's random number in the upper half.
         starts: u64,
-        /// Its kernel's. If that differs from the last start's, the node's replicas of `flush` volumes may lack what they held: those volumes get
-        /// a new epoch, and members count as rebooted. When all of a set are, none is.
+        /// Its cache's. If that differs from the last start's, the node's replicas of `flush` volumes may lack what they held: those volumes get
+        /// a new epoch, and members count as rebooted.
         boot: Option<BootId>,
     },
     /// As `Started`, which is refused from level 2 on. Needs level 2.
@@ -83,7 +83,7 @@ pub struct Start {
     pub starts: u64,
     /// The store's lives before it, at most [`Start::EARLIER_MAX`].
     pub earlier: Vec<u64>,
-    /// Its kernel's.
+    /// Its cache's, as in [`NodeCommand::Started`].
     pub boot: BootId,
     /// Its data directory's.
     pub lock: LockId,

@@ -26,7 +26,7 @@ pub struct NodeRecord {
     pub is_diskless: bool,
     /// An operator has declared it off. Until its next start it serves nothing, has promised nothing, and its replicas join no set.
     pub is_declared_off: bool,
-    /// The kernel under which it was started last, if it has said so.
+    /// The cache with which it was started last, if it has said so.
     pub boot: Option<BootId>,
     /// For how long its grants last, in ms. This and the following are empty at the first level.
     pub lease_ms: Option<u32>,
@@ -96,7 +96,8 @@ pub const fn starts_counted(starts: u64) -> u64 {
     starts & u32::MAX as u64
 }
 
-/// Names a run of a machine's kernel: another one after each boot.
+/// Names a node's cache: it changes whenever writes that were held and not synced may have been lost (decision 16). Up to version 0.2, and
+/// on nodes without replicas, it is the kernel's boot id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BootId(pub u128);
 

@@ -1,8 +1,8 @@
 //! What tells a replica that is current from one that went back in time (I13, decision 34).
 
-use isthmus_engine::{Epoch, Position, ReplicaId};
+use isthmus_engine::{Epoch, NodeId, Position, ReplicaId, Seq};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What every member of a volume's last opened set holds at least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,3 +41,29 @@ pub enum Holding {
 
 /// What each replica of a stranded volume has said that it holds.
 pub type Holdings = BTreeMap<ReplicaId, Holding>;
+
+/// A volume went on although acknowledged writes may be missing (I17).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// When, in ms of wall-clock time since 1970.
+    pub at_ms: u64,
+    /// Why.
+    pub cause: LossCause,
+    /// The nodes whose replicas count from then on.
+    pub survivors: BTreeSet<NodeId>,
+}
+
+/// Why acknowledged writes may be missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LossCause {
+    /// Every member of a `flush` volume may have lost its cache. Only writes that were not flushed can be missing.
+    Caches {
+        /// The last record that any member still had.
+        last: Seq,
+    },
+    /// An operator accepted the loss with a deactivation.
+    Accepted {
+        /// Since when a site had been out of sync, in ms since 1970.
+        unprotected_since_ms: Option<u64>,
+    },
+}

@@ -1,7 +1,7 @@
 //! A volume: what was chosen for it, who serves it, and where it is used.
 
 use super::attachment::Attachment;
-use super::replica::{Holdings, Mark};
+use super::replica::{Holdings, Loss, Mark};
 use super::snapshot::{Origin, Restore, RestoreEnd};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
@@ -47,9 +47,13 @@ pub struct VolumeRecord {
     pub replicas: BTreeSet<NodeId>,
     /// Since when a domain that holds replicas has none in the in-sync set, in ms of wall-clock time; none while each has one.
     pub unprotected_since_ms: Option<u64>,
-    /// With [`Durability::Flush`]: the members of `opened_set` that lost power since they last held everything acknowledged. They are not
-    /// promoted while another member may have kept it.
+    /// With [`Durability::Flush`]: the members of `opened_set` that may have lost their cache since they last held everything
+    /// acknowledged. They are not promoted.
     pub rebooted: BTreeSet<ReplicaId>,
+    /// While every member is in `rebooted`: where their logs end, as far as they have reported it. From level 3 on, as is `loss`.
+    pub log_ends: Holdings,
+    /// The last time that acknowledged writes may have been lost.
+    pub loss: Option<Loss>,
     /// The set does not count: a generation was forced, whose survivor may have missed its last changes, or the volume is stranded. Nobody
     /// is promoted until a replica is named.
     pub is_set_void: bool,

@@ -121,8 +121,8 @@ fn what_is_published_to_a_diskless_node_is_served_for_its_clients_only() {
     let lets_in = |cluster: &Cluster, node| cluster.catalog.lets_in(DEMO, NodeId(1), NodeId(node));
     assert!(lets_in(&cluster, 1) && lets_in(&cluster, 6));
     assert!(
-        !lets_in(&cluster, 2),
-        "a node with a replica does not forward"
+        lets_in(&cluster, 2),
+        "a node with a replica forwards while its disk hangs"
     );
     cluster.done(publish(6));
     assert!(!lets_in(&cluster, 1) && lets_in(&cluster, 6));

@@ -149,7 +149,10 @@ fn a_node_without_a_replica_forwards_and_keeps_its_publication_like_a_diskless_o
         idle: true,
     }));
     cluster.done(add);
-    assert!(!lets_in(&cluster, 4), "it can be primary itself now");
+    assert!(
+        !cluster.catalog.forwards(cluster.demo(), NodeId(4)),
+        "it can be primary itself now"
+    );
 }
 
 #[test]

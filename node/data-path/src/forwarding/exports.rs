@@ -120,7 +120,13 @@ impl ForwardedExports {
         let epoch = record.epoch;
         let (asked, info) = (Message::Attach { volume, epoch }, info(record));
         let mut not_there = None;
-        for place in first.into_iter().chain(others) {
+        // A node whose disk hangs forwards before kvdb has noted that it gave the volume up.
+        if first == Some(self.me) {
+            return Err(NotThere::OtherEpoch(
+                "this node is still giving the volume up, because its disk hangs".to_owned(),
+            ));
+        }
+        for place in first.into_iter().chain(others).filter(|it| *it != self.me) {
             match self.ask(place, &asked, &info, comer).await {
                 Ok((info, tunnel)) => return Ok((place, info, tunnel)),
                 Err(NotThere::Unreached(why)) => {

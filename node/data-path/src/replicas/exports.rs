@@ -16,9 +16,11 @@ use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
     RefusalKind, Reply, Request,
 };
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::oneshot;
+use tokio::sync::watch;
 
 /// The volumes of the cluster as this node offers them: its own by its host, the others by their primaries.
 pub struct NodeExports {
@@ -27,6 +29,8 @@ pub struct NodeExports {
     inputs: Inputs,
     forwarded: Arc<ForwardedExports>,
     images: Images,
+    /// The volumes whose replicas here are unable because the disk hangs.
+    disk_hangs: watch::Receiver<BTreeSet<VolumeId>>,
 }
 
 /// A volume that was asked for by name.
@@ -46,6 +50,7 @@ impl NodeExports {
         inputs: Inputs,
         forwarded: Arc<ForwardedExports>,
         images: Images,
+        disk_hangs: watch::Receiver<BTreeSet<VolumeId>>,
     ) -> NodeExports {
         NodeExports {
             kvdb,
@@ -53,6 +58,7 @@ impl NodeExports {
             inputs,
             forwarded,
             images,
+            disk_hangs,
         }
     }
 
@@ -120,7 +126,8 @@ impl Exports for NodeExports {
                 is_held,
                 manner,
             } = self.find(name)?;
-            if !is_held {
+            let has_left = self.disk_hangs.borrow().contains(&volume);
+            if !is_held || has_left {
                 return self.forwarded.open(name, client).await;
             }
             let fenced = matches!(manner, Manner::Attachment(_)).then(|| client.clone());

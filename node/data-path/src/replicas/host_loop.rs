@@ -1,5 +1,6 @@
 //! The host's loop: waits for inputs, hands all that are there to the host, lets it run, and does what it wants done.
 
+use super::cache::Cache;
 use super::freezes::Freezes;
 use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, Ticket};
 use super::outputs::DELETED;
@@ -26,7 +27,7 @@ use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 /// Inputs taken before the host runs: what comes in together is made durable together.
@@ -35,6 +36,8 @@ const BATCH_MAX: usize = 256;
 const IDLE: Duration = Duration::from_secs(1);
 /// How long writes into extents, for which nobody waits, are kept back, to be done together.
 const KEPT_BACK: Duration = Duration::from_millis(10);
+/// How long a node that stops waits for its journal to become durable.
+const SYNC_WITHIN: Duration = Duration::from_secs(3);
 /// Timers are as fine as this: an alarm that is off by less stays as it is set.
 const TIMER_STEP: Duration = Duration::from_millis(1);
 
@@ -59,8 +62,12 @@ pub struct HostLoop {
     pub(super) confirm_again: bool,
     /// The newest that the host has acted on.
     pub(super) catalog: Arc<Catalog>,
+    /// The volumes whose clients are forwarded because the disk hangs.
+    pub(super) disk_hangs: watch::Sender<BTreeSet<VolumeId>>,
     kept_back_until: Option<Time>,
     stopping: Option<(Time, oneshot::Sender<()>)>,
+    /// The last step of a stop: frames are dropped, so that the journal can become durable to its end.
+    is_draining: bool,
 }
 
 /// Returns when the disk has completed something without a thread.
@@ -103,13 +110,15 @@ impl HostLoop {
             confirming: false,
             confirm_again: false,
             catalog: Arc::default(),
+            disk_hangs: watch::Sender::default(),
             kept_back_until: None,
             stopping: None,
+            is_draining: false,
         }
     }
 
     /// Lives until the node stops. `completions` becomes readable as the disk completes what it does without threads.
-    pub async fn live(mut self, completions: Option<OwnedFd>, alarms: Alarms) {
+    pub async fn live(mut self, completions: Option<OwnedFd>, alarms: Alarms, cache: &mut Cache) {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         let mut alarm = pin!(sleep_until(Instant::now()));
         // SAFETY: the descriptor is owned, and closed by no one else.
@@ -152,6 +161,7 @@ impl HostLoop {
             self.look_at_crowded();
             let now = clock::now();
             at_once = self.host.run(now, &mut self.outputs);
+            cache.note(self.host.journal_written());
             if let Some(volume) = self.outputs.went_back {
                 for client in self.clients.values().flat_map(BTreeMap::values) {
                     client
@@ -359,7 +369,7 @@ impl HostLoop {
         lane: isthmus_transport::Lane,
         frame: &bytes::Bytes,
     ) {
-        if self.sessions.get(&peer) != Some(&session) {
+        if self.is_draining || self.sessions.get(&peer) != Some(&session) {
             return;
         }
         let (volume, lane) = match lane {
@@ -375,9 +385,9 @@ impl HostLoop {
         }
     }
 
-    /// Whether the node may end: nothing is served any more, or time is over.
+    /// Whether the node may end: nothing is served any more and the journal is durable, or time is over.
     fn is_over(&mut self) -> bool {
-        let Some((deadline, _)) = &self.stopping else {
+        let Some((deadline, _)) = &mut self.stopping else {
             return false;
         };
         let now = clock::now();
@@ -387,7 +397,10 @@ impl HostLoop {
                 Standing::Promoting { .. } | Standing::Serving { .. } | Standing::Releasing
             )
         });
-        if serving && now < *deadline {
+        if !self.is_draining && (!serving || now >= *deadline) {
+            (self.is_draining, *deadline) = (true, now + SYNC_WITHIN);
+        }
+        if !self.is_draining || (!self.host.sync_journal() && now < *deadline) {
             return false;
         }
         if let Some((_, stopped)) = self.stopping.take() {

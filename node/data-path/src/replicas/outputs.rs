@@ -8,7 +8,7 @@ use crate::clock::now_ms;
 use crate::counters;
 use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
-use isthmus_host::{ClientError, Lane, Outcome, OutgoingFrame};
+use isthmus_host::{ClientError, Event, FaultKind, Lane, Outcome, OutgoingFrame};
 use isthmus_nbd::{Connection, succeed};
 
 /// With so many bytes of resyncs on their way to a peer, no more is read for it. What is read already fits into the transport's queue as well.
@@ -40,6 +40,7 @@ impl HostLoop {
             // Clients of a replica that was removed: one that is made in its place knows nothing of them.
             if !self.host.replicas().contains_key(volume) {
                 self.clients.remove(volume);
+                self.disk_hangs.send_modify(|it| _ = it.remove(volume));
             }
         }
         for (volume, proposal) in std::mem::take(&mut self.outputs.proposals) {
@@ -64,6 +65,13 @@ impl HostLoop {
             let (me, catalog) = (self.host.me().node, self.host.catalog());
             self.freezes.note(now_ms(), me, name, &event, catalog);
             counters::note_event(event.kind());
+            match &event {
+                Event::Unable { reason } if reason.kind() == FaultKind::Hung => {
+                    self.disk_hangs.send_modify(|it| _ = it.insert(volume));
+                }
+                Event::Able => self.disk_hangs.send_modify(|it| _ = it.remove(&volume)),
+                _ => {}
+            }
             let words = event.words(volume, catalog);
             if event.is_trouble() {
                 tracing::warn!(volume = name, id = %volume, %epoch, "{words}");

@@ -56,6 +56,7 @@ pub fn state(
     DataPathState {
         acted_on_revision: revision,
         freezes: freezes.list(),
+        disk_hangs_for: host.disk_hangs_since().map(|since| now.since(since)),
         volumes,
     }
 }
@@ -188,7 +189,10 @@ fn disk(status: &VolumeStatus, now: Time) -> DiskState {
         fault: status.fault.as_ref().map(|fault| ReplicaFault {
             kind: match fault.kind {
                 isthmus_host::FaultKind::Full => FaultKind::Full,
-                isthmus_host::FaultKind::Failing => FaultKind::Failing,
+                // Released versions refuse a kind that they do not know. The reason tells the two apart.
+                isthmus_host::FaultKind::Failing | isthmus_host::FaultKind::Hung => {
+                    FaultKind::Failing
+                }
                 isthmus_host::FaultKind::Lost => FaultKind::Lost,
                 isthmus_host::FaultKind::Origin => FaultKind::Origin,
             },

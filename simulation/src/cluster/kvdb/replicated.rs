@@ -512,8 +512,9 @@ impl Simulation {
 
     /// The node's process has started: kvdb is a part of it.
     pub(super) fn start_member(&mut self, index: usize) {
-        let store = self.nodes[index].store.clone();
+        let (store, cache) = (self.nodes[index].store.clone(), self.nodes[index].boot);
         self.with_group(|replicated| {
+            replicated.group.set_cache_id(index, cache);
             replicated.told[index] = 0;
             replicated.confirming[index] = false;
             replicated.confirm_again[index] = false;

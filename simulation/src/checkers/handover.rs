@@ -1,0 +1,53 @@
+//! While a disk hangs, the volumes that can do without it are served elsewhere (I15, decision 58).
+//!
+//! Why it must hold: a hung disk reports no error and may never recover, so waiting for it is waiting for ever. The checks at the end of a run
+//! can't see this, because by then every disk works again.
+
+use crate::schedule::SECOND;
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Time for the host and then kvdb to notice the hang, for an election, a promotion and a shrink, and for a client to try each node.
+const UNSERVED_MAX: u64 = 40 * SECOND;
+
+/// Which disks hang, and when each volume last answered.
+#[derive(Debug, Default)]
+pub struct Handover {
+    hangs: Vec<(NodeId, Range<u64>)>,
+    served: BTreeMap<VolumeId, u64>,
+}
+
+impl Handover {
+    /// The node's disk hangs during this time.
+    pub fn hangs(&mut self, node: NodeId, during: Range<u64>) {
+        self.hangs.push((node, during));
+    }
+
+    /// A client of the volume got a good answer.
+    pub fn served(&mut self, now: u64, volume: VolumeId) {
+        self.served.insert(volume, now);
+    }
+
+    /// Checks a volume that has a busy client, and whose policy lets it do without any one node.
+    ///
+    /// # Errors
+    /// When it has answered nothing for too long while a single disk hung.
+    pub fn check(&self, now: u64, volume: VolumeId) -> Result<(), String> {
+        let [(node, during)] = &self.hangs[..] else {
+            return Ok(());
+        };
+        let since = self
+            .served
+            .get(&volume)
+            .map_or(0, |at| *at)
+            .max(during.start);
+        match during.contains(&now) && now - since > UNSERVED_MAX {
+            true => Err(format!(
+                "{volume} has answered nothing for {} s while only the disk of {node} hangs",
+                (now - since) / SECOND
+            )),
+            false => Ok(()),
+        }
+    }
+}
