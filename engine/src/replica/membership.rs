@@ -174,12 +174,28 @@ impl Replica {
     /// Looks after lost members and waiting joiners.
     pub(super) fn watch_members(&mut self, now: Time, effects: &mut Effects) {
         self.forget_waits();
+        self.excuse_unasked_members(now);
         self.remind_members(now, effects);
         self.shrink(now, effects);
         self.watch_joiners(now, effects);
         self.grow(now, effects);
         self.greet(now, effects);
         self.tell_who_caught_up(now, effects);
+    }
+
+    /// Messages wait until their epoch is durable here. A primary whose own disk holds that up must not drop the members for their silence.
+    fn excuse_unasked_members(&mut self, now: Time) {
+        let (is_durable, timeout) = (
+            self.configuration_is_durable(),
+            self.settings.replica_timeout,
+        );
+        let Some(primary) = self.primary_mut().filter(|_| !is_durable) else {
+            return;
+        };
+        let members = primary.members.values_mut();
+        for member in members.filter(|member| now.since(member.heard) >= timeout / 2) {
+            member.excuse(now);
+        }
     }
 
     /// `Prepare` may have met a member that could not take the epoch yet.

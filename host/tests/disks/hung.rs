@@ -49,7 +49,6 @@ fn a_primary_whose_disk_hangs_hands_over_and_returns_when_it_works_again() {
         let request = world.submit(0, 1, request);
         assert!(world.finish(request).is_err(), "it waited for the disk");
         assert_eq!(fault(&world, 0), Some(FaultKind::Hung));
-        world.detach(0, 1);
         world.attach(1, 1);
         world.write(1, 1, 2, 1, 5).unwrap();
         assert!(world.host(0).disk_hangs_since().is_some());
