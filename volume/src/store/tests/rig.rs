@@ -37,6 +37,7 @@ impl Change {
 }
 
 pub(super) struct Rig {
+    pub(super) state_bytes_max: u64,
     pub(super) disk: SimulatedDisk,
     pub(super) store: VolumeStore,
     pub(super) random: Random,
@@ -92,6 +93,7 @@ impl Rig {
             )
         );
         Rig {
+            state_bytes_max: 200_000,
             disk,
             store,
             random: Random::new(seed ^ 0x5eed),
@@ -163,7 +165,7 @@ impl Rig {
     pub(super) fn checkpoint(&mut self) {
         let at = self.log.len();
         let op = self.expect(Expected::Checkpointed(at));
-        let padding = self.random.below(200_000) as usize;
+        let padding = self.random.below(self.state_bytes_max) as usize;
         let state = [&(at as u64).to_le_bytes()[..], &vec![0xa5; padding]].concat();
         self.store.checkpoint(op, state);
     }
