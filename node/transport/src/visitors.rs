@@ -16,7 +16,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, ServerConfig,
-    SignatureScheme,
+    SignatureScheme, SupportedCipherSuite,
 };
 use std::io;
 use std::sync::Arc;
@@ -96,7 +96,13 @@ pub fn fingerprint(bytes: &[u8]) -> [u8; 32] {
 }
 
 fn configuration(credentials: &Credentials) -> io::Result<InForce> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut provider = rustls::crypto::ring::default_provider();
+    // TLS 1.2 can't renew its keys, so rustls closes an AES-GCM connection after 2^24 records: an hour of block I/O. ChaCha20 has no
+    // such limit. TLS 1.3 renews them, and keeps the faster AES first.
+    provider.cipher_suites.sort_by_key(|suite| {
+        matches!(suite, SupportedCipherSuite::Tls12(it) if it.common.confidentiality_limit < u64::MAX)
+    });
+    let provider = Arc::new(provider);
     let roots = Arc::clone(&credentials.roots);
     let nodes = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
     let verifier = HoldsItsKey(provider.signature_verification_algorithms);
@@ -106,6 +112,7 @@ fn configuration(credentials: &Credentials) -> io::Result<InForce> {
         .with_client_cert_verifier(Arc::new(verifier))
         .with_single_cert(credentials.chain.clone(), credentials.key.clone_key())
         .map_err(io::Error::other)?;
+    server.ignore_client_order = true;
     server.send_tls13_tickets = 0;
     server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     Ok(InForce {

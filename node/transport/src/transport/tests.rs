@@ -11,6 +11,7 @@ mod starts;
 mod tls;
 mod tunnels;
 mod twins;
+mod visitors;
 
 use super::*;
 use crate::certificates::Authority;
