@@ -35,6 +35,9 @@ const REPLY_UNKNOWN: u32 = 1 << 31 | 6;
 const INFO_EXPORT: u16 = 0;
 const INFO_BLOCK_SIZE: u16 = 3;
 
+/// A request's flag: reply only when the change is durable.
+pub const FUA: u16 = 1;
+
 /// Requests, as the protocol numbers them.
 pub mod command {
     /// Read.

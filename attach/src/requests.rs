@@ -7,7 +7,11 @@
 //!   do it after what the next connection brought. (When the server leaves, it does what it has admitted in its order, and no more.)
 //!   Only [`crate::route`] cuts such a connection, and only where the cluster refuses what is left in it.
 //!
+//! A flush must not succeed over writes that the cluster has lost (I17): see [`Caching`].
+//!
 //! Threads: the *sender* owns the connection and makes the next one; a *receiver* for each connection takes the replies.
+
+mod unflushed;
 
 use super::link::Link;
 use super::nbd::{self, Export, command};
@@ -17,8 +21,9 @@ use std::io::{self, BufReader, Read, Write};
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
+use unflushed::Unflushed;
 
 /// Pause before the next connection is tried.
 const BACK_OFF_MIN: Duration = Duration::from_millis(50);
@@ -28,6 +33,27 @@ const IO_ERROR_TRIES_MAX: u32 = 6;
 const EIO: i32 = 5;
 /// The server or the export is being shut down.
 const ESHUTDOWN: u32 = 108;
+
+/// How a device keeps acknowledged writes from being lost unnoticed. A volume's durability can change while it is attached, so this
+/// does not depend on it. With durability `acknowledged`, FUA and FLUSH need no disk access.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Caching {
+    /// Every change is durable when it is acknowledged (FUA). For shared attachments, where a resend could undo another machine's write.
+    WriteThrough,
+    /// Unflushed changes are kept, and resent on each new connection before anything else. `dial` must connect only while no other machine
+    /// can have written since.
+    Resend {
+        /// The device flushes by itself once a change is so old.
+        flush_after: Duration,
+    },
+}
+
+impl Caching {
+    /// For an exclusive attachment or a publication. The cluster syncs every 100 ms anyway.
+    pub const EXCLUSIVE: Caching = Caching::Resend {
+        flush_after: Duration::from_millis(250),
+    };
+}
 
 /// What is to be done.
 pub enum Action {
@@ -48,7 +74,10 @@ struct Request {
     action: Action,
     offset: u64,
     tries: u32,
-    done: Done,
+    /// For a flush: the end of the unflushed changes when it was last sent.
+    covers: u64,
+    /// None for this process's own flushes and resends.
+    done: Option<Done>,
 }
 
 impl Request {
@@ -94,6 +123,15 @@ struct State {
     sent: BTreeSet<u64>,
     /// Those that it answered so that they must be tried again, on the next one.
     refused: BTreeSet<u64>,
+    /// The unanswered resends of unflushed changes. Nothing else is sent meanwhile.
+    resends: BTreeSet<u64>,
+    unflushed: Unflushed,
+    /// A flush of this process's own is unanswered.
+    is_flushing: bool,
+    /// How often its own requests were answered with EIO since the last flush. They are made anew for each connection.
+    own_errors: u32,
+    /// Why unflushed changes could not be resent. The device fails then.
+    failure: Option<String>,
     next_cookie: u64,
     /// Rises with each reply and each connection.
     steps: u64,
@@ -110,7 +148,44 @@ struct State {
     over: bool,
 }
 
+impl State {
+    fn add(&mut self, action: Action, offset: u64, done: Option<Done>) -> u64 {
+        let cookie = self.next_cookie;
+        self.next_cookie += 1;
+        self.unsent.insert(cookie);
+        let request = Request {
+            action,
+            offset,
+            tries: 0,
+            covers: 0,
+            done,
+        };
+        self.requests.insert(cookie, request);
+        cookie
+    }
+
+    /// Whether the device is gone, and waits for no answer.
+    fn is_finished(&self) -> bool {
+        self.stopping && self.requests.values().all(|it| it.done.is_none())
+    }
+
+    /// Adds a flush if one is due. Otherwise returns when the next one will be.
+    fn flush_if_due(&mut self, caching: Caching) -> Option<Instant> {
+        let Caching::Resend { flush_after } = caching else {
+            return None;
+        };
+        let due = self.unflushed.since().filter(|_| !self.is_flushing)? + flush_after;
+        if !self.unflushed.wants_flush() && Instant::now() < due {
+            return Some(due);
+        }
+        self.is_flushing = true;
+        self.add(Action::Flush, 0, None);
+        None
+    }
+}
+
 struct Shared {
+    caching: Caching,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -129,6 +204,7 @@ impl Requests {
     pub fn start(
         stream: Link,
         export: Export,
+        caching: Caching,
         dial: Dial,
     ) -> io::Result<(Requests, JoinHandle<()>)> {
         let state = State {
@@ -137,6 +213,7 @@ impl Requests {
             ..State::default()
         };
         let shared = Arc::new(Shared {
+            caching,
             state: Mutex::new(state),
             changed: Condvar::new(),
         });
@@ -155,22 +232,18 @@ impl Requests {
             done(Err(EIO));
             return;
         }
-        let cookie = state.next_cookie;
-        state.next_cookie += 1;
-        state.unsent.insert(cookie);
-        let request = Request {
-            action,
-            offset,
-            tries: 0,
-            done,
-        };
-        state.requests.insert(cookie, request);
+        state.add(action, offset, Some(done));
         self.shared.changed.notify_all();
     }
 
     /// The export's size.
     pub fn bytes(&self) -> u64 {
         self.shared.state.lock().bytes
+    }
+
+    /// Why all I/O fails, if unflushed changes could not be resent.
+    pub fn failure(&self) -> Option<String> {
+        self.shared.state.lock().failure.clone()
     }
 
     /// While the present connection owes a reply: a number that stays the same until one comes.
@@ -209,7 +282,17 @@ enum End {
 fn live(shared: &Arc<Shared>, mut stream: Link, mut dial: Dial) {
     let mut back_off = BACK_OFF_MIN;
     loop {
-        let answered = match use_up(shared, &mut stream) {
+        let ended = use_up(shared, &mut stream);
+        let failure = shared.state.lock().failure.clone();
+        if let Some(reason) = failure {
+            error!(%reason, "this attachment has failed: all I/O will fail");
+            give_up(shared);
+            // `dial` stays, so that its owner can report the failure.
+            let mut state = shared.state.lock();
+            shared.changed.wait_while(&mut state, |it| !it.stopping);
+            return;
+        }
+        let answered = match ended {
             (End::Stopped, _) => return,
             (End::Lost, answered) => {
                 warn!("lost the connection to the node: I/O waits until it reconnects");
@@ -250,10 +333,10 @@ fn live(shared: &Arc<Shared>, mut stream: Link, mut dial: Dial) {
 
 /// A pause before the next try; false when nobody waits for it any more.
 fn pause(shared: &Shared, time: Duration) -> bool {
-    let end = std::time::Instant::now() + time;
+    let end = Instant::now() + time;
     let mut state = shared.state.lock();
     loop {
-        if state.stopping && state.requests.is_empty() {
+        if state.is_finished() {
             return false;
         }
         if shared.changed.wait_until(&mut state, end).timed_out() {
@@ -268,10 +351,18 @@ fn begin_anew(shared: &Shared, export: Export) {
         sent,
         refused,
         unsent,
+        requests,
         ..
     } = &mut *state;
     unsent.append(sent);
     unsent.append(refused);
+    requests.retain(|_, request| request.done.is_some());
+    unsent.retain(|cookie| requests.contains_key(cookie));
+    state.is_flushing = false;
+    let resends = state.unflushed.resends().into_iter();
+    state.resends = resends
+        .map(|(offset, action)| state.add(action, offset, None))
+        .collect();
     state.bytes = export.bytes;
     state.lost = false;
     state.steps += 1;
@@ -290,10 +381,11 @@ fn give_up(shared: &Shared) {
         state.unsent.clear();
         state.sent.clear();
         state.refused.clear();
+        state.unflushed = Unflushed::default();
         std::mem::take(&mut state.requests)
     };
-    for request in requests.into_values() {
-        (request.done)(Err(EIO));
+    for done in requests.into_values().filter_map(|request| request.done) {
+        done(Err(EIO));
     }
 }
 
@@ -322,20 +414,29 @@ fn send_all(shared: &Shared, stream: &mut Link) -> End {
                 if state.lost {
                     return End::Lost;
                 }
+                let flush_at = state.flush_if_due(shared.caching);
                 if state.leave {
                     if state.sent.is_empty() {
                         return End::Left;
                     }
-                } else if state.stopping && state.requests.is_empty() {
+                } else if state.is_finished() {
                     return End::Stopped;
                 } else if let Some(cookie) = next(&state) {
                     break cookie;
                 }
-                shared.changed.wait(&mut state);
+                match flush_at {
+                    Some(due) => _ = shared.changed.wait_until(&mut state, due),
+                    None => shared.changed.wait(&mut state),
+                }
             };
             state.unsent.remove(&cookie);
             state.sent.insert(cookie);
-            message(cookie, &state.requests[&cookie])
+            let covers = state.unflushed.end();
+            state
+                .requests
+                .entry(cookie)
+                .and_modify(|it| it.covers = covers);
+            message(cookie, &state.requests[&cookie], shared.caching)
         };
         let sent = stream
             .write_all(&header)
@@ -348,24 +449,30 @@ fn send_all(shared: &Shared, stream: &mut Link) -> End {
 
 /// The oldest request that may be sent.
 fn next(state: &State) -> Option<u64> {
+    if let Some((first, last)) = state.resends.first().zip(state.resends.last()) {
+        return state.unsent.range(first..=last).next().copied();
+    }
     state.unsent.iter().copied().find(|cookie| {
         let request = &state.requests[cookie];
         !request.changes()
-            || !state
-                .requests
-                .range(..cookie)
-                .any(|(_, older)| older.changes() && older.overlaps(request))
+            || !state.unflushed.is_full()
+                && !state
+                    .requests
+                    .range(..cookie)
+                    .any(|(_, older)| older.changes() && older.overlaps(request))
     })
 }
 
-fn message(cookie: u64, request: &Request) -> ([u8; 28], Option<Arc<[u8]>>) {
+fn message(cookie: u64, request: &Request, caching: Caching) -> ([u8; 28], Option<Arc<[u8]>>) {
     let (command, data) = match &request.action {
         Action::Read(_) => (command::READ, None),
         Action::Write(data) => (command::WRITE, Some(Arc::clone(data))),
         Action::Zero(_) => (command::WRITE_ZEROES, None),
         Action::Flush => (command::FLUSH, None),
     };
-    let header = nbd::header(command, 0, cookie, request.offset, request.bytes());
+    let is_durable = request.changes() && caching == Caching::WriteThrough;
+    let flags = if is_durable { nbd::FUA } else { 0 };
+    let header = nbd::header(command, flags, cookie, request.offset, request.bytes());
     (header, data)
 }
 
@@ -377,7 +484,7 @@ fn receive_all(shared: &Shared, stream: Link) -> bool {
         match receive(shared, &mut input, cookie, error) {
             Ok(good) => answered |= good,
             Err(error) => {
-                warn!(%error, "invalid NBD reply");
+                warn!(%error, "unusable NBD reply");
                 break;
             }
         }
@@ -398,16 +505,28 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
             return Err(unknown());
         }
         state.steps += 1;
+        let state = &mut *state;
         let request = state.requests.get_mut(&cookie).ok_or_else(unknown)?;
-        request.tries += 1;
-        let again = error == ESHUTDOWN
-            || (i64::from(error) == i64::from(EIO) && request.tries < IO_ERROR_TRIES_MAX);
+        let tries = match request.done {
+            Some(_) => &mut request.tries,
+            None => &mut state.own_errors,
+        };
+        let is_io_error = i64::from(error) == i64::from(EIO);
+        *tries += u32::from(is_io_error);
+        let again = error == ESHUTDOWN || (is_io_error && *tries < IO_ERROR_TRIES_MAX);
         if again {
             state.sent.remove(&cookie);
             state.refused.insert(cookie);
             state.leave = true;
             shared.changed.notify_all();
             return Ok(false);
+        }
+        if error != 0 && request.done.is_none() {
+            let cause = io::Error::from_raw_os_error(i32::try_from(error).unwrap_or(EIO));
+            state.failure = Some(format!(
+                "writes that were not flushed may be lost, because the cluster failed to store them: {cause}"
+            ));
+            return Err(cause);
         }
         match (&request.action, error) {
             (Action::Read(bytes), 0) => *bytes,
@@ -420,15 +539,29 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
         let mut state = shared.state.lock();
         state.sent.remove(&cookie);
         shared.changed.notify_all();
-        state.requests.remove(&cookie).ok_or_else(unknown)?
+        let request = state.requests.remove(&cookie).ok_or_else(unknown)?;
+        let is_resend = state.resends.remove(&cookie);
+        if error == 0 && !is_resend && shared.caching != Caching::WriteThrough {
+            match request.action {
+                Action::Flush => {
+                    state.unflushed.forget(request.covers);
+                    state.own_errors = 0;
+                }
+                _ => state.unflushed.note(request.offset, &request.action),
+            }
+        }
+        if request.done.is_none() && !is_resend {
+            state.is_flushing = false;
+        }
+        request
     };
     let result = match i32::try_from(error) {
         Ok(0) => Ok(data),
         Ok(error) => Err(error),
         Err(_) => Err(EIO),
     };
-    (request.done)(result);
-    Ok(true)
+    // Only the device's own requests count as progress: resends succeed on every connection.
+    Ok(request.done.map(|done| done(result)).is_some())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 
 use crate::link::Link;
 use crate::nbd::{self, Export, OpenError};
-use crate::requests::{Dialed, Requests};
+use crate::requests::{Caching, Dialed, Requests};
 use crate::tls::TlsFiles;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -120,11 +120,16 @@ impl Route {
     ///
     /// # Errors
     /// The system has no more threads.
-    pub fn follow(self, link: Link, export: Export) -> io::Result<(Requests, JoinHandle<()>)> {
+    pub fn follow(
+        self,
+        link: Link,
+        export: Export,
+        caching: Caching,
+    ) -> io::Result<(Requests, JoinHandle<()>)> {
         let route = Arc::new(Mutex::new(self));
         let watched = Arc::downgrade(&route);
         let (requests, sender) =
-            Requests::start(link, export, Box::new(move || route.lock().dial()))?;
+            Requests::start(link, export, caching, Box::new(move || route.lock().dial()))?;
         let theirs = requests.clone();
         let watch = move || {
             loop {
@@ -135,6 +140,9 @@ impl Route {
                 };
                 // While this is held, the sender gets no other connection.
                 let mut route = route.lock();
+                if let Some(reason) = theirs.failure() {
+                    return (route.tell)(Standing::Ended(reason));
+                }
                 if awaited.is_some() && theirs.awaited() == awaited {
                     route.look_around();
                 } else {

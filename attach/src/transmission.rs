@@ -120,7 +120,7 @@ fn answer(replies: &Mutex<UnixStream>, cookie: [u8; 8], result: Result<Vec<u8>, 
 mod tests {
     use super::*;
     use crate::nbd::Export;
-    use crate::requests::Dialed;
+    use crate::requests::{Caching, Dialed};
     use std::net::{TcpListener, TcpStream};
     use std::sync::mpsc;
 
@@ -133,8 +133,13 @@ mod tests {
             let never = |_| Dialed::Never("the test is over".to_owned());
             next.recv().unwrap_or_else(never)
         };
-        let (requests, _) =
-            Requests::start(stream.into(), export(1 << 20), Box::new(dial)).unwrap();
+        let (requests, _) = Requests::start(
+            stream.into(),
+            export(1 << 20),
+            Caching::EXCLUSIVE,
+            Box::new(dial),
+        )
+        .unwrap();
         (requests, dialed, listener)
     }
 

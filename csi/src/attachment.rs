@@ -2,12 +2,12 @@
 //!
 //! An attachment is of *one* publication. After each interruption the process asks the cluster whether the volume is still the one that was
 //! published to this node at that time; if it was unpublished meanwhile, another node may have written to it, and all that waits here
-//! fails instead of being written over that.
+//! fails instead of being written over that. A volume that loses acknowledged writes is published anew, with the same effect.
 
 use crate::cluster::{Cluster, Trouble};
 use isthmus_attach::device::Device;
 use isthmus_attach::nbd::{self, OpenError};
-use isthmus_attach::requests::{Dialed, Requests};
+use isthmus_attach::requests::{Caching, Dialed, Requests};
 use isthmus_attach::{AttachError, Attachments, Launch, process};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -159,7 +159,8 @@ pub fn run(options: Options) -> anyhow::Result<()> {
     let (link, export) =
         nbd::open(&options.nbd, &options.volume).map_err(|error| anyhow::anyhow!("{error}"))?;
     let (volume, at) = (options.volume.clone(), options.at.clone());
-    let requests = Requests::start(link, export, Box::new(move || dial(&options, &cluster)))?;
+    let dial = Box::new(move || dial(&options, &cluster));
+    let requests = Requests::start(link, export, Caching::EXCLUSIVE, dial)?;
     process::serve(&volume, &at, export, requests)
 }
 
@@ -175,7 +176,7 @@ fn dial(options: &Options, cluster: &Cluster) -> Dialed {
             Err(error) => Dialed::NotNow(error.to_string()),
         },
         Ok(false) => Dialed::Never(format!(
-            "volume {} was unpublished from node {} in the meantime",
+            "volume {} was unpublished from node {} in the meantime, or has lost acknowledged writes",
             options.volume, options.node
         )),
         Err(trouble) => Dialed::NotNow(trouble.to_string()),

@@ -11,6 +11,7 @@ struct Peer(TcpStream);
 
 #[derive(Debug, PartialEq, Eq)]
 struct Seen {
+    flags: u16,
     command: u16,
     cookie: u64,
     offset: u64,
@@ -28,6 +29,7 @@ impl Peer {
                 .fold(0_u64, |all, byte| all << 8 | u64::from(*byte))
         };
         let mut seen = Seen {
+            flags: number(4..6) as u16,
             command: number(6..8) as u16,
             cookie: number(8..16),
             offset: number(16..24),
@@ -38,6 +40,13 @@ impl Peer {
             seen.data = vec![0; seen.bytes as usize];
             self.0.read_exact(&mut seen.data).unwrap();
         }
+        seen
+    }
+
+    /// Answers the next request well.
+    fn serve(&mut self) -> Seen {
+        let seen = self.see();
+        self.answer(seen.cookie, 0, &[]);
         seen
     }
 
@@ -61,6 +70,16 @@ struct World {
 
 impl World {
     fn new() -> (World, Peer) {
+        World::with(Caching::WriteThrough)
+    }
+
+    /// An exclusive device that never flushes because of age.
+    fn exclusive() -> (World, Peer) {
+        let flush_after = Duration::from_secs(3600);
+        World::with(Caching::Resend { flush_after })
+    }
+
+    fn with(caching: Caching) -> (World, Peer) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let export = |bytes| Export {
@@ -79,7 +98,7 @@ impl World {
         };
         let stream = TcpStream::connect(address).unwrap();
         let (requests, _) =
-            Requests::start(stream.into(), export(1 << 30), Box::new(dial)).unwrap();
+            Requests::start(stream.into(), export(1 << 30), caching, Box::new(dial)).unwrap();
         let (results_in, results) = mpsc::channel();
         let world = World {
             listener,
@@ -223,4 +242,94 @@ fn a_new_size_is_seen_after_all_was_answered() {
     let _peer = world.accept();
     assert_eq!(grown.recv_timeout(LIMIT), Ok(2 << 30));
     assert_eq!(world.requests.bytes(), 2 << 30);
+}
+
+#[test]
+fn unflushed_writes_are_resent_before_anything_else() {
+    let (world, mut peer) = World::exclusive();
+    world.write(1, 0);
+    peer.serve();
+    assert_eq!(world.result().0, 1);
+    // The flush covers the first write, but not the second, which is acknowledged after the flush was sent.
+    world.write(2, 8192);
+    world.submit(3, Action::Flush, 0);
+    let (second, flush) = (peer.see(), peer.see());
+    peer.answer(second.cookie, 0, &[]);
+    peer.answer(flush.cookie, 0, &[]);
+    assert_eq!((world.result().0, world.result().0), (2, 3));
+    world.write(4, 8192);
+    world.submit(5, Action::Flush, 0);
+    // The second connection ends during the resend.
+    for _ in 0..2 {
+        peer.see();
+        drop(peer);
+        peer = world.accept();
+    }
+    let again = peer.serve();
+    assert_eq!((again.offset, again.data[0], again.flags), (8192, 2, 0));
+    assert_eq!(peer.serve().data[0], 4);
+    assert_eq!(peer.serve().command, command::FLUSH);
+    assert_eq!(world.result(), (4, Ok(vec![])));
+    assert_eq!(world.result(), (5, Ok(vec![])));
+}
+
+#[test]
+fn the_device_fails_if_a_resend_does() {
+    for (error, tries) in [(28, 1), (5, IO_ERROR_TRIES_MAX)] {
+        let (world, mut peer) = World::exclusive();
+        world.write(1, 0);
+        peer.serve();
+        assert_eq!(world.result(), (1, Ok(vec![])));
+        drop(peer);
+        world.submit(2, Action::Flush, 0);
+        for _ in 0..tries {
+            peer = world.accept();
+            let again = peer.see();
+            peer.answer(again.cookie, error, &[]);
+        }
+        assert_eq!(world.result(), (2, Err(EIO)));
+        assert!(world.requests.failure().is_some());
+    }
+}
+
+#[test]
+fn writes_wait_for_a_flush_once_their_memory_is_used_up() {
+    let (world, mut peer) = World::exclusive();
+    let data: Arc<[u8]> = Arc::from(vec![1; 1 << 20]);
+    let mut flush = None;
+    for _ in 0..unflushed::BYTES_MAX >> 20 {
+        world.submit(1, Action::Write(Arc::clone(&data)), 0);
+        let mut seen = peer.see();
+        if seen.command == command::FLUSH {
+            flush = Some(seen.cookie);
+            seen = peer.see();
+        }
+        peer.answer(seen.cookie, 0, &[]);
+        assert_eq!(world.result(), (1, Ok(vec![])));
+    }
+    world.write(2, 0);
+    world.submit(3, Action::Read(BLOCK), 0);
+    assert_eq!(peer.see().command, command::READ);
+    peer.answer(flush.unwrap(), 0, &[]);
+    assert_eq!(peer.see().data[0], 2);
+}
+
+#[test]
+fn an_idle_device_flushes_by_itself() {
+    let (world, mut peer) = World::with(Caching::EXCLUSIVE);
+    world.write(1, 0);
+    peer.serve();
+    assert_eq!(peer.see().command, command::FLUSH);
+}
+
+#[test]
+fn a_shared_device_writes_through_and_resends_nothing_that_was_acknowledged() {
+    let (world, mut peer) = World::new();
+    world.write(1, 0);
+    world.submit(2, Action::Zero(BLOCK), 8192);
+    assert_eq!([peer.serve().flags, peer.serve().flags], [nbd::FUA; 2]);
+    assert_eq!((world.result().0, world.result().0), (1, 2));
+    drop(peer);
+    world.submit(3, Action::Flush, 0);
+    assert_eq!(world.accept().see().command, command::FLUSH);
 }

@@ -8,7 +8,7 @@ use anyhow::Context;
 use isthmus_attach::link::Link;
 use isthmus_attach::nbd::Export;
 use isthmus_attach::process;
-use isthmus_attach::requests::Dialed;
+use isthmus_attach::requests::{Caching, Dialed};
 use isthmus_attach::route::{Places, Route, Standing};
 use parking_lot::Mutex;
 use std::path::Path;
@@ -60,11 +60,15 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
     };
     let mut route = route(record, known, Box::new(tell));
     let (link, export) = persist(OPEN_LIMIT, || open(&mut route))?;
+    let caching = match record.attachment.shared {
+        true => Caching::WriteThrough,
+        false => Caching::EXCLUSIVE,
+    };
     process::serve(
         volume,
         &parts.mount_point(volume),
         export,
-        route.follow(link, export)?,
+        route.follow(link, export, caching)?,
     )
 }
 

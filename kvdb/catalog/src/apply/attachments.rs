@@ -5,6 +5,7 @@
 
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Attachment, AttachmentId, AttachmentState, Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
@@ -56,6 +57,21 @@ impl Catalog {
             .attachments
             .retain(|_, it| it.id != ended);
         Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    /// Fails the block devices of a volume that has lost acknowledged writes (I17): a mounted file system would corrupt it.
+    ///
+    /// Attachments end. A publication stays, because the orchestrator counts on it, but begins anew: a CSI device belongs to one
+    /// `since_ms`.
+    pub(super) fn end_devices(&mut self, id: VolumeId, at_ms: u64) {
+        let renews_publication = self.level >= Level::THIRD;
+        let Some(volume) = self.volumes.get_mut(&id) else {
+            return;
+        };
+        volume.attachments.clear();
+        if let Some(published) = volume.published.as_mut().filter(|_| renews_publication) {
+            published.since_ms = at_ms.max(published.since_ms.saturating_add(1));
+        }
     }
 
     /// Refuses while the volume has an attachment that is in the way.

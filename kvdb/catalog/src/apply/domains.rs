@@ -205,8 +205,7 @@ impl Catalog {
             volume.drop_mark();
             volume.rebooted.clear();
             volume.log_ends.clear();
-            // A mounted file system would corrupt a volume that went back in time.
-            volume.attachments.clear();
+            self.end_devices(volume_id, at_ms);
         }
         self.note_protection(volume_id, at_ms);
     }

@@ -116,9 +116,8 @@ impl Catalog {
         volume.rebooted.clear();
         volume.log_ends.clear();
         volume.is_set_void = false;
-        // A mounted file system would corrupt a volume that went back in time.
-        volume.attachments.clear();
         volume.drop_mark();
+        self.end_devices(id, at_ms);
         self.note_protection(id, at_ms);
         Ok(epoch)
     }

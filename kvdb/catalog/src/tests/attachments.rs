@@ -1,7 +1,7 @@
 //! Who has a volume as a block device.
 
 use super::*;
-use crate::{AttachmentId, AttachmentState};
+use crate::{AttachmentId, AttachmentState, Level};
 
 fn upgraded() -> Cluster {
     let mut cluster = Cluster::with_volume();
@@ -104,5 +104,36 @@ fn a_failover_ends_an_attachment_only_if_it_loses_writes() {
             name: None,
         }));
         assert_eq!(cluster.demo().attachments.is_empty(), loses);
+    }
+}
+
+#[test]
+fn lost_writes_renew_a_publication_from_the_third_level_on() {
+    for (level, loses) in [
+        (Level::SECOND, true),
+        (Level::THIRD, false),
+        (Level::THIRD, true),
+    ] {
+        let mut cluster = upgraded();
+        cluster.catalog.level = level;
+        cluster.done(Command::Volume(VolumeCommand::Publish {
+            volume: DEMO,
+            node: NodeId(1),
+            read_only: false,
+        }));
+        let before = cluster.demo().published.unwrap();
+        cluster.serve(1);
+        if loses {
+            cluster.done(cluster.shrink(1, &[2]));
+        }
+        cluster.done(Command::Domain(DomainCommand::Deactivate {
+            domain: A,
+            answering: nodes(&[2, 3]),
+            accepted_loss: Some(Newest::new()),
+            name: None,
+        }));
+        let after = cluster.demo().published.unwrap();
+        assert_eq!(after.node, before.node);
+        assert_eq!(after != before, loses && level == Level::THIRD);
     }
 }
