@@ -25,8 +25,9 @@ pub use snapshots::{ChangedBlocks, CreateSnapshot, DeleteSnapshot, Restore, Snap
 pub use upgrade::Upgrade;
 pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{
-    Add, AddReplica, Create, CreateVolume, Delete, DeleteVolume, Describe, Durability, Expand,
-    Mend, Move, OnPeerLoss, Publish, Remove, RemoveReplica, Set, Undelete, Unpublish, Volumes,
+    Add, AddReplica, Create, CreateVolume, Delete, DeleteVolume, Describe, Detach, Durability,
+    Expand, Mend, Move, OnPeerLoss, Publish, Remove, RemoveReplica, Set, Undelete, Unpublish,
+    Volumes,
 };
 
 use clap::parser::ValueSource;
@@ -239,6 +240,12 @@ pub enum Command {
         /// What to unpublish.
         #[command(subcommand)]
         what: Unpublish,
+    },
+    /// End a machine's attachment of a volume, for example because the machine is lost
+    Detach {
+        /// What to detach.
+        #[command(subcommand)]
+        what: Detach,
     },
     /// Prove that a site can serve your volumes, on clones, while production goes on
     Drill(Drill),

@@ -170,6 +170,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         ),
         Command::Relocate { what } => places::relocate(&client, &what),
         Command::Publish { what } => places::publish(&client, &what),
+        Command::Detach { what } => places::detach(&client, &what),
         Command::Unpublish { what } => places::unpublish(&client, &what),
         Command::Drill(wanted) => drill::run(&client, &wanted),
         Command::Report {

@@ -318,6 +318,22 @@ impl<D: Disk, R> Host<D, R> {
         }
     }
 
+    /// As [`Host::submit`], for a connection's first request: it waits for all changes that arrived before it (I16).
+    pub fn submit_first(
+        &mut self,
+        now: Time,
+        volume: VolumeId,
+        reply: R,
+        request: ClientRequest,
+        outputs: &mut Outputs<R>,
+    ) {
+        self.schedule.wake(volume);
+        match self.replicas.get_mut(&volume) {
+            Some(replica) => replica.submit_first(context!(self, now, outputs), reply, request),
+            None => self.submit(now, volume, reply, request, outputs),
+        }
+    }
+
     /// kvdb has answered a proposal: done, or refused or not reached.
     pub fn on_answer(&mut self, now: Time, volume: VolumeId, done: bool, outputs: &mut Outputs<R>) {
         self.schedule.wake(volume);

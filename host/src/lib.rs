@@ -2,7 +2,7 @@
 //! effects, and speaks the replicas' wire format. It is synchronous: facts come in as calls with the time, what is to be done outside
 //! (frames, replies to clients, questions to kvdb) goes out in [`Outputs`]. The simulator drives the same code as `isthmusd`.
 //!
-//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `credit` (flow control), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), `rescue` (of damaged records), [`host`], [`salvage`], [`proposal`], [`status`], [`figures`].
+//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `credit` (flow control), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), `rescue` (of damaged records), [`host`], [`writers`] (which clients may write), [`salvage`], [`proposal`], [`status`], [`figures`].
 
 mod credit;
 pub mod digest;
@@ -21,6 +21,7 @@ pub mod salvage;
 pub mod status;
 mod turns;
 pub mod wire;
+pub mod writers;
 
 pub use credit::Credit;
 pub use event::Event;

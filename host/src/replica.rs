@@ -117,6 +117,7 @@ pub struct Replica<R> {
     store: VolumeStore,
     works: StoreWorks,
     attachment: Attachment<R>,
+    barrier: clients::Barrier<R>,
     requests: Requests<R>,
     merges: Merges,
     admission: admission::Admission,
@@ -289,6 +290,7 @@ impl<R> Replica<R> {
         self.works.is_busy()
             || self.store.is_waiting_for_disk()
             || self.requests.has_waiting()
+            || !self.barrier.is_empty()
             || self.inbox.has_deferred()
             || self.wants_space()
             || self.wants_rounds_for_checkpoint()
@@ -315,6 +317,7 @@ impl<R> Replica<R> {
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.requests.count() == 0
+            && self.barrier.is_empty()
             && self.streams.waiting() == 0
             && self.outbox.is_all_durable()
             && self.works.under_way().next().is_none()

@@ -28,6 +28,7 @@ mod starvation;
 pub mod versions;
 pub mod votes;
 mod waiting;
+pub mod writers;
 
 pub use crate::operation::{Kind, NEVER, Operation, Stamp};
 pub use bounds::{Held, check_bounds};
@@ -101,6 +102,8 @@ pub struct Checkers {
     pub starvation: starvation::Starvation,
     /// How long clients were held up where all is well.
     pub waiting: Waiting,
+    /// Who may write, and what a new connection waits for.
+    pub writers: writers::Writers,
     /// Answered well.
     pub answered: u64,
 }
@@ -134,6 +137,7 @@ impl Checkers {
             failing_over: FailingOver::default(),
             starvation: starvation::Starvation::default(),
             waiting: Waiting::default(),
+            writers: writers::Writers::default(),
             answered: 0,
         }
     }

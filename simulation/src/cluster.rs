@@ -3,9 +3,10 @@
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
 //! as they ship, or an atomic stand-in), `operator` (domains go and come), `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
-//! alone), `clients`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
+//! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
+mod attachments;
 mod caches;
 mod clients;
 mod clones;
@@ -236,6 +237,7 @@ pub struct Simulation {
     rollbacks: rollbacks::Rollbacks,
     originals: Vec<clones::Original>,
     clients: Clients,
+    attachments: attachments::Attachments,
     snapshots: snapshots::Snapshots,
     reader: images::Reader,
     settling: Option<Settling>,
@@ -281,6 +283,7 @@ impl Simulation {
             rollbacks: rollbacks::Rollbacks::default(),
             originals: Vec::new(),
             clients,
+            attachments: attachments::Attachments::default(),
             settling: None,
             well_sites,
             checkers,

@@ -3,8 +3,9 @@
 //!
 //! Written down, so that a failure can be made smaller by leaving things out (`shrink`), and kept as a transcript that people can read
 //! (`scenarios/`). Modules: `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
-//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `streams` (long writes in a row), `text` (as lines of text, and back).
+//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `streams` (long writes in a row), `attachments`, `text` (as lines of text, and back).
 
+mod attachments;
 mod drawing;
 mod edges;
 mod late;
@@ -27,7 +28,7 @@ use isthmus_simulated_disk::{Ailment, Course};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub use drawing::Style;
+pub use drawing::{Style, UNPINNED_FROM};
 pub use snapshots::Age;
 pub use text::TextError;
 pub use versions::VersionsPlan;
@@ -102,6 +103,9 @@ pub struct World {
     /// Whether a returning replica keeps its old content until it is in sync, as in `isthmusd`. Transcripts from before that do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_older_copies: bool,
+    /// Whether nodes admit clients by the one-writer rules, as in `isthmusd`. Transcripts from before that do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admits_clients: bool,
     /// Whether long writes in a row bypass the journal, as in `isthmusd`. Transcripts from before that do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub writes_streams_once: bool,
@@ -509,6 +513,14 @@ pub enum Wish {
     ExpandVolume { volume: usize, blocks: u64 },
     /// `domain-ctl relocate volume`, of the volume with this index, to the node with this one.
     RelocateVolume { volume: usize, node: usize },
+    /// `isthmusd attach --force`, of the volume with this index, on the machine of the node with this one.
+    AttachVolume {
+        volume: usize,
+        node: usize,
+        shared: bool,
+    },
+    /// `domain-ctl detach volume --force`, wherever it is attached.
+    DetachVolume { volume: usize },
     /// `domain-ctl add replica`, of the volume with this index, on the node with this one.
     AddReplica { volume: usize, node: usize },
     /// `domain-ctl remove replica`.

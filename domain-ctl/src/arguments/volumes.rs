@@ -383,6 +383,23 @@ pub enum Unpublish {
     },
 }
 
+/// What to detach.
+#[derive(Debug, Subcommand)]
+pub enum Detach {
+    /// A volume
+    #[command(after_help = "Example:\n  domain-ctl detach volume vm1 --node a1 --force")]
+    Volume {
+        /// The volume's name
+        name: String,
+        /// The node whose machine has the volume
+        #[arg(long)]
+        node: String,
+        /// End the attachment even if the volume is in use. The device's I/O fails, and what was not synced is lost
+        #[arg(long)]
+        force: bool,
+    },
+}
+
 /// What happens when a replica is lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OnPeerLoss {

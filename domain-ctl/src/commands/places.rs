@@ -1,13 +1,14 @@
-//! Where a volume is used: moving its primary, and publishing it to a node.
+//! Where a volume is used: moving its primary, publishing it to a node, and ending its attachments.
 
-use crate::arguments::{Move, Publish, Unpublish};
+use crate::arguments::{Detach, Move, Publish, Unpublish};
 use crate::client::{Client, segment};
 use crate::commands::volumes::Described;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::client::Method;
 use isthmus_api::{
-    ApiError, DomainRelocate, DomainRelocated, PublishVolume, Relocate, UnpublishVolume, Volume,
+    ApiError, DetachVolume, DomainRelocate, DomainRelocated, PublishVolume, Relocate,
+    UnpublishVolume, Volume,
 };
 use std::time::{Duration, Instant};
 
@@ -135,5 +136,28 @@ pub fn unpublish(client: &Client, what: &Unpublish) -> Result<(), Failure> {
     let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
     output::print(&volume, |_| {
         format!("Volume {name} is not published to {node}\n")
+    })
+}
+
+/// `detach volume NAME --node …`.
+pub fn detach(client: &Client, what: &Detach) -> Result<(), Failure> {
+    let Detach::Volume { name, node, force } = what;
+    let path = format!("/v1/volumes/{}", segment(name));
+    let mut volume: Described = client.get(&path)?;
+    let attachments = &volume.attachments;
+    if let Some(attachment) = attachments.iter().find(|it| it.node == *node) {
+        let wanted = DetachVolume {
+            id: attachment.id.clone(),
+            force: *force,
+        };
+        volume = client.change(Method::POST, &format!("{path}/detach"), Some(&wanted))?;
+    } else if let Some(other) = attachments.iter().find(|it| !it.shared) {
+        let error = format!("volume {name} is attached at {}, not at {node}", other.node);
+        return Err(Failure::Refused(
+            ApiError::new(error).next("name that node with --node"),
+        ));
+    }
+    output::print(&volume, |_| {
+        format!("Volume {name} is not attached at {node}\n")
     })
 }

@@ -159,6 +159,7 @@ impl<R> Recovering<R> {
             store,
             works: StoreWorks::new(),
             attachment: Attachment::new(),
+            barrier: super::clients::Barrier::new(),
             requests: Requests::new(),
             merges: Merges::default(),
             admission: super::admission::Admission::default(),

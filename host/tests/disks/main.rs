@@ -31,3 +31,4 @@ mod streams;
 mod thin;
 mod waiting;
 mod world;
+mod writers;

@@ -311,7 +311,7 @@ impl World {
         }
     }
 
-    fn apply(&mut self, command: Command) -> Answer {
+    pub fn apply(&mut self, command: Command) -> Answer {
         self.commands += 1;
         let request = Request {
             id: RequestId {
@@ -523,6 +523,16 @@ impl World {
         let (number, now, mut outputs) = (self.requests, Time(self.now), Outputs::default());
         self.host(node)
             .submit(now, VolumeId(volume), number, request, &mut outputs);
+        self.take(node, outputs);
+        number
+    }
+
+    /// The same for a connection's first request.
+    pub fn submit_first(&mut self, node: usize, volume: u64, request: ClientRequest) -> u64 {
+        self.requests += 1;
+        let (number, now, mut outputs) = (self.requests, Time(self.now), Outputs::default());
+        self.host(node)
+            .submit_first(now, VolumeId(volume), number, request, &mut outputs);
         self.take(node, outputs);
         number
     }

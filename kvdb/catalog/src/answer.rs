@@ -186,7 +186,7 @@ pub enum Refusal {
     /// Machines have the volume as a block device.
     #[error(
         "volume {volume} is attached at {}: unmount it and run isthmusd detach {volume} there. If that \
-         machine is lost, run isthmusd detach {volume} --node {} --force on another",
+         machine is lost, run domain-ctl detach volume {volume} --node {} --force",
         nodes.join(", "), nodes.first().map_or("NAME", String::as_str)
     )]
     Attached {

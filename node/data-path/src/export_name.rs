@@ -5,23 +5,14 @@
 use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, DomainState, VolumeRecord};
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_engine::{NodeId, VolumeId};
+pub use isthmus_host::writers::Manner;
 use isthmus_nbd::ExportEntry;
 use isthmus_nbd::ExportInfo;
 use isthmus_nbd::{Refusal, RefusalKind};
+use std::net::{IpAddr, Ipv4Addr};
 
 pub const SHARED: &str = "shared";
 const ATTACHMENT: &str = "attachment=";
-
-/// How a client uses a volume.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
-    /// It believes that it is alone.
-    Alone,
-    /// It knows that others use the volume, too.
-    Shared,
-    /// As this attachment, and only while that lasts.
-    Attachment(AttachmentId),
-}
 
 /// The name of the volume that an export's name means.
 pub fn volume_of(export: &str) -> &str {
@@ -103,6 +94,12 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
             (None, None) => Manner::Alone,
         },
     })
+}
+
+/// The address of a client's machine, from [`isthmus_nbd::Connection::machine`]. A Unix socket has none, and counts as loopback.
+pub fn address_of(machine: &str) -> IpAddr {
+    let address = machine.parse().map(|it: IpAddr| it.to_canonical());
+    address.unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
 /// Whether this node may serve or forward anything (I8).

@@ -435,7 +435,7 @@ fn admit(socket: Socket, shared: &Shared, clients: &mut JoinSet<()>) {
                     return;
                 }
             };
-            let connection = shared.connection(peer.to_string(), peer.ip().to_string(), end);
+            let connection = shared.connection(peer.to_string(), machine(&stream, peer), end);
             let (read, write) = stream.into_split();
             clients.spawn(async move {
                 serving::serve(read, write, exports, common, connection, None).await;
@@ -464,6 +464,16 @@ async fn refuse(socket: Socket, shared: Shared, reason: String) {
     let (read, write) = tokio::io::split(stream);
     let exports = Arc::new(NoRoom(reason));
     serving::serve(read, write, exports, shared.common, connection, None).await;
+}
+
+/// Names a client's machine. One that connects from the address that it connects to is this machine, like one on loopback.
+fn machine(stream: &TcpStream, peer: SocketAddr) -> String {
+    let from = peer.ip().to_canonical();
+    let is_here = (stream.local_addr()).is_ok_and(|own| own.ip().to_canonical() == from);
+    match is_here && !from.is_loopback() {
+        true => std::net::Ipv4Addr::LOCALHOST.to_string(),
+        false => from.to_string(),
+    }
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<TcpEnd> {

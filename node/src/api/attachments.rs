@@ -146,7 +146,9 @@ fn taken(volume: &str, nodes: &[String]) -> HttpError {
         .because("two uncoordinated machines would corrupt it")
         .next(format!(
             "unmount it and run isthmusd detach {volume} there. If that machine is lost, take the volume over with \
-             isthmusd attach {volume} --force. For a cluster file system, attach it with --shared on every machine"
+             isthmusd attach {volume} --force, or free it with domain-ctl detach volume {volume} --node {} --force. \
+             For a cluster file system, attach it with --shared on every machine",
+            nodes.first().map_or("NAME", String::as_str)
         ));
     conflict(error)
 }

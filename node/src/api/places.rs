@@ -27,6 +27,9 @@ use std::sync::Arc;
 /// How long a fence of a deactivated domain takes at most when its nodes are silent, in seconds from the deactivation on: the default
 /// lease with its drift, and a second for kvdb. For people and orchestrators, who ask again then; nothing is decided by it.
 const FENCED_WITHIN_SECONDS: u64 = 5;
+/// How often a publication looks whether the primary has heard of it, and the pause in between.
+const ACTED_LOOKS_MAX: u32 = 40;
+const ACTED_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// POST /v1/volumes/{name}/publish
 pub async fn publish<A: ClusterAccess>(
@@ -50,7 +53,25 @@ pub async fn publish<A: ClusterAccess>(
     let now = catalog.published(volume).map(|now| now.node);
     let cause = operator(&headers, String::new());
     place(&api, (id, cause), command, &catalog, volume, now).await?;
+    until_primary_has_acted(&api, &name).await;
     shown(&api, &name).await
+}
+
+/// Waits until the volume's primary has acted on this node's catalog, and so has closed other machines' connections (I16). A primary that
+/// does not answer is not waited for.
+async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name: &str) {
+    let mut revision = None;
+    for _ in 0..ACTED_LOOKS_MAX {
+        let facts = reads::facts_of_volume(api.cluster.as_ref(), name).await;
+        let revision = *revision.get_or_insert(facts.catalog.revision);
+        let primary = facts.volume_named(name).ok().and_then(|(_, it)| it.primary);
+        let runtime = (primary.and_then(|it| facts.observations.get(&it.node)))
+            .and_then(|seen| seen.runtime.as_ref().filter(|_| seen.answers));
+        if runtime.is_none_or(|it| it.acted_on_revision >= revision) {
+            return;
+        }
+        tokio::time::sleep(ACTED_PAUSE).await;
+    }
 }
 
 /// POST /v1/volumes/{name}/unpublish

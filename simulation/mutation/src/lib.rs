@@ -7,6 +7,12 @@
 /// A rule broken on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutation {
+    /// Other machines' clients are refused only while the holder of an exclusive attachment is connected (I16).
+    AdmitWhileHolderIsAway,
+    /// A new exclusive attachment leaves earlier NBD clients connected (I16).
+    TakeoverKeepsClients,
+    /// A connection's first request does not wait for earlier changes (I16).
+    OvertakeDeadClient,
     /// A write is acknowledged when it is durable at the primary, whatever the members hold (I1).
     AcknowledgeBeforePeers,
     /// Each volume may fill a third of the journal with records in doubt, whatever the others hold (I15).
@@ -158,7 +164,10 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 73] = [
+    pub const ALL: [Mutation; 76] = [
+        Mutation::AdmitWhileHolderIsAway,
+        Mutation::TakeoverKeepsClients,
+        Mutation::OvertakeDeadClient,
         Mutation::AcknowledgeBeforePeers,
         Mutation::IgnoreCredit,
         Mutation::IgnoreLinkWindow,

@@ -229,7 +229,8 @@ impl Simulation {
         let now = self.schedule.now();
         let tried = self.clients.clients[index].refusals / REFUSALS;
         let node = self.nodes.after(planned, tried as usize);
-        if self.nodes[node].host.is_none() {
+        let volume = self.clients.clients[index].volume;
+        if self.nodes[node].host.is_none() || !self.may_open(index, node, volume) {
             self.clients.clients[index].refusals += 1;
             self.come_back_later(index);
             return;
@@ -240,7 +241,6 @@ impl Simulation {
         client.life = self.nodes[node].life;
         client.next_at = now + pause;
         client.place = Place::Attaching(number);
-        let volume = client.volume;
         self.clients.waiting.insert(number, index);
         self.send_to(node, 0, Input::Attach { volume, number });
     }
@@ -250,13 +250,15 @@ impl Simulation {
         self.look_after(index, delay);
     }
 
-    fn leave(&mut self, index: usize) {
+    pub(super) fn leave(&mut self, index: usize) {
         let client = &mut self.clients.clients[index];
         let (node, life, volume) = (client.node, client.life, client.volume);
         let delay = self.random.below(20 * MILLISECOND);
-        let input = Input::Detach(volume);
-        self.schedule
-            .after(delay, Event::ToNode { node, life, input });
+        let hang_up = self.hangs_up(index, volume);
+        for input in hang_up.into_iter().chain([Input::Detach(volume)]) {
+            self.schedule
+                .after(delay, Event::ToNode { node, life, input });
+        }
         self.gone(index);
     }
 
@@ -278,6 +280,10 @@ impl Simulation {
         let PlannedOperation {
             kind, first, count, ..
         } = operation;
+        let kind = match self.sends(index, number) {
+            true => kind,
+            false => Kind::Read,
+        };
         self.submit(node, life, volume, (number, kind, first, count));
     }
 
@@ -351,7 +357,10 @@ impl Simulation {
                     self.note("client", || {
                         format!("{index} has opened {volume} at n{}", node + 1)
                     });
-                    self.look_after(index, MICROSECOND);
+                    match self.admit(index, node, (volume, number)) {
+                        true => self.look_after(index, MICROSECOND),
+                        false => self.leave(index),
+                    }
                 }
                 Outcome::Failed(why) => {
                     client.place = Place::Away;
@@ -465,6 +474,8 @@ impl Simulation {
                 if let Place::Attaching(number) = client.place {
                     self.clients.waiting.remove(&number);
                 }
+                // No process is left to see it.
+                self.hangs_up(index, client.volume);
                 self.gone(index);
             }
         }

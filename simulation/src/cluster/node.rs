@@ -12,6 +12,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, Finding};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
+use isthmus_host::writers::Submission;
 use isthmus_host::{
     CacheEvidence, ClientRequest, Host, Identity, ImageRequest, Lane, Outcome, Outputs, ScrubPace,
 };
@@ -61,6 +62,8 @@ pub(super) enum Input {
         number: u64,
     },
     Detach(VolumeId),
+    /// The connection with this number has ended.
+    HangUp(VolumeId, u64),
     Submit {
         volume: VolumeId,
         number: u64,
@@ -499,6 +502,7 @@ impl Simulation {
                 host.on_catalog(time, catalog, &mut outputs);
                 if outputs.went_back.is_none() {
                     self.check_currency(index);
+                    self.evict(index);
                 }
             }
             Input::Answer { volume, done } => host.on_answer(time, volume, done, &mut outputs),
@@ -520,13 +524,27 @@ impl Simulation {
                     &mut outputs,
                 );
             }
+            Input::HangUp(volume, connection) => self.on_hang_up(index, (volume, connection)),
             Input::Detach(volume) => host.detach(time, volume, &mut outputs),
             Input::Submit {
                 volume,
                 number,
                 request,
             } => {
-                host.submit(time, volume, number, request, &mut outputs);
+                let submission = self.submission(index, volume, number, &request);
+                let Some(host) = &mut self.nodes[index].host else {
+                    return;
+                };
+                match submission {
+                    Submission::First => {
+                        host.submit_first(time, volume, number, request, &mut outputs)
+                    }
+                    Submission::Next => host.submit(time, volume, number, request, &mut outputs),
+                    Submission::Refused => {
+                        let error = isthmus_host::ClientError::NotServed("it is closed".into());
+                        outputs.replies.push((number, Outcome::Failed(error)));
+                    }
+                }
             }
         }
         self.take_outputs(index, outputs);
@@ -640,6 +658,7 @@ impl Simulation {
 
     fn reply(&mut self, index: usize, number: u64, outcome: Outcome) {
         self.timeline.mix(number);
+        self.check_reply(index, number, &outcome);
         if !self.reader_hears(number, &outcome) {
             self.client_hears(index, number, outcome);
         }

@@ -65,6 +65,12 @@ impl Simulation {
                     self.ask_kvdb(Command::Volume(VolumeCommand::Relocate { volume, to }));
                 }
             }
+            Wish::AttachVolume {
+                volume,
+                node,
+                shared,
+            } => self.wish_attachment(volume, node, shared),
+            Wish::DetachVolume { volume } => self.wish_detachment(volume),
             Wish::AddReplica { volume, node } => {
                 if let Some(volume) = self.volume_numbered(volume) {
                     let node = id_of(node);

@@ -173,13 +173,23 @@ mod searching {
         )
     }
 
+    /// Pinned seeds have no attachments, and no barrier before a connection's first request.
+    fn first_seed(mutation: Mutation, options: &Options) -> u64 {
+        match mutation {
+            Mutation::AdmitWhileHolderIsAway
+            | Mutation::TakeoverKeepsClients
+            | Mutation::OvertakeDeadClient => options.from.max(simulation::scenario::UNPINNED_FROM),
+            _ => options.from,
+        }
+    }
+
     fn search_in_a_process(mutation: Mutation, options: &Options) -> Option<(u64, String, String)> {
         let output = Command::new(std::env::current_exe().ok()?)
             .args(["search", "--jobs", "1", "--shrink-s", "0", "--mutation"])
             .arg(mutation.name())
             .args(needs_snapshots(mutation).then_some("--snapshots"))
             .args(needs_streams(mutation).then_some("--streams"))
-            .args(["--from", &options.from.to_string()])
+            .args(["--from", &first_seed(mutation, options).to_string()])
             .args(["--seeds", &options.seeds.to_string()])
             .stderr(Stdio::null())
             .output()
@@ -189,7 +199,11 @@ mod searching {
         let (seed, what) = line.split_once(" BROKE A RULE: ")?;
         let seed: u64 = seed.strip_prefix("seed ")?.parse().ok()?;
         let rule = what.split(':').next().unwrap_or_default();
-        Some((seed - options.from + 1, rule.to_owned(), what.to_owned()))
+        Some((
+            seed - first_seed(mutation, options) + 1,
+            rule.to_owned(),
+            what.to_owned(),
+        ))
     }
 
     fn describe(row: &Row, options: &Options) -> String {
@@ -211,7 +225,7 @@ mod searching {
             return;
         };
         let found = Found {
-            seed: options.from + seeds - 1,
+            seed: first_seed(row.mutation, options) + seeds - 1,
             style: style(needs_snapshots(row.mutation), needs_streams(row.mutation)),
             rule: rule.clone(),
             what: what.clone(),

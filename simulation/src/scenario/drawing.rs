@@ -4,7 +4,8 @@
 use super::troubles::Troubles;
 use super::{
     ClientPlan, Fault, KvdbKind, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
-    Visit, VolumePlan, Wish, World, edges, late, rollbacks, sites, snapshots, streams, versions,
+    Visit, VolumePlan, Wish, World, attachments, edges, late, rollbacks, sites, snapshots, streams,
+    versions,
 };
 use crate::checkers::Kind;
 use crate::clock::DRIFT_MILLIONTHS_MAX;
@@ -15,7 +16,7 @@ const MS: Micros = 1_000;
 const SECOND: Micros = 1_000_000;
 
 /// The tests pin seeds below this one: what would change their runs is drawn only from here on.
-const UNPINNED_FROM: u64 = 100_000_000;
+pub const UNPINNED_FROM: u64 = 100_000_000;
 
 /// Makes a fault hit a node for a while.
 type Make = fn(&mut Random, usize, Micros) -> Fault;
@@ -110,6 +111,9 @@ impl Scenario {
             let mut random = Random::new(seed ^ 0x6261_636b);
             if scenario.world.forms_at() > Level::FIRST && random.chance(1, 4) {
                 rollbacks::add(&mut scenario, &mut random);
+            }
+            if seed >= UNPINNED_FROM {
+                attachments::add(&mut scenario, &mut Random::new(seed ^ 0x6174_7461));
             }
         }
         scenario
@@ -280,6 +284,7 @@ fn draw_world(random: &mut Random) -> World {
         scrub_pause_us: None,
         level: Some(Level::NEWEST),
         keeps_older_copies: false,
+        admits_clients: false,
         writes_streams_once: false,
         paces_links: false,
         link_kib_per_second: None,

@@ -163,6 +163,55 @@ fn one_machine_has_a_volume_unless_all_share_it() {
     }
 }
 
+#[test]
+fn no_other_machine_writes_while_a_volume_is_attached_or_published() {
+    let (mut cluster, volume) = cluster("held");
+    let worker = Machine::new(&cluster, "worker-1", &volume);
+    let is_cut_off = |mut session: Session| session.write(0, &[9; 512]).is_err();
+    let refusal = |cluster: &Cluster| {
+        let opened = Session::open(&cluster.nbd(A1), &volume);
+        opened.unwrap_err().to_string()
+    };
+    let shared = format!("{volume}?shared");
+    let earlier = [&volume, &shared].map(|it| verify::open(&cluster.nbd(A1), it, SOON));
+    write(&worker.done("attach --force"), 1).unwrap();
+    assert!(earlier.into_iter().all(is_cut_off));
+
+    // The holder is away, and the node restarts.
+    kill_process(process_of(&cluster, &volume), Signal::KILL).unwrap();
+    cluster.kill(A1);
+    cluster.start_node(A1);
+    let mut reader = verify::open(&cluster.nbd(A1), &shared, SOON);
+    assert!(reader.write(0, &[9; 512]).is_err());
+    let mut data = [0; 512];
+    reader.read(0, &mut data).unwrap();
+    assert_eq!(data, [1; 512]);
+    reader.close();
+    let said = refusal(&cluster);
+    let remedy = ["detach", "volume", &volume, "--node", "worker-1", "--force"];
+    assert!(said.contains(&remedy.join(" ")), "{said}");
+    cluster.done(&remedy);
+
+    let earlier = verify::open(&cluster.nbd(A1), &volume, SOON);
+    cluster.done(&["publish", "volume", &volume, "--node", "b1"]);
+    assert!(is_cut_off(earlier));
+    assert!(refusal(&cluster).contains("is published to b1"));
+
+    if short_or_long(false, true) {
+        wait_until("it is released", SOON, || {
+            cluster.volume(&volume)?.primary.is_none().then_some(())
+        });
+        cluster.done(&["unpublish", "volume", &volume, "--node", "b1"]);
+        cluster.until_in_sync(SOON);
+        worker.done("attach");
+        kill_process(process_of(&cluster, &volume), Signal::KILL).unwrap();
+        cluster.deactivate(B1);
+        assert!(refusal(&cluster).contains("is attached at worker-1"));
+        verify::open(&cluster.nbd(A1), &volume, SOON * 2).close();
+        assert!(cluster.volume(&volume).unwrap().attachments.is_empty());
+    }
+}
+
 fn id(cluster: &Cluster, volume: &str) -> String {
     cluster.volume(volume).unwrap().attachments.remove(0).id
 }

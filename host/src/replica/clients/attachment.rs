@@ -86,12 +86,13 @@ impl<R> Replica<R> {
     }
 
     /// Ends with the volume: gives back all who wait for an answer.
-    pub fn into_unanswered(self) -> impl Iterator<Item = R> {
+    pub fn into_unanswered(mut self) -> impl Iterator<Item = R> {
         let waiters = self
             .attachment
             .waiters
             .into_iter()
-            .map(|waiter| waiter.reply);
+            .map(|waiter| waiter.reply)
+            .chain(self.barrier.take_replies());
         (self.requests.into_replies().chain(waiters)).chain(self.images.into_replies())
     }
 

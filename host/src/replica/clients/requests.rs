@@ -83,6 +83,11 @@ impl<R> Requests<R> {
         !self.waiting.is_empty()
     }
 
+    /// Whether a write, trim or zeroing is not answered yet.
+    pub(super) fn has_changes(&self) -> bool {
+        (self.open.values()).any(|request| matches!(request.kind.0, Kind::Write | Kind::Trim))
+    }
+
     pub(super) fn into_replies(self) -> impl Iterator<Item = R> {
         self.open.into_values().filter_map(|request| request.reply)
     }
@@ -109,6 +114,21 @@ impl<R> Requests<R> {
 impl<R> Replica<R> {
     /// A client asks for something.
     pub fn submit(&mut self, context: &mut Context<'_, R>, reply: R, request: ClientRequest) {
+        match self.barrier.is_empty() {
+            true => self.submit_since(context, context.now, reply, request),
+            false => self.barrier.hold(context.now, reply, request, false),
+        }
+    }
+
+    /// Takes a client's request that arrived at `since`, and has passed the barrier.
+    #[inline]
+    pub(super) fn submit_since(
+        &mut self,
+        context: &mut Context<'_, R>,
+        since: Time,
+        reply: R,
+        request: ClientRequest,
+    ) {
         if let Some((offset, length)) = span(&request)
             && offset
                 .checked_add(length)
@@ -120,7 +140,7 @@ impl<R> Replica<R> {
                 .push((reply, Outcome::Failed(ClientError::OutOfRange)));
             return;
         }
-        self.take_request(context, Some(reply), request);
+        self.take_request(context, since, Some(reply), request);
     }
 
     /// A restore asks for something, within the volume.
@@ -129,13 +149,14 @@ impl<R> Replica<R> {
         context: &mut Context<'_, R>,
         request: ClientRequest,
     ) {
-        self.take_request(context, None, request);
+        self.take_request(context, context.now, None, request);
     }
 
     #[inline]
     fn take_request(
         &mut self,
         context: &mut Context<'_, R>,
+        since: Time,
         reply: Option<R>,
         request: ClientRequest,
     ) {
@@ -150,7 +171,7 @@ impl<R> Replica<R> {
             number,
             Request {
                 reply,
-                since: context.now,
+                since,
                 kind: kind_of(&request),
                 waits: None,
                 parts_left: 1,
@@ -199,6 +220,7 @@ impl<R> Replica<R> {
 
     /// Begins what waited for a lock or for room, as far as it may.
     pub fn begin_waiting(&mut self, context: &mut Context<'_, R>) {
+        self.pass_barrier(context);
         while let Some(number) = self.requests.waiting.front().copied() {
             let Some(request) = self
                 .requests
@@ -474,5 +496,8 @@ impl<R> Replica<R> {
         for request in merging.chain(waiting) {
             self.part_done(context, request, Some(error.clone()));
         }
+        let failed = |reply| (reply, Outcome::Failed(error.clone()));
+        let held = self.barrier.take_replies();
+        context.outputs.replies.extend(held.map(failed));
     }
 }

@@ -89,7 +89,9 @@ impl<R> Replica<R> {
     /// Whether a client may still write: that belongs into the snapshot before the restore, and not on top of it.
     pub(super) fn restore_waits_for_clients(&self) -> bool {
         self.images.restoring.wanted.is_some()
-            && (self.attachment.clients() > 0 || self.requests.count() > 0)
+            && (self.attachment.clients() > 0
+                || self.requests.count() > 0
+                || !self.barrier.is_empty())
     }
 
     /// One of the restore's writes was refused.

@@ -7,6 +7,7 @@ use super::places::{Places, places};
 use crate::peers::Outlet;
 use isthmus_catalog::{AttachmentId, Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_host::writers::{Access, Applicant, access};
 use isthmus_nbd::{
     Agreement, BoxFuture, Connection, Elsewhere, Errno, Export, ExportEntry, ExportInfo, Exports,
     Refusal, RefusalKind, Reply, Request,
@@ -118,7 +119,14 @@ impl ForwardedExports {
     ) -> Result<(NodeId, ExportInfo, Tunnel), NotThere> {
         let Places { first, others } = places(catalog, volume, self.me);
         let epoch = record.epoch;
-        let (asked, info) = (Message::Attach { volume, epoch }, info(record));
+        let (asked, mut info) = (Message::Attach { volume, epoch }, info(record));
+        let applicant = Applicant {
+            came_to: self.me,
+            address: export_name::address_of(&comer.machine),
+            manner: comer.manner,
+        };
+        // The primary enforces this. Here it only sets the flag that the client sees.
+        info.read_only = access(catalog, Some(record), &applicant) == Ok(Access::Read);
         let mut not_there = None;
         // A node whose disk hangs forwards before kvdb has noted that it gave the volume up.
         if first == Some(self.me) {

@@ -1,64 +1,54 @@
-//! The primary's rules for the devices of `isthmusd attach`.
-//!
-//! An attachment has one connection at a time, and none once it has ended. What a closed connection has submitted is ahead in the host's
-//! one queue, and it submits nothing more. So no request of an earlier connection follows one of a later (I14).
+//! Applies the one-writer rules (I16, [`isthmus_host::writers`]) to NBD connections.
 
 use super::host_loop::HostLoop;
-use super::inputs::Client;
-use crate::export_name::Manner;
-use isthmus_catalog::AttachmentState;
-use isthmus_engine::VolumeId;
+use super::inputs::{AttachError, Ticket, answer};
+use super::proposals::Topic;
+use isthmus_catalog::{Command, Concerned, VolumeCommand};
+use isthmus_engine::{Time, VolumeId};
+use isthmus_host::writers::{Denial, Submission};
+use isthmus_host::{ClientError, ClientRequest, Outcome};
 
 impl HostLoop {
-    /// Why a new client is refused, if attachments are the reason.
-    pub(super) fn why_not_attached(&self, volume: VolumeId, client: &Client) -> Option<String> {
-        if client.manner != Manner::Alone {
-            return self.why_attachment_is_void(volume, client);
-        }
-        let record = self.catalog.volumes.get(&volume)?;
-        let (node, attachment) = record.attachments.first_key_value()?;
-        let is_elsewhere = |other: &Client| {
-            other.manner == Manner::Attachment(attachment.id)
-                && other.connection.machine() != client.connection.machine()
-        };
-        (!attachment.shared && self.clients_of(volume).any(is_elsewhere)).then(|| {
-            let (name, node) = (&record.name, self.catalog.node_name(*node));
-            format!(
-                "volume {name} is attached at {node}. Two uncoordinated clients would corrupt it, so run `isthmusd detach {name}` there first. If both are designed to share a disk, open it as {name}?shared"
-            )
-        })
-    }
-
-    /// Why the attachment that a client names gives it no right.
-    pub(super) fn why_attachment_is_void(
-        &self,
-        volume: VolumeId,
-        client: &Client,
-    ) -> Option<String> {
-        let Manner::Attachment(id) = client.manner else {
-            return None;
-        };
-        match self
-            .catalog
-            .attachment(self.catalog.volumes.get(&volume), id)
-        {
-            AttachmentState::Unheard => {
-                Some("this node has not heard of the attachment yet".to_owned())
+    /// Hands a request to the host, unless its connection has lost its right since it was queued.
+    #[inline]
+    pub(super) fn submit(
+        &mut self,
+        now: Time,
+        (volume, connection): (VolumeId, u64),
+        request: ClientRequest,
+        ticket: Ticket,
+    ) {
+        let (host, outputs) = (&mut self.host, &mut self.outputs);
+        match self.writers.on_request((volume, connection), &request) {
+            Submission::Next => host.submit(now, volume, ticket, request, outputs),
+            Submission::First => host.submit_first(now, volume, ticket, request, outputs),
+            Submission::Refused => {
+                let reason = "this connection may no longer use the volume".to_owned();
+                answer(ticket, Outcome::Failed(ClientError::NotServed(reason)));
             }
-            AttachmentState::Valid(_) => None,
-            AttachmentState::Ended => Some("the attachment has ended".to_owned()),
         }
     }
 
-    /// A client is admitted. If it is an attachment, it will resend what its earlier connections left unanswered.
-    pub(super) fn close_earlier_connections(&self, volume: VolumeId, client: &Client) {
-        if matches!(client.manner, Manner::Attachment(_)) {
-            for earlier in self
-                .clients_of(volume)
-                .filter(|it| it.manner == client.manner)
-            {
-                earlier.connection.close("its attachment has reconnected");
-            }
+    /// The error for a refused client. If an abandoned attachment is in its way, asks kvdb to end that.
+    pub(super) fn deny(&mut self, volume: VolumeId, denial: Denial) -> AttachError {
+        let Some(attachment) = denial.yields else {
+            return AttachError::Client(ClientError::NotServed(denial.reason));
+        };
+        let command = Command::Volume(VolumeCommand::Detach { volume, attachment });
+        self.proposals.push(Topic::Attachment(volume), command);
+        AttachError::Yielding(denial.reason)
+    }
+
+    /// Closes the connections that the new catalog no longer allows.
+    pub(super) fn evict_writers(&mut self, now: Time, concerned: &Concerned) {
+        for eviction in self.writers.on_catalog(now, &self.catalog, concerned) {
+            self.close(eviction.volume, eviction.connection, &eviction.reason);
+        }
+    }
+
+    pub(super) fn close(&self, volume: VolumeId, connection: u64, reason: &str) {
+        if let Some(client) = self.clients.get(&volume).and_then(|it| it.get(&connection)) {
+            client.connection.close(reason);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Volumes as NBD exports: the export's name is the volume's.
 
 use super::images::Images;
-use super::inputs::{Attached, Input, Inputs, Served, Ticket};
+use super::inputs::{Attached, Client, Inputs, Served, Ticket};
 use crate::export_name;
 use crate::export_name::Manner;
 use crate::export_name::entries;
@@ -11,6 +11,7 @@ use crate::forwarding::ForwardedExports;
 use crate::image_name;
 use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
+use isthmus_host::writers::{Access, Applicant};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
@@ -19,7 +20,6 @@ use isthmus_nbd::{
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use tokio::sync::oneshot;
 use tokio::sync::watch;
 
 /// The volumes of the cluster as this node offers them: its own by its host, the others by their primaries.
@@ -130,18 +130,18 @@ impl Exports for NodeExports {
             if !is_held || has_left {
                 return self.forwarded.open(name, client).await;
             }
-            let fenced = matches!(manner, Manner::Attachment(_)).then(|| client.clone());
             let machine = client.machine();
-            let (answer, answered) = oneshot::channel();
-            self.inputs.send(Input::Attach {
-                volume,
+            let client = Client {
                 connection: client,
-                manner,
-                forwarded: None,
-                answer,
-            });
-            match answered.await {
-                Ok(Ok(Served {
+                applicant: Applicant {
+                    came_to: self.node,
+                    address: export_name::address_of(&machine),
+                    manner,
+                },
+            };
+            match self.inputs.attach(volume, client, None).await {
+                Some(Ok(Served {
+                    access,
                     bytes,
                     attached,
                     succeeds,
@@ -149,22 +149,26 @@ impl Exports for NodeExports {
                 })) => {
                     succeeds.await;
                     // It may have grown while the client waited, and kvdb's news come to the host by other ways, too.
-                    let info = ExportInfo { bytes, ..info };
+                    let info = ExportInfo {
+                        bytes,
+                        read_only: access == Access::Read,
+                        ..info
+                    };
                     let export: Arc<dyn Export> = Arc::new(VolumeExport {
                         info,
                         attached,
-                        fenced,
+                        fenced: None,
                     });
                     Ok(export)
                 }
-                Ok(Err(error)) => Err(Refusal {
+                Some(Err(error)) => Err(Refusal {
                     kind: RefusalKind::Policy,
                     message: format!(
                         "{error}{}",
                         self.way_to_primary(volume, &machine).unwrap_or_default()
                     ),
                 }),
-                Err(_) => Err(Refusal {
+                None => Err(Refusal {
                     kind: RefusalKind::Shutdown,
                     message: "this node is stopping".into(),
                 }),
@@ -177,7 +181,7 @@ impl Exports for NodeExports {
 pub struct VolumeExport {
     info: ExportInfo,
     attached: Attached,
-    /// Of a client that another node forwards, or of an attachment: its connection.
+    /// Of a client that another node forwards: its connection.
     fenced: Option<Connection>,
 }
 

@@ -2,22 +2,21 @@
 
 use super::cache::Cache;
 use super::freezes::Freezes;
-use super::inputs::{AttachError, Attachment, Client, Forwarded, Input, Inputs, Ticket};
+use super::inputs::{AttachError, Attachment, Client, Input, Inputs, Ticket};
 use super::outputs::DELETED;
 use super::proposals::{Proposals, Topic};
 use super::report;
 use crate::alarm::{Alarm, Alarms};
 use crate::clock;
-use crate::export_name::Manner;
 use crate::peers::Outlet;
 use crate::serve::FiguresPage;
 use isthmus_catalog::{Catalog, Command, Finding};
 use isthmus_disk::FileDisk;
 use isthmus_engine::{Epoch, NodeId, Standing, Time, VolumeId};
+use isthmus_host::writers::Writers;
 use isthmus_host::{ClientError, Host, Lane, Outputs};
 use isthmus_journal::Disk;
 use isthmus_kvdb::{Detour, Kvdb};
-use isthmus_nbd::Connection;
 use isthmus_transport::SessionId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
@@ -54,6 +53,7 @@ pub struct HostLoop {
     /// Peers for which much of a resync waits to be sent.
     pub(super) crowded: BTreeSet<NodeId>,
     pub(super) clients: BTreeMap<VolumeId, BTreeMap<u64, Client>>,
+    pub(super) writers: Writers,
     pub(super) outputs: Outputs<Ticket>,
     pub(super) freezes: Freezes,
     pub(super) proposals: Proposals<Command>,
@@ -94,6 +94,7 @@ impl HostLoop {
         runtime: Handle,
     ) -> HostLoop {
         HostLoop {
+            writers: Writers::new(host.me().node),
             host,
             receiver,
             inputs,
@@ -230,9 +231,10 @@ impl HostLoop {
             } => self.take_frame(now, peer, session, lane, &frame),
             Input::Submit {
                 volume,
+                connection,
                 request,
                 ticket,
-            } => self.host.submit(now, volume, ticket, request, outputs),
+            } => self.submit(now, (volume, connection), request, ticket),
             Input::Image {
                 volume,
                 snapshot,
@@ -262,6 +264,7 @@ impl HostLoop {
                 let concerned = catalog.difference(&self.catalog);
                 self.catalog = Arc::clone(&catalog);
                 self.host.on_catalog(now, catalog, outputs);
+                self.evict_writers(now, &concerned);
                 self.send_away_who_is_not_let_in(concerned);
             }
             Input::Answer { topic, done } => {
@@ -280,12 +283,12 @@ impl HostLoop {
             }
             Input::Attach {
                 volume,
-                connection,
-                manner,
-                forwarded,
+                client,
+                forwarded_in,
                 answer,
-            } => self.attach(now, volume, (connection, manner), forwarded, answer),
+            } => self.attach(now, volume, client, forwarded_in, answer),
             Input::Detach { volume, connection } => {
+                self.writers.leave(now, &self.catalog, (volume, connection));
                 let known = self
                     .clients
                     .get_mut(&volume)
@@ -326,11 +329,11 @@ impl HostLoop {
         &mut self,
         now: Time,
         volume: VolumeId,
-        (connection, manner): (Connection, Manner),
-        forwarded: Option<Forwarded>,
+        client: Client,
+        forwarded_in: Option<Epoch>,
         answer: oneshot::Sender<Attachment>,
     ) {
-        if let Some(Forwarded { epoch: theirs, .. }) = forwarded {
+        if let Some(theirs) = forwarded_in {
             let record = self.catalog.volumes.get(&volume);
             let ours = record.map_or(Epoch::default(), |record| record.epoch);
             if ours != theirs {
@@ -339,19 +342,19 @@ impl HostLoop {
                 return;
             }
         }
-        let came_to = forwarded.map_or(self.host.me().node, |forwarded| forwarded.by);
-        let client = Client {
-            connection,
-            came_to,
-            manner,
-        };
         // Before it can make this replica primary.
-        let deleted = self.catalog.is_deleted(volume).then(|| DELETED.to_owned());
-        if let Some(reason) = deleted.or_else(|| self.why_not_attached(volume, &client)) {
+        let checked = match self.catalog.is_deleted(volume) {
+            true => Err(AttachError::Client(ClientError::NotServed(DELETED.into()))),
+            false => (self.writers)
+                .check(now, &self.catalog, volume, &client.applicant)
+                .map_err(|denial| self.deny(volume, denial)),
+        };
+        if let Err(error) = checked {
             // Whoever asked may have gone.
-            let _ = answer.send(Err(AttachError::Client(ClientError::NotServed(reason))));
+            let _ = answer.send(Err(error));
             return;
         }
+        let came_to = client.applicant.came_to;
         let ticket = Ticket::Attach {
             volume,
             client,

@@ -1,12 +1,12 @@
 //! Everything that reaches the host's loop.
 
 use super::proposals::Topic;
-use crate::export_name::Manner;
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
+use isthmus_host::writers::{Access, Applicant};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome};
 use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
 use isthmus_transport::{Lane, SessionId};
@@ -14,6 +14,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
+
+/// How often a client asks again while kvdb ends an abandoned attachment, and the pause in between: five seconds in all.
+const YIELD_TRIES_MAX: u32 = 25;
+const YIELD_PAUSE: Duration = Duration::from_millis(200);
 
 /// A fact, or a client's request.
 pub enum Input {
@@ -50,10 +54,9 @@ pub enum Input {
     /// A client opens a volume.
     Attach {
         volume: VolumeId,
-        connection: Connection,
-        manner: Manner,
-        /// Where it came, if not here.
-        forwarded: Option<Forwarded>,
+        client: Client,
+        /// If another node forwards it: the volume's epoch, as that node knows it.
+        forwarded_in: Option<Epoch>,
         answer: oneshot::Sender<Attachment>,
     },
     /// A client that was attached is gone.
@@ -64,6 +67,7 @@ pub enum Input {
     /// An attached client asks for something.
     Submit {
         volume: VolumeId,
+        connection: u64,
         request: ClientRequest,
         ticket: Ticket,
     },
@@ -91,21 +95,11 @@ pub enum Input {
     },
 }
 
-/// Where a client came that another node forwards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Forwarded {
-    /// That node, which has no store.
-    pub by: NodeId,
-    /// The volume's epoch, as that node knows it.
-    pub epoch: Epoch,
-}
-
 /// A client that is attached, or wants to be.
+#[derive(Clone)]
 pub struct Client {
     pub connection: Connection,
-    /// The node that it came to: this one, or one that forwards it.
-    pub came_to: NodeId,
-    pub manner: Manner,
+    pub applicant: Applicant,
 }
 
 /// What comes of a client that opens a volume.
@@ -117,6 +111,8 @@ pub struct Served {
     pub bytes: u64,
     /// Under which epoch.
     pub epoch: Epoch,
+    /// Whether the client may write.
+    pub access: Access,
     /// The client's place at it.
     pub attached: Attached,
     /// Done once the client may be answered anything: none of the others, if they died, then comes after it.
@@ -147,6 +143,7 @@ impl Attached {
     pub fn submit(&self, request: ClientRequest, ticket: Ticket) {
         self.inputs.send(Input::Submit {
             volume: self.volume,
+            connection: self.connection,
             request,
             ticket,
         });
@@ -167,6 +164,9 @@ impl Drop for Attached {
 pub enum AttachError {
     #[error("{0}")]
     Client(ClientError),
+    /// kvdb has been asked to end an abandoned attachment: try again in a moment.
+    #[error("{0}")]
+    Yielding(String),
     /// Who forwards it knows another epoch than this node: one of the two is behind.
     #[error("the volume is at epoch {ours} here, the client was forwarded for epoch {theirs}")]
     OtherEpoch { ours: Epoch, theirs: Epoch },
@@ -181,6 +181,30 @@ impl Inputs {
     pub fn send(&self, input: Input) {
         // The loop ends only when the node does; then clients' replies answer EIO as they are dropped.
         let _ = self.0.send(input);
+    }
+
+    /// Opens a volume for a client, and waits while an abandoned attachment yields to it. None if the node is stopping.
+    pub async fn attach(
+        &self,
+        volume: VolumeId,
+        client: Client,
+        forwarded_in: Option<Epoch>,
+    ) -> Option<Attachment> {
+        let mut tries = 1;
+        loop {
+            let (answer, answered) = oneshot::channel();
+            self.send(Input::Attach {
+                volume,
+                client: client.clone(),
+                forwarded_in,
+                answer,
+            });
+            match answered.await.ok()? {
+                Err(AttachError::Yielding(_)) if tries < YIELD_TRIES_MAX => tries += 1,
+                attachment => return Some(attachment),
+            }
+            tokio::time::sleep(YIELD_PAUSE).await;
+        }
     }
 }
 

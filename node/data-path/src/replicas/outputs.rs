@@ -8,6 +8,7 @@ use crate::clock::now_ms;
 use crate::counters;
 use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
+use isthmus_host::writers::Access;
 use isthmus_host::{ClientError, Event, FaultKind, Lane, Outcome, OutgoingFrame};
 use isthmus_nbd::{Connection, succeed};
 
@@ -108,9 +109,7 @@ impl HostLoop {
         clients.into_iter().flat_map(|clients| clients.values())
     }
 
-    /// Closes the connections of clients that other nodes forward and may forward no more: their domain is not active (I8), or the volume is
-    /// published elsewhere. Where it is published to a node that forwards, also of those that came here before: once its client is let
-    /// in, nobody else's requests are taken.
+    /// Closes the connections of deleted volumes, and of clients that other nodes forward and may forward no more (I8).
     pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned) {
         let volumes = match concerned {
             Concerned::Volumes(volumes) => volumes,
@@ -118,27 +117,20 @@ impl HostLoop {
         };
         for volume in &volumes {
             for client in self.clients_of(*volume) {
+                let came_to = client.applicant.came_to;
                 if self.catalog.is_deleted(*volume) {
                     client.connection.close(DELETED);
-                } else if !self.is_welcome(*volume, client.came_to) {
-                    client.connection.close(self.unwelcome(client.came_to));
-                } else if let Some(reason) = self.why_attachment_is_void(*volume, client) {
-                    client.connection.close(reason);
+                } else if !self.is_welcome(*volume, came_to) {
+                    client.connection.close(self.unwelcome(came_to));
                 }
             }
         }
     }
 
-    /// Whether clients of the volume that came to that node are served here, as far as the catalog says. Those that came to this node are
-    /// sent away by the host where it steps down; here they are where a node that forwards has the volume.
+    /// Whether that node may forward clients of the volume here. The host sends this node's own clients away when it steps down.
     fn is_welcome(&self, volume: VolumeId, came_to: NodeId) -> bool {
         let me = self.host.me().node;
-        let published = self.catalog.published(volume);
-        let is_forwarded = published
-            .zip(self.catalog.volumes.get(&volume))
-            .is_some_and(|(published, record)| self.catalog.forwards(record, published.node));
-        let checked = came_to != me || is_forwarded;
-        !checked || self.catalog.lets_in(volume, me, came_to)
+        came_to == me || self.catalog.lets_in(volume, me, came_to)
     }
 
     fn unwelcome(&self, came_to: NodeId) -> String {
@@ -209,6 +201,23 @@ impl HostLoop {
         }
     }
 
+    /// Admits a client that the host serves. An attachment resends what its earlier connection left unanswered, so that one is closed.
+    fn admit(&mut self, volume: VolumeId, client: &Client) -> Result<Access, AttachError> {
+        let came_to = client.applicant.came_to;
+        if !self.is_welcome(volume, came_to) {
+            let reason = self.unwelcome(came_to);
+            return Err(AttachError::Client(ClientError::NotServed(reason)));
+        }
+        let key = (volume, client.connection.number());
+        let admitted = (self.writers)
+            .admit(clock::now(), &self.catalog, key, client.applicant)
+            .map_err(|denial| self.deny(volume, denial))?;
+        if let Some(earlier) = admitted.replaces {
+            self.close(volume, earlier, "its attachment has reconnected");
+        }
+        Ok(admitted.access)
+    }
+
     fn answer_attach(&mut self, ticket: Ticket, outcome: Outcome) {
         let Ticket::Attach {
             volume,
@@ -222,16 +231,10 @@ impl HostLoop {
             Outcome::Attached => {
                 let number = client.connection.number();
                 // The catalog that forbids it may have come in the same round, behind the request to be let in.
-                let unwelcome = match self.is_welcome(volume, client.came_to) {
-                    true => self.why_not_attached(volume, &client),
-                    false => Some(self.unwelcome(client.came_to)),
-                };
-                if unwelcome.is_none() {
-                    self.close_earlier_connections(volume, &client);
-                }
+                let admitted = self.admit(volume, &client);
                 let others: Vec<(NodeId, Connection)> = self
                     .clients_of(volume)
-                    .map(|other| (other.came_to, other.connection.clone()))
+                    .map(|other| (other.applicant.came_to, other.connection.clone()))
                     .collect();
                 let doubted = others.iter().map(|(_, other)| other.clone()).collect();
                 let succeeds = Box::pin(succeed(client.connection.clone(), doubted));
@@ -242,9 +245,10 @@ impl HostLoop {
                     .or_default()
                     .insert(number, client);
                 let replica = self.host.replicas().get(&volume);
-                let answered = match unwelcome {
-                    Some(reason) => Err(AttachError::Client(ClientError::NotServed(reason))),
-                    None => Ok(Served {
+                let answered = match admitted {
+                    Err(error) => Err(error),
+                    Ok(access) => Ok(Served {
+                        access,
                         bytes: replica.map_or(0, isthmus_host::replica::Replica::bytes),
                         epoch: replica.map_or_else(Epoch::default, |replica| {
                             replica.engine().configuration().epoch

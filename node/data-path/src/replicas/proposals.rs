@@ -14,6 +14,8 @@ pub enum Topic {
     Configuration(VolumeId),
     /// Its snapshots or its restore.
     Images(VolumeId),
+    /// The end of its abandoned attachment.
+    Attachment(VolumeId),
 }
 
 /// At most one waits for each topic: its newest, in the place of its first. To its replica, one that is replaced was lost on the way.

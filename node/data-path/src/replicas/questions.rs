@@ -25,7 +25,13 @@ impl HostLoop {
         let me = self.host.me();
         let cause = Cause {
             who: me.node.to_string(),
-            why: String::new(),
+            why: match topic {
+                Topic::Attachment(_) => {
+                    "its site is inactive, the volume was idle, and another client opened it"
+                        .to_owned()
+                }
+                Topic::Configuration(_) | Topic::Images(_) => String::new(),
+            },
             at_ms: now_ms(),
         };
         let (kvdb, inputs) = (self.kvdb.clone(), self.inputs.clone());

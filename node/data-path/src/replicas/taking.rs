@@ -1,23 +1,24 @@
 //! The primary's side: clients that other nodes forward become clients of this node's NBD server.
 
-use crate::export_name::{Manner, info};
+use crate::export_name::{Manner, address_of, info};
 use crate::forwarding::ForwardedEnd;
 use crate::peers::Outlet;
 use crate::replicas::exports::VolumeExport;
 use crate::replicas::images::Images;
-use crate::replicas::inputs::{AttachError, Forwarded, Input, Inputs, Served};
+use crate::replicas::inputs::{AttachError, Client, Inputs, Served};
 use isthmus_catalog::AttachmentId;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::ClientError;
+use isthmus_host::writers::{Access, Applicant};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::{Adopted, Adopter, Agreement, Connection, Export, ExportInfo};
 use isthmus_transport::Tunnel;
 use isthmus_transport::forwarding::{Message, RefusedKind};
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// How long the peer may take for each thing that it has to say before its client's requests.
@@ -92,7 +93,7 @@ async fn adopted(
 ) -> io::Result<Option<Adopted<Tunnel>>> {
     let mut message = said(&mut tunnel).await?;
     // One of whom nothing is told, by an older node, is let in beside all others, as it was.
-    let mut manner = Manner::Shared;
+    let (mut manner, mut address) = (Manner::Shared, Ipv4Addr::LOCALHOST.into());
     if tunnel.tells_of_clients()
         && let Message::Client {
             number,
@@ -101,6 +102,7 @@ async fn adopted(
         } = message
     {
         let end = ForwardedEnd::new(way.outlet.clone(), peer, number);
+        address = address_of(&machine);
         // Many machines call themselves 127.0.0.1.
         client.is_forwarded(format!("{machine} at {peer}"), Arc::new(end));
         if !shares {
@@ -117,11 +119,15 @@ async fn adopted(
         Message::Image { volume, snapshot } => (volume, Epoch::ZERO, Some(snapshot)),
         _ => return Err(out_of_turn()),
     };
-    let forwarded = Forwarded { by: peer, epoch };
+    let applicant = Applicant {
+        came_to: peer,
+        address,
+        manner,
+    };
     let attaching = async {
         match (no_room, snapshot) {
             (Some(reason), _) => Err((RefusedKind::Told, reason)),
-            (None, None) => attach(way, volume, (forwarded, manner), client).await,
+            (None, None) => attach(way, volume, (applicant, epoch), client).await,
             (None, Some(snapshot)) => {
                 let opened = way.images.open_for(peer, volume, snapshot, client).await;
                 opened
@@ -182,33 +188,30 @@ fn out_of_turn() -> io::Error {
 async fn attach(
     way: Way,
     volume: VolumeId,
-    (forwarded, manner): (Forwarded, Manner),
+    (applicant, forwarded_in): (Applicant, Epoch),
     client: Connection,
 ) -> Result<(Arc<dyn Export>, Epoch), Refused> {
-    let (answer, answered) = oneshot::channel();
-    way.inputs.send(Input::Attach {
-        volume,
+    let opening = Client {
         connection: client.clone(),
-        manner,
-        forwarded: Some(forwarded),
-        answer,
-    });
-    let served = match answered.await {
-        Ok(Ok(served)) => served,
-        Ok(Err(error)) => {
+        applicant,
+    };
+    let served = match way.inputs.attach(volume, opening, Some(forwarded_in)).await {
+        Some(Ok(served)) => served,
+        Some(Err(error)) => {
             let kind = match &error {
                 AttachError::OtherEpoch { .. } | AttachError::Client(ClientError::NoReplica) => {
                     RefusedKind::OtherEpoch
                 }
-                AttachError::Client(_) => RefusedKind::Told,
+                AttachError::Client(_) | AttachError::Yielding(_) => RefusedKind::Told,
             };
             return Err((kind, error.to_string()));
         }
-        Err(_) => return Err((RefusedKind::Stopping, "the node is stopping".to_owned())),
+        None => return Err((RefusedKind::Stopping, "the node is stopping".to_owned())),
     };
     let Served {
         bytes,
         epoch,
+        access,
         attached,
         succeeds,
         others,
@@ -216,8 +219,8 @@ async fn attach(
     succeeds.await;
     let catalog = way.kvdb.catalog();
     let record = catalog.volumes.get(&volume);
-    if manner == Manner::Alone
-        && let Some(node) = rival(&client, [way.me, forwarded.by], &others).await
+    if applicant.manner == Manner::Alone
+        && let Some(node) = rival(&client, [way.me, applicant.came_to], &others).await
     {
         let name = record.map_or_else(|| volume.to_string(), |record| record.name.clone());
         let node = catalog.node_name(node);
@@ -229,6 +232,7 @@ async fn attach(
     let known = record.map(info);
     let info = ExportInfo {
         bytes,
+        read_only: access == Access::Read,
         ..known.unwrap_or_else(|| unknown(bytes))
     };
     let export = VolumeExport::forwarded(info, attached, client);

@@ -114,11 +114,23 @@ impl Entrance {
                 gate.failed(peer.ip(), cause);
             }
         })?;
+        if let Some(rustls::SupportedCipherSuite::Tls12(suite)) =
+            secured.get_ref().1.negotiated_cipher_suite()
+            && suite.common.confidentiality_limit < u64::MAX
+        {
+            tracing::warn!(
+                %peer,
+                suite = ?suite.common.suite,
+                records = suite.common.confidentiality_limit,
+                "this NBD client will be disconnected after so many TLS records, because TLS 1.2 can't renew AES-GCM keys: let it offer TLS 1.3 or ChaCha20-Poly1305"
+            );
+        }
         let chain = secured.get_ref().1.peer_certificates();
         let chain = chain.unwrap_or_default().to_vec();
         let mut stream = Sealed::new(secured);
         let end = End::Known(stream.end(prepare(stream.socket())?));
-        let connection = shared.connection(peer.to_string(), peer.ip().to_string(), end);
+        let machine = super::machine(stream.socket(), peer);
+        let connection = shared.connection(peer.to_string(), machine, end);
         let visitor = Visitor {
             from: peer.ip(),
             chain,
