@@ -14,6 +14,5 @@ mod budget;
 mod ledger;
 mod link;
 
-pub use budget::Credit;
 pub(crate) use budget::carried_bytes;
 pub(crate) use ledger::{Charge, Holding, Ledger, Shortage};

@@ -23,7 +23,6 @@ mod turns;
 pub mod wire;
 pub mod writers;
 
-pub use credit::Credit;
 pub use event::Event;
 pub use figures::{EpochChange, Figures, Histogram, Served, VolumeFigures};
 pub use host::{CacheEvidence, DISK_HANGS_AFTER, Host, HostError, Identity, ScrubPace};

@@ -17,7 +17,6 @@
 //! lease in ms. The first release sends none. From level 3 on, two u32 stand before the lease of a grant: the sender's [`Credit`] in KiB, pool and share.
 //! Behind a `Join` stand the primary's images, if it has any ([`Offered`]).
 
-use crate::credit::Credit;
 use crate::digest::Digest;
 use bincode::config::{Configuration as Coding, Fixint, Limit, LittleEndian};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -117,6 +116,15 @@ pub struct Record {
     pub held_is_enough: bool,
     /// Its bytes.
     pub payload: Payload,
+}
+
+/// The bytes of records in doubt that one node's primaries may have in a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Credit {
+    /// For all of its volumes together.
+    pub pool_bytes: u64,
+    /// For each volume, even if others have used the pool up.
+    pub share_bytes: u64,
 }
 
 /// What is wrong with some bytes.

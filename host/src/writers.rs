@@ -12,13 +12,13 @@
 //! A connection that loses its right submits nothing more, even if its requests are already queued for the host.
 
 use crate::output::ClientRequest;
+use core::net::{IpAddr, SocketAddr};
 use isthmus_catalog::{
     Attachment, AttachmentId, AttachmentState, Catalog, Concerned, DomainState, VolumeRecord,
 };
 use isthmus_engine::{NodeId, Time, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// A living device tries to reconnect every two seconds.

@@ -189,7 +189,7 @@ fn seeds_with_streams_break_no_rule() {
             let name = format!("seed {seed} (`run --streams`)");
             (name, Scenario::drawn(seed, Style::Streams))
         })
-        .take(short_or_long(11, 80))
+        .take(short_or_long(13, 80))
         .collect();
     let totals = run_all(&scenarios);
     println!("{totals:?}");

@@ -1,15 +1,7 @@
 //! How a journal's capacity is divided.
 
+use crate::wire::Credit;
 use isthmus_journal::Shape;
-
-/// The bytes of records in doubt that one node's primaries may have in a journal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Credit {
-    /// For all of its volumes together.
-    pub pool_bytes: u64,
-    /// For each volume, even if others have used the pool up.
-    pub share_bytes: u64,
-}
 
 impl Credit {
     /// The most that one volume may hold while the others hold `others_bytes`. It leaves a quarter of the rest, so busy volumes
@@ -75,9 +67,13 @@ impl Budget {
     }
 
     /// The occupied bytes above which checkpoints recycle the journal. Below it, they would only copy the records in doubt in a circle.
+    /// Writes never wait below it.
     pub fn recycling_bytes(self, in_doubt_bytes: u64) -> u64 {
         let needed = carried_bytes(in_doubt_bytes.min(self.in_doubt_bytes_max()));
-        (needed + self.segment_bytes).max(self.capacity_bytes / 2)
+        let writes_wait = self.capacity_bytes - self.reserve_bytes(in_doubt_bytes, true);
+        (needed + self.segment_bytes)
+            .max(self.capacity_bytes / 2)
+            .min(writes_wait)
     }
 }
 
@@ -91,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recycled_journal_admits_writes_while_all_credit_is_in_doubt() {
+    fn recycling_begins_before_writes_wait_and_makes_room_for_them() {
         for (segment_mib, segments) in [(8, 4), (16, 16), (8, 1024), (1024, 4)] {
             let budget = Budget::of(Shape {
                 segment_bytes: segment_mib << 20,
@@ -103,10 +99,15 @@ mod tests {
                     budget.peer_credit(replicas, writers),
                 );
                 let all = own.pool_bytes + writers * peer.pool_bytes + replicas * own.share_bytes;
-                let recycled = budget.recycling_bytes(all);
-                let free = budget.capacity_bytes - recycled;
                 assert!(all <= budget.in_doubt_bytes_max());
-                assert!(free >= budget.reserve_bytes(all, true), "{budget:?}");
+            }
+            for percent in 0..=100 {
+                let in_doubt = budget.in_doubt_bytes_max() / 100 * percent;
+                let writes_wait = budget.capacity_bytes - budget.reserve_bytes(in_doubt, true);
+                let recycled = carried_bytes(in_doubt) + budget.segment_bytes;
+                let range = recycled..=writes_wait;
+                let recycling = budget.recycling_bytes(in_doubt);
+                assert!(range.contains(&recycling), "{budget:?}, {percent} %");
             }
         }
     }

@@ -1,7 +1,8 @@
 //! The accounts of one node: what its replicas hold in doubt, and what each may add.
 
-use super::budget::{Budget, Credit, carried_bytes};
+use super::budget::{Budget, carried_bytes};
 use super::link::{LinkWindow, STEP_BYTES_MAX, STEP_BYTES_MIN};
+use crate::wire::Credit;
 use isthmus_catalog::Level;
 use isthmus_engine::{Configuration, Epoch, NodeId, Time};
 use isthmus_journal::Shape;
@@ -65,9 +66,10 @@ pub(crate) struct Ledger {
     pub paces_links: bool,
     /// Whether the cluster's level has members send their credit.
     expects_grants: bool,
-    /// In doubt at all replicas here, and at the primaries among them.
+    /// In doubt at all replicas here, at the primaries among them, and at those whose primary is a peer.
     all_bytes: u64,
     own_bytes: u64,
+    followed_bytes: u64,
     peers: BTreeMap<NodeId, Peer>,
 }
 
@@ -81,6 +83,7 @@ impl Ledger {
             expects_grants: false,
             all_bytes: 0,
             own_bytes: 0,
+            followed_bytes: 0,
             peers: BTreeMap::new(),
         }
     }
@@ -135,8 +138,16 @@ impl Ledger {
             *sum = *sum - old + new;
         };
         replace(&mut self.all_bytes, old.in_doubt_bytes, new.in_doubt_bytes);
-        let Writer::Own(members) = &charge.writer else {
-            return;
+        let members = match &charge.writer {
+            Writer::None => return,
+            Writer::Peer(_) => {
+                return replace(
+                    &mut self.followed_bytes,
+                    old.in_doubt_bytes,
+                    new.in_doubt_bytes,
+                );
+            }
+            Writer::Own(members) => members,
         };
         replace(&mut self.own_bytes, old.in_doubt_bytes, new.in_doubt_bytes);
         for member in members {
@@ -252,7 +263,7 @@ impl Ledger {
     /// Whether a secondary takes a record on top of `in_doubt_bytes` of the same volume. Primaries that keep to their credit are never
     /// refused; those of older versions know nothing of it.
     pub fn may_follow(&self, in_doubt_bytes: u64) -> bool {
-        self.all_bytes - self.own_bytes <= self.budget.in_doubt_bytes_max() / 2
+        self.followed_bytes <= self.budget.in_doubt_bytes_max() / 2
             || in_doubt_bytes <= self.budget.own_credit(self.replicas).share_bytes
             || Mutation::IgnoreCredit.is_on()
     }

@@ -36,6 +36,8 @@ pub fn volumes_compete(scenario: &mut Scenario, random: &mut Random) {
         1 => {
             let world = &mut scenario.world;
             world.link_kib_per_second = Some([1_000, 6_000][random.below(2) as usize]);
+            // Credit alone must not keep the link's queue short.
+            (world.segment_kib, world.segments) = (1024, 64);
             (world.lease_ms, world.replica_timeout_ms) = (3_000, 2_000);
         }
         2 => scenario.fault(
