@@ -22,12 +22,12 @@ pub(crate) const UNREADABLE: Bytes = Bytes::new();
 pub(crate) fn rescue(damaged: &DamagedRecord) -> Option<Bytes> {
     let (volume, _) = owner_of(damaged.stream);
     let flagged = wire::with_bad_blocks(&damaged.payload);
+    // One torn write of 1 MiB in 512 looks like a flipped bit. The blocks' own checksums tell the two apart.
+    let is_sound = |record: &Bytes| decode_record(record, volume).is_ok();
+    let write = damaged.with_bit_flipped().filter(is_sound);
     let rescued = if has_sound_head(damaged, &flagged, volume) {
-        (damaged.was_durable || damaged.with_bit_flipped().is_some()).then_some(flagged)
+        (damaged.was_durable || write.is_some()).then_some(flagged)
     } else {
-        // The blocks' own checksums confirm the correction of a long write.
-        let is_sound = |record: &Bytes| decode_record(record, volume).is_ok();
-        let write = damaged.with_bit_flipped().filter(is_sound);
         let other = || damaged.corrected().filter(|it| !wire::is_record(it));
         (write.or_else(other)).or(damaged.was_durable.then_some(UNREADABLE))
     };

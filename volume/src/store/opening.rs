@@ -367,8 +367,13 @@ fn read_map<D: Disk>(
     }
     for (stored, name, page) in to_rebuild.values() {
         let free = (0..slots.capacity()).filter(|slot| slots.is_free(*slot));
-        let entries = rebuild::map_page(disk, files, (*name, stored.generation), page, free)
-            .map_err(StoreError::io("rebuild the volume's damaged map"))?;
+        let (entries, is_exact) =
+            rebuild::map_page(disk, files, (*name, stored.generation), page, free)
+                .map_err(StoreError::io("rebuild the volume's damaged map"))?;
+        // With layers, a wrong guess would hide a lower layer's blocks, or uncover them.
+        if !is_exact && root.pages.iter().any(|page| page.layer > 0) {
+            return Err(StoreError::of_page("map", PageFault::Damaged));
+        }
         add(stored, &entries, slots)?;
         recovered.push("map");
     }

@@ -13,14 +13,15 @@ use isthmus_engine::{BLOCK_BYTES, VolumeId, block_checksum};
 use isthmus_journal::Disk;
 use std::io;
 
-/// The entries that the page `damaged`, written by checkpoint `generation`, had. `free_slots` are those that no other page has.
+/// The entries that the page `damaged`, written by checkpoint `generation`, had, and whether its checksum confirms them.
+/// `free_slots` are those that no other page has.
 pub(super) fn map_page<D: Disk>(
     disk: &mut D,
     files: &Files,
     (name, generation): (MapPageName, u64),
     damaged: &[u8],
     free_slots: impl Iterator<Item = u32>,
-) -> io::Result<Entries> {
+) -> io::Result<(Entries, bool)> {
     let hints = unchecked_entries(damaged);
     let mut newest = [None; PAGE_ENTRIES as usize];
     let mut page = vec![0; PAGE_BYTES];
@@ -58,10 +59,10 @@ pub(super) fn map_page<D: Disk>(
     // A trimmed extent's slot may not have been punched yet. If the page's checksum has survived, it can confirm the empty entries.
     let hinted: Entries = std::array::from_fn(|at| if hints[at] == 0 { 0 } else { all[at] });
     let is_exact = have_same_checksum(&encode_map_page(name, generation, &hinted), damaged);
-    Ok(if is_exact { hinted } else { all })
+    Ok((if is_exact { hinted } else { all }, is_exact))
 }
 
-/// Whether the slot still holds any block that the header describes.
+/// Whether the slot still holds any block that the header describes. Zeroes prove nothing: a punched slot has them too.
 fn holds_data<D: Disk>(
     disk: &mut D,
     files: &Files,
@@ -72,9 +73,11 @@ fn holds_data<D: Disk>(
     for at in header.present.positions() {
         disk.read_now(files.data, data_offset(slot, at), &mut data)?;
         let block = u64::from(extent) * EXTENT_BLOCKS + at;
-        if block_checksum(volume, block, &data) == header.checksums[at as usize] {
+        if data.iter().any(|byte| *byte != 0)
+            && block_checksum(volume, block, &data) == header.checksums[at as usize]
+        {
             return Ok(true);
         }
     }
-    Ok(header.present.is_empty())
+    Ok(false)
 }
