@@ -10,7 +10,9 @@
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::ReplicaReport;
-use isthmus_catalog::{Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState};
+use isthmus_catalog::{
+    Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState, Level,
+};
 use isthmus_engine::{DomainId, NodeId, Time};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,7 +143,12 @@ impl Sites {
         let (catalog, now) = (view.catalog, view.now);
         let returned: BTreeSet<DomainId> = (catalog.domains.keys())
             .filter(|id| {
-                catalog.awaits_activation_by_policy(**id) && can_hold_its_replicas(view, **id)
+                // Below level 3, an operator's `deactivate` after a failed activation is not recorded, so nothing is retried.
+                let is_due = match catalog.level >= Level::THIRD {
+                    true => catalog.awaits_activation_by_policy(**id),
+                    false => catalog.is_failed_over_by_policy(**id),
+                };
+                is_due && can_hold_its_replicas(view, **id)
             })
             .copied()
             .collect();

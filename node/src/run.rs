@@ -200,7 +200,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     });
     own.links.probe_these(&neighbours.now());
     let diagnostics = Arc::new(Collector::new(Arc::clone(&own), config));
-    let refused = Refused::default();
+    let (refused, me) = (Refused::default(), (store.node, store.incarnation));
     let switchboard = Switchboard {
         kvdb: kvdb.clone(),
         data_path: Arc::clone(&data_path),
@@ -291,7 +291,14 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
                 Err(error) => anyhow::anyhow!("joining the cluster ended: {error}"),
             }
         } => Err(refused),
-        reason = refused.wait() => Err(membership::refused(config, &reason)),
+        reason = async {
+            let reason = refused.wait().await;
+            // Once kvdb has accepted this node, a refusal can only come from a peer with an old catalog.
+            if kvdb.catalog().nodes.get(&me.0).is_some_and(|it| it.incarnation == Some(me.1)) {
+                std::future::pending::<()>().await;
+            }
+            reason
+        } => Err(membership::refused(config, &reason)),
         ended = parts.ended() => Err(ended),
         () = revival::due(Arc::clone(&own)) => Ok(End::Revives),
     };

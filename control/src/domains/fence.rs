@@ -184,6 +184,18 @@ impl Fence {
     /// with that one's right; a primary outside sends their clients away when it acts on the deactivation.
     fn check_forwarders(&self, view: &View<'_>, domain: DomainId) -> Result<(), String> {
         let catalog = view.catalog;
+        // A node with a replica forwards too, while its disk hangs.
+        let primaries = catalog.volumes.live().filter_map(|(_, it)| it.primary);
+        let mut outside = primaries.filter(|it| catalog.domain_of(it.node) != Some(domain));
+        let is_behind = |node| {
+            (view.registered(node)).is_some_and(|it| it.process.acted_on_revision < self.revision)
+        };
+        if let Some(primary) = outside.find(|it| is_behind(it.node)) {
+            return Err(format!(
+                "{} must have heard of it",
+                catalog.node_name(primary.node)
+            ));
+        }
         let is_forwarded = |volume: &VolumeRecord| {
             let mut nodes = catalog.nodes.iter();
             // What such a node says of itself does not count: what it sent before may be on its way.

@@ -335,21 +335,28 @@ impl World {
 
 #[test]
 fn the_policy_activates_a_site_again_after_updates_have_timed_out() {
-    for level in [Level::FIRST, Level::SECOND, Level::THIRD] {
-        for is_fenced in [true, false] {
-            let mut world = failed_over(level);
-            assert!(!world.is_activated_by_policy(), "the fence is under way");
-            match is_fenced {
-                true => world.end_update(UpdateEnd::Deactivated { proof: "".into() }),
-                false => world.time_update_out(),
-            }
-            for attempt in 0..3 {
-                assert!(world.is_activated_by_policy(), "{is_fenced} {attempt}");
-                assert!(!world.is_activated_by_policy(), "it is under way");
-                world.time_update_out();
-            }
+    for is_fenced in [true, false] {
+        let mut world = failed_over(Level::THIRD);
+        assert!(!world.is_activated_by_policy(), "the fence is under way");
+        match is_fenced {
+            true => world.end_update(UpdateEnd::Deactivated { proof: "".into() }),
+            false => world.time_update_out(),
+        }
+        for attempt in 0..3 {
+            assert!(world.is_activated_by_policy(), "{is_fenced} {attempt}");
+            assert!(!world.is_activated_by_policy(), "it is under way");
+            world.time_update_out();
         }
     }
+}
+
+#[test]
+fn the_policy_does_not_retry_where_an_operator_could_not_stop_it() {
+    let mut world = failed_over(Level::SECOND);
+    world.end_update(UpdateEnd::Deactivated { proof: "".into() });
+    assert!(world.is_activated_by_policy());
+    world.time_update_out();
+    assert!(!world.is_activated_by_policy());
 }
 
 #[test]

@@ -179,8 +179,14 @@ impl<R> Replica<R> {
     /// Told twice a second while the disk hangs, and once when it works again. Returns whether there is anything new to do.
     pub(crate) fn on_disk_hang(&mut self, context: &mut Context<'_, R>, hangs: bool) -> bool {
         self.health.disk_hangs = hangs;
-        let leaves =
-            hangs && self.health.is_able() && self.engine.should_leave_hung_disk(context.now);
+        // A successor that runs version 0.2 would refuse the publication's forwarded clients.
+        let must_stay = self.engine.is_serving()
+            && context.catalog.level < isthmus_catalog::Level::THIRD
+            && context.catalog.published(self.volume).is_some();
+        let leaves = hangs
+            && !must_stay
+            && self.health.is_able()
+            && self.engine.should_leave_hung_disk(context.now);
         if leaves {
             self.fail(context, Inability::DiskHangs);
         }

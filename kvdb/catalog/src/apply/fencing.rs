@@ -39,7 +39,7 @@ impl Catalog {
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
-    fn fence_in_volume(&mut self, id: VolumeId, epoch: Epoch, node: NodeId, at_ms: u64) {
+    pub(super) fn fence_in_volume(&mut self, id: VolumeId, epoch: Epoch, node: NodeId, at_ms: u64) {
         let Some(volume) = self.volumes.get_mut(&id) else {
             return;
         };

@@ -44,6 +44,15 @@ impl Catalog {
         };
         volume.loss = Some(loss);
         self.offer_those_who_kept_it(id, at_ms);
+        // A member that was declared off stayed in the set while nobody was known to hold everything.
+        let members = self.volumes.get(&id)?.opened_set.clone();
+        for member in members {
+            if self.is_declared_off(member.node)
+                && let Ok(epoch) = self.epoch_after(self.volumes.get(&id)?.epoch)
+            {
+                self.fence_in_volume(id, epoch, member.node, at_ms);
+            }
+        }
         self.note_loss_in_failover(id);
         Some(format!("LOSS: {}", self.describe_loss(id)?))
     }

@@ -57,8 +57,9 @@ fn the_level_rises_only_when_every_node_that_was_started_knows_it() {
     assert!(refusal(&cluster.apply(raise(older.clone()))).contains("node-3 knows level 1"));
     let plan = cluster.catalog.plan_level(&older);
     assert_eq!(plan.to, Level::FIRST);
-    let waits_for = BTreeMap::from([(NodeId(3), Obstacle::Older(Level::FIRST))]);
-    assert_eq!(plan.waits_for, waits_for);
+    let waits_for = [(1, SECOND), (2, SECOND), (3, Level::FIRST)];
+    let waits_for = waits_for.map(|(node, level)| (NodeId(node), Obstacle::Older(level)));
+    assert_eq!(plan.waits_for, BTreeMap::from(waits_for));
     cluster.done(raise(reports()));
     assert_eq!(cluster.catalog.level, SECOND);
     assert_eq!(cluster.catalog.lease_max(), Some(Duration::from_secs(3)));

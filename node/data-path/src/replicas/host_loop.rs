@@ -262,10 +262,10 @@ impl HostLoop {
             Input::Catalog(catalog) if catalog.revision < self.catalog.revision => {}
             Input::Catalog(catalog) => {
                 let concerned = catalog.difference(&self.catalog);
-                self.catalog = Arc::clone(&catalog);
+                let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
                 self.host.on_catalog(now, catalog, outputs);
                 self.evict_writers(now, &concerned);
-                self.send_away_who_is_not_let_in(concerned);
+                self.send_away_who_is_not_let_in(concerned, &before);
             }
             Input::Answer { topic, done } => {
                 self.proposals.on_answer();

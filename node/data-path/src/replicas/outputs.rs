@@ -6,7 +6,7 @@ use super::proposals::Topic;
 use crate::clock;
 use crate::clock::now_ms;
 use crate::counters;
-use isthmus_catalog::Concerned;
+use isthmus_catalog::{Catalog, Concerned};
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::writers::Access;
 use isthmus_host::{ClientError, Event, FaultKind, Lane, Outcome, OutgoingFrame};
@@ -110,7 +110,8 @@ impl HostLoop {
     }
 
     /// Closes the connections of deleted volumes, and of clients that other nodes forward and may forward no more (I8).
-    pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned) {
+    /// A node that has just got a replica serves its clients itself.
+    pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned, before: &Catalog) {
         let volumes = match concerned {
             Concerned::Volumes(volumes) => volumes,
             Concerned::All => self.clients.keys().copied().collect(),
@@ -118,9 +119,14 @@ impl HostLoop {
         for volume in &volumes {
             for client in self.clients_of(*volume) {
                 let came_to = client.applicant.came_to;
+                let holds = |catalog: &Catalog| {
+                    (catalog.volumes.get(volume)).is_some_and(|it| it.replicas.contains(&came_to))
+                };
                 if self.catalog.is_deleted(*volume) {
                     client.connection.close(DELETED);
-                } else if !self.is_welcome(*volume, came_to) {
+                } else if !self.is_welcome(*volume, came_to)
+                    || (holds(&self.catalog) && !holds(before))
+                {
                     client.connection.close(self.unwelcome(came_to));
                 }
             }
