@@ -512,7 +512,8 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
             None => &mut state.own_errors,
         };
         let is_io_error = i64::from(error) == i64::from(EIO);
-        *tries += u32::from(is_io_error);
+        // The device's own requests share one count, so it rises once for each connection.
+        *tries += u32::from(is_io_error && !(request.done.is_none() && state.leave));
         let again = error == ESHUTDOWN || (is_io_error && *tries < IO_ERROR_TRIES_MAX);
         if again {
             state.sent.remove(&cookie);

@@ -51,6 +51,10 @@ pub async fn publish<A: ClusterAccess>(
         read_only: wanted.read_only,
     });
     let now = catalog.published(volume).map(|now| now.node);
+    if let Some(holder) = now.filter(|holder| *holder != node) {
+        let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
+        check_not_forwarding(&facts, volume, holder)?;
+    }
     let cause = operator(&headers, String::new());
     place(&api, (id, cause), command, &catalog, volume, now).await?;
     until_primary_has_acted(&api, &name).await;
@@ -86,6 +90,7 @@ pub async fn unpublish<A: ClusterAccess>(
     } = asked::<A, UnpublishVolume>(&api, &name, &headers, &bytes).await?;
     let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
     let node = node_named(&facts.catalog, &wanted.node)?;
+    check_not_forwarding(&facts, volume, node)?;
     // What is forwarded is attached at the primary.
     let served_by = match facts.catalog.volumes.get(&volume) {
         Some(record) if facts.catalog.forwards(record, node) => {
@@ -101,6 +106,38 @@ pub async fn unpublish<A: ClusterAccess>(
     let held_by = Some(node);
     place(&api, (id, cause), command, &facts.catalog, volume, held_by).await?;
     shown(&api, &name).await
+}
+
+/// Refuses to end the publication to a node that holds a replica and forwards a client, as it does after its disk hung. The catalog
+/// takes such a node for replaced.
+fn check_not_forwarding(facts: &Facts, volume: VolumeId, node: NodeId) -> Result<(), HttpError> {
+    let catalog = &facts.catalog;
+    let Some(record) = catalog.volumes.get(&volume) else {
+        return Ok(());
+    };
+    let primary = record.primary.map(|it| it.node).filter(|it| *it != node);
+    let served = primary.and_then(|primary| facts.runtime(primary, volume));
+    let is_forwarding = record.published.is_some_and(|it| it.node == node)
+        && record.replicas.contains(&node)
+        && facts.answers(node)
+        && facts.in_active_domain(node)
+        && served.is_some_and(|runtime| runtime.clients > 0);
+    if !is_forwarding {
+        return Ok(());
+    }
+    let refusal = Refusal::MayServe {
+        volume: record.name.clone(),
+        node: catalog.node_name(node),
+    };
+    Err(HttpError {
+        status: StatusCode::CONFLICT,
+        error: way_out(
+            ApiError::new(refusal.to_string()),
+            catalog,
+            volume,
+            Some(node),
+        ),
+    })
 }
 
 /// Has the command applied; a refusal because `held_by` may serve the volume says what ends that, and when time does.
