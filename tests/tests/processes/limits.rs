@@ -237,7 +237,11 @@ fn under_a_small_file_size_limit_volumes_are_refused() {
     let cluster = Cluster::start(&options());
     let mut session = client(&cluster);
     // A whole extent goes to the front of the volume's file: the kernel lets nothing be written behind the limit.
+    // The first window of the link to b1 would split it.
+    cluster.deactivate(Node::B1);
     assert_served(&mut session, 1 << 20);
+    cluster.activate(Node::B1);
+    cluster.until_in_sync(SOON);
     set_limit(&cluster, Node::A1, "fsize", "7340032");
     assert_volume_refused(&cluster, "file size limit is 7340032");
     assert_served(&mut session, 4096);

@@ -66,10 +66,16 @@ fn data_directories_of_the_second_release_open_with_their_snapshots_clones_and_s
 #[test]
 fn journals_that_the_second_release_left_deadlocked_recover() {
     let cluster = released::open_data(&kept(SECOND, "deadlock.tar.xz"));
-    for (volume, node) in deadlock::volumes() {
+    // While the other volumes' records are still in doubt.
+    for (volume, node) in deadlock::volumes().step_by(7) {
         let mut flood = Flood::open(&cluster.nbd(node), &volume, SOON);
         flood.send();
         flood.finish();
+    }
+    for (volume, node) in deadlock::volumes() {
+        let mut session = verify::open(&cluster.nbd(node), &volume, SOON);
+        session.write(0, &vec![1; 1 << 20]).expect("it is answered");
+        session.close();
     }
     cluster.until_in_sync(SOON);
 }

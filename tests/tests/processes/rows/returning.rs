@@ -31,8 +31,13 @@ fn die_with_a_tail_of_its_own(cluster: &mut Cluster, history: &tests::load::Shar
     let load = load_at(cluster, Node::A1, history, &steady(1), 500);
     let mut reader = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
     let mut writer = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
+    // A connection's first request, and a write without credit, would wait for the writes that the cut freezes.
+    assert_eq!(load.finish().refused, 0);
+    for session in [&mut reader, &mut writer] {
+        session.read(0, &mut [0; 4096]).expect("it is served");
+    }
     // Without the witness nobody can shrink the set: what is written now is in doubt. The link is cut, and b1 not just stopped: it would find what was sent
-    // to it when it goes on. It may have all that is under way by now, but not what comes later.
+    // to it when it goes on.
     cluster.signal(Node::W1, Signal::STOP);
     cluster.set_link(Node::A1, Node::B1, Condition::CUT);
     let first = 256 * MIB_SECTORS;
@@ -51,7 +56,6 @@ fn die_with_a_tail_of_its_own(cluster: &mut Cluster, history: &tests::load::Shar
         read.expect("its grants hold for a lease");
     }
     cluster.kill(Node::A1);
-    let _ = load.join();
     // The link stays cut: the kernel would still deliver what the process has sent.
     cluster.signal(Node::W1, Signal::CONT);
 }
