@@ -14,14 +14,39 @@ pub fn run(client: &Client, what: &What) -> Result<(), Failure> {
         What::Finish { reason } => {
             let reason = reason.clone();
             let wanted = FinishUpgrade { reason };
-            client.change(Method::POST, "/v1/upgrade/finish", Some(&wanted))?
+            let upgrade = client.change(Method::POST, "/v1/upgrade/finish", Some(&wanted))?;
+            if let Some(advice) = answered_by_older_node(&upgrade) {
+                return Err(Failure::Plain(format!(
+                    "error: the upgrade is not finished. {advice}"
+                )));
+            }
+            upgrade
         }
     };
     output::print(&upgrade, text)
 }
 
+/// A node with an older version takes its own level for the highest, and reports a half-done upgrade as done.
+fn answered_by_older_node(upgrade: &Upgrade) -> Option<String> {
+    let highest = upgrade.nodes.iter().filter_map(|node| node.level).max()?;
+    let older = upgrade
+        .nodes
+        .iter()
+        .filter(|node| node.level.is_some_and(|level| level < highest));
+    let older: Vec<&str> = older.map(|node| node.name.as_str()).collect();
+    (highest > upgrade.newest).then(|| {
+        format!(
+            "The cluster is at level {} of {highest}: install the new version on {}, one node at a time",
+            upgrade.level,
+            older.join(", ")
+        )
+    })
+}
+
 fn text(upgrade: &Upgrade) -> String {
-    let mut text = if upgrade.level >= upgrade.newest {
+    let mut text = if let Some(advice) = answered_by_older_node(upgrade) {
+        advice + "\n"
+    } else if upgrade.level >= upgrade.newest {
         format!(
             "The cluster is at level {}, the highest this version supports\n",
             upgrade.level
