@@ -374,7 +374,7 @@ pub struct VolumeRuntime {
 pub struct Overdue {
     /// When it arrived, in ms since 1970.
     pub since_ms: u64,
-    /// What it waits for, for people.
+    /// The cause of the wait, as text for people.
     pub waits_for: String,
     /// Whether no other request was completed in these seconds either.
     pub stalled: bool,

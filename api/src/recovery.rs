@@ -117,10 +117,10 @@ pub struct Recovery {
     pub answering: Vec<String>,
     /// Those that do not: they must be off, and will follow when they meet this one.
     pub silent: Vec<String>,
-    /// What is newer than the saved catalog, and stays.
+    /// Items that are newer than the saved catalog and are kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<String>,
-    /// What the saved catalog can't get back, and later choices that it undoes.
+    /// Items that the saved catalog can't restore, and later choices that the restore undoes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
     /// What becomes of data that neither catalog knows; left out before version 0.3.

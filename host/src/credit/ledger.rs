@@ -198,7 +198,7 @@ impl Ledger {
     /// How many of a write's `bytes` a primary may order now: all, or a power of two. `promised_bytes` were admitted and are not ordered yet.
     ///
     /// # Errors
-    /// What the write has to wait for. This volume's own commits end that wait.
+    /// The obstacle that delays the write. This volume's own commits end that wait.
     #[inline]
     pub fn admit(
         &mut self,

@@ -27,7 +27,7 @@ const IDLE_BYTES_MAX: u64 = 2 << 20;
 /// A peer that acknowledges something this often is working.
 const STEADY_GAP_MAX: Duration = Duration::from_millis(100);
 
-/// What is known of the link to one peer.
+/// The state of the link to one peer.
 #[derive(Debug)]
 pub(super) struct LinkWindow {
     bytes: u64,

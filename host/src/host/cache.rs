@@ -7,7 +7,7 @@ use super::Host;
 use isthmus_journal::{Disk, Lsn};
 use isthmus_mutation::Mutation;
 
-/// What a process has left of how far it had written the journal.
+/// The record that a process left of how far it had written the journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CacheEvidence {
     /// From an orderly stop; kept on the disk.

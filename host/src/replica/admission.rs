@@ -20,7 +20,7 @@ const ANNOUNCED_BYTES_MIN: u64 = 512 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Admission {
     charge: Charge,
-    /// What the members take to be in doubt, as of the last record.
+    /// The bytes that the members consider in doubt, as of the last record.
     told_bytes: u64,
 }
 

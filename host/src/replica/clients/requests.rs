@@ -42,7 +42,7 @@ pub(in crate::replica) struct Requests<R> {
     operations: BTreeMap<ClientOp, Operation>,
     /// Requests that wait for a locked block, or for room in the journal, in order.
     waiting: VecDeque<u64>,
-    /// What the first of them waited for when it was last tried.
+    /// The obstacle that the first request met when it was last tried.
     obstacle: Obstacle,
     /// When a part of a request was last completed.
     progressed_at: Time,

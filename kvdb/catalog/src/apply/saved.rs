@@ -10,7 +10,7 @@ use isthmus_engine::{SnapshotId, VolumeId};
 /// What a restore does beyond going back to the saved catalog, one line for each volume, snapshot or node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Differences {
-    /// What is newer than the saved catalog, and stays.
+    /// Items that are newer than the saved catalog and are kept.
     pub kept: Vec<String>,
     /// What the saved catalog has and can't get back, and what was chosen since and is undone.
     pub lost: Vec<String>,
