@@ -293,6 +293,30 @@ fn the_device_fails_if_a_resend_does() {
 }
 
 #[test]
+fn io_errors_of_many_resends_count_once_for_each_connection() {
+    const WRITES: u8 = IO_ERROR_TRIES_MAX as u8 + 1;
+    let (world, mut peer) = World::exclusive();
+    for number in 1..=WRITES {
+        world.write(number, u64::from(number) * 8192);
+        peer.serve();
+        assert_eq!(world.result(), (number, Ok(vec![])));
+    }
+    drop(peer);
+    let mut peer = world.accept();
+    let resends: Vec<Seen> = (0..WRITES).map(|_| peer.see()).collect();
+    for resend in resends {
+        peer.answer(resend.cookie, 5, &[]);
+    }
+    assert_eq!(peer.see().command, command::DISCONNECT);
+    let mut peer = world.accept();
+    world.submit(0, Action::Flush, 0);
+    let resent: BTreeSet<u8> = (0..WRITES).map(|_| peer.serve().data[0]).collect();
+    assert_eq!(resent, (1..=WRITES).collect());
+    assert_eq!(peer.serve().command, command::FLUSH);
+    assert_eq!(world.result(), (0, Ok(vec![])));
+}
+
+#[test]
 fn writes_wait_for_a_flush_once_their_memory_is_used_up() {
     let (world, mut peer) = World::exclusive();
     let data: Arc<[u8]> = Arc::from(vec![1; 1 << 20]);

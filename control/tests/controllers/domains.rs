@@ -1,4 +1,4 @@
-use crate::cluster::{apply, formed, report};
+use crate::cluster::{apply, done, formed, report};
 use isthmus_catalog::{
     Answer, Catalog, Command, DomainCommand, DomainUpdate, NodeCommand, NodeEntry, ReplicaCommand,
     UpdateEnd, VolumeCommand, VolumePolicy,
@@ -258,6 +258,29 @@ fn a_silent_primary_elsewhere_may_still_take_what_the_domains_nodes_forward() {
     waits(&look(&reports(&[1, 3])), "b1 must have heard");
     let is_done = look(&reports(&[1, 2, 3]));
     assert!(matches!(is_done, Step::End(_)), "{is_done:?}");
+}
+
+#[test]
+fn a_primary_elsewhere_must_have_heard_although_every_node_of_the_domain_holds_a_replica() {
+    let (mut catalog, record) = deactivating();
+    let promote = Command::Replica(ReplicaCommand::Promote {
+        volume: VolumeId(1),
+        expected: catalog.volumes[&VolumeId(1)].epoch,
+        candidate: ReplicaId {
+            node: NodeId(2),
+            incarnation: Incarnation(2),
+        },
+    });
+    done(&mut catalog, promote);
+    let look = |acted_on_revision| {
+        let mut seen = reports(&[1, 2, 3]);
+        seen.get_mut(&NodeId(2)).unwrap().process.acted_on_revision = acted_on_revision;
+        let mut update = Update::new(&catalog, START, LEASE);
+        step(&mut update, &catalog, &record, &seen, &[2], Duration::ZERO)
+    };
+    // a1 serves nothing itself, but it may forward clients to b1 while its disk hangs.
+    waits(&look(1), "b1 must have heard");
+    assert!(proof(look(catalog.revision)).contains("a1 confirmed"));
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! A disk that stops completing I/O without an error. All in the world's time.
 
 use super::world::World;
-use isthmus_engine::BLOCK_BYTES;
+use isthmus_catalog::{Answer, Command, VolumeCommand};
+use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::{ClientRequest, FaultKind};
 use isthmus_simulated_disk::{Ailment, Course, Temper};
 use std::time::Duration;
@@ -80,6 +81,27 @@ fn clients_wait_for_the_disk_where_no_other_member_could_serve() {
         assert!(world.host(0).disk_hangs_since().is_some());
         world.finish(request).unwrap();
         assert!(world.demoted.is_empty());
+    }
+}
+
+#[test]
+fn the_primary_of_a_published_volume_leaves_a_hung_disk_only_from_level_three_on() {
+    for is_upgraded in [false, true] {
+        let mut world = served();
+        if is_upgraded {
+            world.finish_upgrade();
+        }
+        let publish = Command::Volume(VolumeCommand::Publish {
+            volume: VolumeId(1),
+            node: NodeId(1),
+            read_only: false,
+        });
+        assert_eq!(world.apply(publish), Answer::Done);
+        hang(&mut world, 0, false);
+        let request = world.submit(0, 1, write());
+        world.run_for(HANG * 3 / 4);
+        assert_eq!(fault(&world, 0), is_upgraded.then_some(FaultKind::Hung));
+        assert_eq!(world.finish(request).is_err(), is_upgraded);
     }
 }
 

@@ -84,6 +84,25 @@ fn damage_in_a_journalled_block_costs_that_block_also_in_the_last_record() {
 }
 
 #[test]
+fn a_torn_last_record_that_looks_like_one_flipped_bit_is_dropped() {
+    // CRC-32's generator. Across two blocks it breaks their checksums, and leaves the record's unchanged.
+    const GENERATOR: u64 = 0x1_db71_0641;
+    let mut world = alone(2);
+    world.write(0, 1, 3, 3, 0x41).unwrap();
+    world.write(0, 1, 6, 3, 0x42).unwrap();
+    world.crash(0);
+    let (path, at) = find(&mut world, "journal/", 0x42);
+    for bit in (0..=32).filter(|bit| GENERATOR >> bit & 1 == 1) {
+        let byte = at + BLOCK_BYTES - 2 + bit / 8;
+        world.disk(0).flip_bit(&path, byte, (bit % 8) as u8);
+    }
+    world.disk(0).flip_bit(&path, at + 99, 0);
+    world.start(0);
+    world.attach(0, 1);
+    assert!(world.holds(0, 1, 3, 3, 0x41) && world.holds(0, 1, 6, 3, OLD));
+}
+
+#[test]
 fn a_flipped_bit_in_a_records_head_is_corrected_and_more_cost_only_that_volume() {
     for bits in [1, 2] {
         let mut world = alone(3);

@@ -104,6 +104,18 @@ fn a_node_that_is_declared_off_is_not_waited_for() {
 }
 
 #[test]
+fn a_member_that_was_declared_off_leaves_the_set_once_the_longest_log_is_known() {
+    let mut cluster = Cluster::flushing(Level::THIRD);
+    cluster.loses_cache(1);
+    cluster.loses_cache(2);
+    cluster.done(Command::Node(NodeCommand::Fence { node: NodeId(1) }));
+    assert_eq!(cluster.demo().opened_set, replicas(&[1, 2]));
+    cluster.log_ends(2, 1, 7);
+    assert_eq!(cluster.demo().in_sync, replicas(&[2]));
+    cluster.serve(2);
+}
+
+#[test]
 fn a_volume_that_was_released_with_everything_durable_loses_nothing() {
     let mut cluster = Cluster::flushing(Level::THIRD);
     cluster.done(Command::Replica(ReplicaCommand::Release {

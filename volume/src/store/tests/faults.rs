@@ -1,4 +1,4 @@
-use super::rig::{FOLDER, Rig, payload};
+use super::rig::{Change, FOLDER, Rig, payload};
 use crate::store::{StoreError, VolumeStore};
 use isthmus_engine::BlockRange;
 use std::io::ErrorKind;
@@ -100,7 +100,7 @@ fn a_flipped_bit_in_metadata_costs_nothing() {
     }
 }
 
-fn overwrite(rig: &mut Rig, name: &str, offset: u64, bytes: &[u8]) {
+pub(super) fn overwrite(rig: &mut Rig, name: &str, offset: u64, bytes: &[u8]) {
     use isthmus_journal::Disk;
     let file = rig.disk.open(&format!("{FOLDER}/{name}")).unwrap();
     rig.disk.write_now(file, offset, bytes).unwrap();
@@ -140,6 +140,21 @@ fn a_destroyed_page_of_the_map_a_root_or_the_superblock_costs_nothing() {
         rig.check_all();
     }
     assert_eq!(recovered, ["map", "root", "superblock"].into());
+}
+
+#[test]
+fn a_block_of_zeroes_does_not_bring_a_trimmed_extent_back_into_a_rebuilt_map() {
+    let mut rig = Rig::new(1, 700);
+    rig.write(BlockRange::new(0, 700));
+    rig.submit(Change::Write(BlockRange::new(300, 1), 0));
+    rig.restart();
+    rig.clear(BlockRange::new(256, 256));
+    rig.restart();
+    rig.disk.reopen();
+    overwrite(&mut rig, "map", 0, &[0xa5; 8192]);
+    rig.open();
+    assert_eq!(rig.store.recovered_metadata(), ["map"]);
+    rig.check_all();
 }
 
 #[test]

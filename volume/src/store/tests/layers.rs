@@ -1,8 +1,9 @@
 //! Images against a model: through merges, crashes and a full disk.
 
+use super::faults::overwrite;
 use super::length::short_or_long;
 use super::rig::{FOLDER, Rig, block_of, payload};
-use crate::store::{Layers, Measure, StoreEvent, StoreOp, VolumeStore, ballast_for};
+use crate::store::{Layers, Measure, StoreError, StoreEvent, StoreOp, VolumeStore, ballast_for};
 use isthmus_engine::{BLOCK_BYTES, BlockRange};
 use isthmus_journal::Disk;
 use std::collections::{BTreeMap, BTreeSet};
@@ -345,4 +346,33 @@ fn a_store_keeps_the_first_format_until_it_has_layers() {
     assert_eq!(version(&mut stack), 2);
     let (store, ..) = VolumeStore::open(&mut stack.rig.disk, FOLDER, 9).unwrap();
     assert!(store.is_layered());
+}
+
+#[test]
+fn a_rebuilt_map_page_of_a_layer_is_used_only_if_its_checksum_confirms_it() {
+    // The page's checksum is behind its first 16 bytes.
+    for (destroyed_bytes, is_confirmed) in [(16, true), (4096, false)] {
+        for pair in 0..2 {
+            let mut stack = Stack::new(1, 700);
+            stack.take(Step::Write(BlockRange::new(0, 700), 1));
+            stack.take(Step::Cut);
+            stack.take(Step::Write(BlockRange::new(3, 7), 2));
+            stack.take(Step::Clear(BlockRange::new(256, 256)));
+            stack.checkpoint();
+            stack.settle();
+            stack.rig.disk.reopen();
+            for page in [2 * pair, 2 * pair + 1] {
+                let garbage = vec![0xa5; destroyed_bytes];
+                overwrite(&mut stack.rig, "map", page * 4096, &garbage);
+            }
+            let opened = VolumeStore::open(&mut stack.rig.disk, FOLDER, 9);
+            if is_confirmed {
+                stack.rig.store = opened.unwrap().0;
+                assert_eq!(stack.rig.store.recovered_metadata(), ["map"]);
+                stack.check_all();
+            } else {
+                assert!(matches!(opened, Err(StoreError::Damaged("map"))));
+            }
+        }
+    }
 }
