@@ -131,12 +131,7 @@ fn check_not_forwarding(facts: &Facts, volume: VolumeId, node: NodeId) -> Result
     };
     Err(HttpError {
         status: StatusCode::CONFLICT,
-        error: way_out(
-            ApiError::new(refusal.to_string()),
-            catalog,
-            volume,
-            Some(node),
-        ),
+        error: way_out_of_forwarding(ApiError::new(refusal.to_string()), catalog, record, node),
     })
 }
 
@@ -186,22 +181,7 @@ fn way_out(
             ))
             .next("try again once they have expired")
             .after(seconds_left(domain.since_ms)),
-        _ if catalog.forwards(record, node) => {
-            let primary = record
-                .primary
-                .map(|primary| catalog.node_name(primary.node));
-            let primary = primary.unwrap_or_else(|| "its primary".to_owned());
-            error
-                .because(format!(
-                    "{name} forwards its clients to {primary}, which has a client of this \
-                     volume or does not answer"
-                ))
-                .next(format!(
-                    "disconnect its clients; if {name} has died, {primary} notices within \
-                     seconds: try again then"
-                ))
-                .after(FENCED_WITHIN_SECONDS)
-        }
+        _ if catalog.forwards(record, node) => way_out_of_forwarding(error, catalog, record, node),
         Some(domain) if is_primary => {
             let error = error.because(format!("{name} is the volume's primary"));
             if let Some(mate) = mate(catalog, record, node) {
@@ -230,6 +210,30 @@ fn way_out(
             record.name
         )),
     }
+}
+
+/// Says how to end the use of a volume by a node that forwards its clients.
+fn way_out_of_forwarding(
+    error: ApiError,
+    catalog: &Catalog,
+    record: &VolumeRecord,
+    node: NodeId,
+) -> ApiError {
+    let name = catalog.node_name(node);
+    let primary = record
+        .primary
+        .map(|primary| catalog.node_name(primary.node));
+    let primary = primary.unwrap_or_else(|| "its primary".to_owned());
+    error
+        .because(format!(
+            "{name} forwards its clients to {primary}, which has a client of this \
+                     volume or does not answer"
+        ))
+        .next(format!(
+            "disconnect its clients; if {name} has died, {primary} notices within \
+                     seconds: try again then"
+        ))
+        .after(FENCED_WITHIN_SECONDS)
 }
 
 /// What is left of a fence's time at most, if it began then.

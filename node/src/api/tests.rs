@@ -433,6 +433,36 @@ async fn a_volume_is_deleted_though_its_primary_brings_another_replica_back() {
 }
 
 #[tokio::test]
+async fn a_publication_stays_while_its_holder_has_a_replica_and_forwards_a_client() {
+    for (verb, node) in [("publish", "a1"), ("unpublish", "b1")] {
+        let memory = with_volume().await;
+        let to_b1 = json!({"node": "b1"});
+        let (status, _) = post(&memory, "/v1/volumes/demo/publish", &id(2), to_b1).await;
+        assert_eq!(status, StatusCode::OK);
+        // As after b1's disk hung: a1 is the primary, and serves b1's client.
+        {
+            let mut catalog = memory.catalog.lock();
+            let volume = *catalog.volumes.keys().next().unwrap();
+            let mut record = catalog.volumes[&volume].clone();
+            (record.primary, record.opened) = (record.in_sync.first().copied(), true);
+            catalog.volumes.insert(volume, record);
+        }
+        serving_at_a1(&memory);
+        let (path, body) = (format!("/v1/volumes/demo/{verb}"), json!({"node": node}));
+        let (status, error) = post(&memory, &path, &id(3), body.clone()).await;
+        assert_eq!(status, StatusCode::CONFLICT, "{verb}: {error}");
+        let next = error["next"].as_str().unwrap();
+        assert!(next.starts_with("disconnect its clients"), "{error}");
+        memory
+            .observations
+            .lock()
+            .insert(NodeId(1), heard(runtime(1)));
+        let (status, shown) = post(&memory, &path, &id(4), body).await;
+        assert_eq!(status, StatusCode::OK, "{verb}: {shown}");
+    }
+}
+
+#[tokio::test]
 async fn wrong_input_is_refused_with_the_name_of_its_field() {
     let memory = Memory::new();
     for (body, field) in [
