@@ -4,19 +4,16 @@ pub mod errands;
 pub mod images;
 pub mod placing;
 
-use crate::api::access::Objections;
-use crate::api::access::Question;
-use crate::api::access::{
-    ClusterAccess, ImageAnswer, ImageQuestion, Observation, Observations, Unavailable,
-};
-use crate::certificates::call::{Call, Reply};
+use crate::api::access::{Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question};
+use crate::api::certificate_call::{Call, Reply};
+use crate::api::observation::{Observation, Observations};
+use crate::api::rejection::Unavailable;
 use crate::certificates::signing;
 use crate::diagnostics::Collector;
-use crate::generation::Change;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
-use crate::sampling;
 use crate::visitors::errand::{Errand, Outcome};
+use crate::{diagnosis, sampling};
 use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
@@ -198,7 +195,10 @@ impl ClusterAccess for Cluster {
                     };
                     observation.round_trip_us = None;
                     let transport = self.own.outlet.transport();
-                    observation.obstacle = transport.and_then(|transport| transport.obstacle(node));
+                    let met = transport.and_then(|transport| transport.obstacle(node));
+                    observation.obstacle = met.map(|(what, address)| {
+                        diagnosis::obstacle(&catalog.node_name(node), what, address)
+                    });
                 }
             }
         }

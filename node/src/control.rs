@@ -5,7 +5,8 @@
 
 mod proposer;
 
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN, reports};
+use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
+use crate::api::observation::reports;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_catalog::Catalog;
 use isthmus_catalog::members::Step;

@@ -1,13 +1,12 @@
 //! What a node can know to be wrong with itself, or on the way to a peer, in words for an operator: pure.
 
+use crate::api::problems::problem;
 use crate::memory::Memory;
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind, timestamp};
 use isthmus_transport::{Obstacle, Validity};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// So long before a certificate expires it is said.
-pub const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;
 /// With fewer, a replica's folder and files may not fit beside kvdb's next snapshot.
 const INODES_FREE_MIN: u64 = 32;
 /// The same in bytes, with the replica's first extents.
@@ -78,15 +77,6 @@ pub fn moved(node: &str, agreed: &str, own: &str) -> Option<NodeProblem> {
         let next = format!("if other nodes have moved too, put their new peer_address in the file of {node} and restart it; otherwise start them");
         problem(node, Kind::Moved, reason, next)
     })
-}
-
-/// A voter has nothing of kvdb.
-pub fn empty_store(node: &str) -> NodeProblem {
-    let reason = "its data directory holds nothing of the cluster, so it can't vote".to_owned();
-    let next = format!(
-        "if the data disk of {node} is not mounted, stop the node, mount it, and start the node"
-    );
-    problem(node, Kind::EmptyStore, reason, next)
 }
 
 /// A file system may have free bytes, and no room for another file.
@@ -197,14 +187,4 @@ fn renewal(node: &str) -> String {
     format!(
         "renew the certificate of {node} (isthmusd config renew {node}.toml, or your own authority): see docs/certificates.md"
     )
-}
-
-/// Any problem.
-pub fn problem(node: &str, kind: Kind, reason: String, next: String) -> NodeProblem {
-    NodeProblem {
-        node: node.to_owned(),
-        kind,
-        reason,
-        next,
-    }
 }

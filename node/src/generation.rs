@@ -7,10 +7,11 @@
 //! Each generation has a folder of its own for kvdb's part of the store. It is made whole first; what changes the generation is one
 //! write of the page that names it.
 
+use crate::api::access::Change;
 use crate::store::{self, Store};
 use anyhow::Context;
 use isthmus_catalog::{
-    Answer, Catalog, Cause, ClusterCommand, Command, Lineage, Refusal, Request, RequestId,
+    Answer, Catalog, ClusterCommand, Command, Lineage, Refusal, Request, RequestId,
 };
 use isthmus_engine::NodeId;
 use isthmus_kvdb::KvdbError;
@@ -21,22 +22,6 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
-
-/// How this node goes on in another generation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
-    /// It goes on alone, by the operator's word.
-    Force {
-        /// Its lineage.
-        lineage: Lineage,
-        /// For the audit trail.
-        cause: Cause,
-        /// What to begin with instead of what this node holds: a catalog that was saved.
-        catalog: Option<Arc<Catalog>>,
-    },
-    /// It follows a node that did.
-    Follow(Lineage),
-}
 
 /// The generation of this process, others that it has met, and how it is told to change. Clones are the same.
 #[derive(Clone, Debug)]

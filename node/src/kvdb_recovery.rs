@@ -2,7 +2,8 @@
 //!
 //! `domain-ctl kvdb recover` can't do it, because such a node does not start.
 
-use crate::generation::{self, Change};
+use crate::api::access::Change;
+use crate::generation;
 use crate::membership::own_cause;
 use crate::setup::layout::or_installed;
 use crate::standard_output::say;

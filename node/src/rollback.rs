@@ -2,6 +2,7 @@
 //!
 //! A process has one incarnation from its start to its end. So a store that went back takes a new one, and the node starts anew.
 
+use crate::api::rollbacks::outvoted;
 use crate::store::Store;
 use crate::store::knows_this_start;
 use isthmus_catalog::{Finding, Renewal};
@@ -149,26 +150,6 @@ impl Lookout {
             },
             with_all: is_young && self.kvdb.started_with_all(),
         }
-    }
-}
-
-/// What to say of a data node that has committed what kvdb's leader lacks.
-pub fn outvoted(name: &str) -> String {
-    format!(
-        "{name} knows decisions that most of kvdb's voters lack: their disks went back in time. {name} stays out of the cluster and keeps its data. To \
-         continue from its data, stop the other nodes and run this against {name}: domain-ctl kvdb recover --force-new-cluster --dry-run; to discard its \
-         data, empty its data directory"
-    )
-}
-
-/// When the copy was taken from which a store has returned, for people.
-pub fn age_of_copy(renewal: &Renewal) -> String {
-    match renewal.copied_ms {
-        0 => "the age of the copy is unknown".to_owned(),
-        ms => format!(
-            "the copy was taken about {}",
-            isthmus_api::timestamp::to_the_second(ms)
-        ),
     }
 }
 

@@ -4,6 +4,7 @@
 //! anything is made), kvdb, data path, transport, membership, API. Order of stopping: the reverse.
 
 use crate::admission::{self, Refused};
+use crate::api::access::Change;
 use crate::api::listeners::{Listeners, https_aliases, https_url};
 use crate::api::server::{self, Reception};
 use crate::certificates::keeper::Keeper;
@@ -32,7 +33,7 @@ use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
 use crate::updates_waiting::UpdatesWaiting;
-use crate::visitors::{self, Visitors};
+use crate::visitors;
 use crate::{boot, control, membership, prerequisites};
 use anyhow::Context;
 use isthmus_api::LinkAction;
@@ -114,7 +115,7 @@ enum End {
     /// A journal has failed, and can be opened again.
     Revives,
     /// It goes on in another generation.
-    Changes(Store, generation::Change),
+    Changes(Store, Change),
     /// Its store, or most others, went back in time.
     WentBack(Store, Sequel),
 }
@@ -146,7 +147,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let record = Record::open(&config.data_dir, &store, is_member)?;
     let founding = Founding::new(plan, record, store.lineage.clone(), &kvdb, &outlet);
     let founding = Arc::new(founding);
-    let visitors = Visitors::start(config, &kvdb)?;
+    let visitors = visitors::start(config, &kvdb)?;
     let alarms = Alarms::default();
     let holds_replicas = config.role_of(config.this_member()) == NodeRole::Data;
     let lookout = Lookout::new(&config.data_dir, &store, &kvdb, &alarms, holds_replicas);

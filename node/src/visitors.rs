@@ -6,8 +6,11 @@ pub mod denials;
 pub mod errand;
 pub mod judgement;
 pub mod nbd;
+pub mod reception;
+mod recording;
 
 use crate::prerequisites;
+use crate::visitors::reception::Visitors;
 use denials::Denials;
 use isthmus_config::Config;
 use isthmus_kvdb::Kvdb;
@@ -15,26 +18,19 @@ use isthmus_transport::visitors::VisitorTls;
 use std::io;
 use std::net::SocketAddr;
 
-/// What the listeners for visitors share.
-#[derive(Clone, Debug)]
-pub struct Visitors {
-    /// What the node shows them.
-    pub tls: VisitorTls,
-    /// Where it reports those that it refuses.
-    pub denials: Denials,
-}
-
-impl Visitors {
-    /// Loads the node's certificate, and records refusals from now on.
-    ///
-    /// # Errors
-    /// The file, and what is wrong with it.
-    pub fn start(config: &Config, kvdb: &Kvdb) -> io::Result<Visitors> {
-        let tls = VisitorTls::load(&prerequisites::certificates(config))?;
-        let (denials, attempts) = Denials::channel();
-        tokio::spawn(denials::record(attempts, kvdb.clone(), config.node.clone()));
-        Ok(Visitors { tls, denials })
-    }
+/// Loads the node's certificate, and records refusals from now on.
+///
+/// # Errors
+/// The file, and what is wrong with it.
+pub fn start(config: &Config, kvdb: &Kvdb) -> io::Result<Visitors> {
+    let tls = VisitorTls::load(&prerequisites::certificates(config))?;
+    let (denials, attempts) = Denials::channel();
+    tokio::spawn(recording::record(
+        attempts,
+        kvdb.clone(),
+        config.node.clone(),
+    ));
+    Ok(Visitors { tls, denials })
 }
 
 /// Where others reach a listener of this node.

@@ -1,77 +1,20 @@
 //! The seam between the admin API (and the controllers' loop) and the cluster.
 
-use crate::certificates::call::{Call, Reply};
-use crate::generation::Change;
-use crate::reports::{process, report};
+use crate::api::certificate_call::{Call, Reply};
+use crate::api::observation::Observations;
+use crate::api::rejection::Unavailable;
+use crate::api::snapshots::held::HeldImage;
 use crate::visitors::errand::{Errand, Outcome};
 use isthmus_api::{ChangedRange, Diagnostics, LatencySeries, NodeProblem};
-use isthmus_api::{KvdbView, LinkAction, NodeRuntime, VolumeRuntime};
+use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
-use isthmus_control::Reports;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use isthmus_transport::Obstacle;
-use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
 use serde::Deserialize;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// kvdb can't be asked now: no majority of its voters answers in time.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Unavailable(pub String);
-
-/// What this node last heard of a node (itself too).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Observation {
-    /// What it said last, however long ago; its replicas only if it answered just now, and only those that were asked for.
-    pub runtime: Option<NodeRuntime>,
-    /// When it said so, in ms since 1970 by this node's clock.
-    pub heard_at_ms: Option<u64>,
-    /// Whether it answered just now.
-    pub answers: bool,
-    /// Why not; empty when it did.
-    pub reason: String,
-    /// What answered in its place, and where.
-    pub obstacle: Option<(Obstacle, SocketAddr)>,
-    /// How long the answer took.
-    pub round_trip_us: Option<u64>,
-}
-
-impl Observation {
-    /// What the node says about its replica of a volume, if it answered just now. Nodes list them in the order of their ids.
-    pub fn replica(&self, volume: VolumeId) -> Option<&VolumeRuntime> {
-        let replicas = &self.said()?.volumes;
-        let found = replicas.binary_search_by_key(&volume.0, |replica| replica.volume);
-        replicas.get(found.ok()?)
-    }
-
-    /// What the node says, if it answered just now and its process is the one that the catalog counts on.
-    pub fn registered(&self, catalog: &Catalog, node: NodeId) -> Option<&NodeRuntime> {
-        self.said()
-            .filter(|said| process(catalog, node, said).is_registered(catalog, node))
-    }
-
-    /// What the node says, if it answered just now.
-    pub fn said(&self) -> Option<&NodeRuntime> {
-        self.runtime.as_ref().filter(|_| self.answers)
-    }
-}
-
-/// What every node was last heard to say.
-pub type Observations = BTreeMap<NodeId, Observation>;
-
-/// What those say that answered just now, for a controller.
-pub fn reports(catalog: &Catalog, observations: &Observations) -> Reports {
-    let said = observations.iter().filter_map(|(node, seen)| {
-        let heard_at_ms = seen.heard_at_ms.unwrap_or_else(now_ms);
-        Some((*node, report(catalog, *node, seen.said()?, heard_at_ms)))
-    });
-    said.collect()
-}
 
 /// What is shown says whether it is confirmed, so it does not wait long.
 pub const SHOWN_WITHIN: Duration = Duration::from_secs(1);
@@ -233,15 +176,18 @@ pub enum ImageAnswer {
     Unable(String),
 }
 
-/// One replica's part of a snapshot.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct HeldImage {
-    /// Of which volume.
-    pub volume: VolumeId,
-    /// Of which snapshot.
-    pub snapshot: SnapshotId,
-    /// Whether all of it is there.
-    pub is_whole: bool,
-    /// Its used and its exclusive bytes, once they are measured.
-    pub sizes: Option<(u64, u64)>,
+/// How this node goes on in another generation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// It goes on alone, by the operator's word.
+    Force {
+        /// Its lineage.
+        lineage: Lineage,
+        /// For the audit trail.
+        cause: Cause,
+        /// What to begin with instead of what this node holds: a catalog that was saved.
+        catalog: Option<Arc<Catalog>>,
+    },
+    /// It follows a node that did.
+    Follow(Lineage),
 }

@@ -3,13 +3,12 @@
 //! The catalog keeps attachments apart. What is checked here is a courtesy to clients that it does not know.
 
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{operator, propose};
+use crate::api::context::{Api, Asked, asked, operator, propose};
 use crate::api::errors::HttpError;
-use crate::api::facts::Facts;
-use crate::api::modify::{Asked, asked, shown};
-use crate::api::places::node_named;
-use crate::api::reads::{self, ObservedVolume};
-use crate::api::routes::Api;
+use crate::api::facts::{Facts, node_named};
+use crate::api::gather;
+use crate::api::modify::shown;
+use crate::api::reads::ObservedVolume;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -43,7 +42,7 @@ pub async fn attach<A: ClusterAccess>(
     let node = node_named(&catalog, &wanted.node)?;
     let named = wanted.replaces.iter().map(|text| parse("replaces", text));
     let named: BTreeSet<AttachmentId> = named.collect::<Result<_, _>>()?;
-    let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
+    let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
     let (volume, record) = facts.volume_named(&name)?;
     let goes_along = |old: &Attachment| old.shared && wanted.shared;
     let in_the_way = record
@@ -102,7 +101,7 @@ pub async fn detach<A: ClusterAccess>(
     } = asked::<A, DetachVolume>(&api, &name, &headers, &bytes).await?;
     let attachment = parse("id", &wanted.id)?;
     if !wanted.force {
-        let facts = reads::facts_of_volume(api.cluster.as_ref(), &name).await;
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
         let (_, record) = facts.volume_named(&name)?;
         if let Some(holder) = holder(record, attachment)
             && let Some(error) = in_use(&facts, volume, record)

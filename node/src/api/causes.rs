@@ -1,8 +1,7 @@
 //! Causes that are known, so that nobody is told to start a node that runs, or to wait for what will not come.
 
-use crate::api::expiry;
 use crate::api::facts::Facts;
-use crate::diagnosis;
+use crate::api::problems;
 use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind, NodeRuntime};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
@@ -12,7 +11,7 @@ pub fn all(facts: &Facts) -> Vec<NodeProblem> {
     let of = |node: &NodeId| {
         of_node(facts, *node)
             .into_iter()
-            .chain(expiry::distrust(facts, *node))
+            .chain(problems::distrust(facts, *node))
     };
     let mut problems = Vec::from_iter(facts.observations.keys().flat_map(of));
     // Every node warns of the same authority and the same clients.
@@ -26,16 +25,13 @@ pub fn all(facts: &Facts) -> Vec<NodeProblem> {
 /// What a node says of itself, or what was met on the way to it.
 pub fn of_node(facts: &Facts, node: NodeId) -> Vec<NodeProblem> {
     let Some(runtime) = said(facts, node) else {
-        let met = facts.observations.get(&node).and_then(|seen| seen.obstacle);
-        let name = facts.node_name(node);
-        return Vec::from_iter(
-            met.map(|(what, address)| diagnosis::obstacle(&name, what, address)),
-        );
+        let seen = facts.observations.get(&node);
+        return Vec::from_iter(seen.and_then(|seen| seen.obstacle.clone()));
     };
     let mut problems = runtime.problems.clone();
     // With a majority an empty store is taken in as a new one.
     if !facts.confirmed && runtime.kvdb.voters.is_empty() && is_voter(facts, node) {
-        problems.push(diagnosis::empty_store(&runtime.name));
+        problems.push(problems::empty_store(&runtime.name));
     }
     problems
 }

@@ -1,9 +1,9 @@
 //! Handlers about NBD clients: who is connected, and signing a certificate for one.
 
 use crate::api::access::ClusterAccess;
+use crate::api::context::Api;
 use crate::api::errors::HttpError;
-use crate::api::routes::Api;
-use crate::api::{input, login, reads};
+use crate::api::{gather, input, login};
 use crate::visitors::errand::{Errand, Outcome};
 use axum::Json;
 use axum::body::Bytes;
@@ -30,7 +30,7 @@ pub async fn list<A: ClusterAccess>(
     wanted: Result<Query<Wanted>, QueryRejection>,
 ) -> Result<Json<NbdClientList>, HttpError> {
     let Query(wanted) = wanted.map_err(|error| HttpError::field("query", error.body_text()))?;
-    let facts = reads::facts_of_nodes(api.cluster.as_ref()).await;
+    let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
     if let Some(name) = &wanted.volume {
         facts.volume_named(name)?;
     }
@@ -76,7 +76,7 @@ pub async fn sign<A: ClusterAccess>(
         let problem = "a certificate lasts from 1 second to 3650 days";
         return Err(HttpError::field("lifetime_seconds", problem));
     }
-    let facts = reads::facts_of_nodes(api.cluster.as_ref()).await;
+    let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
     let mut nodes = Vec::from_iter(facts.catalog.nodes.keys().copied());
     nodes.sort_by_key(|node| *node != facts.this_node);
     let errand = Errand::Sign(name, wanted);

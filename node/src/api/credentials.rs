@@ -1,11 +1,10 @@
 //! Handlers that register, list and revoke tokens and client certificates.
 
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{operator, propose};
+use crate::api::context::{Api, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::routes::Api;
-use crate::api::{input, reads};
+use crate::api::{gather, input};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 
 /// GET /v1/credentials
 pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<CredentialList> {
-    Json(listed(&reads::facts_of_nodes(api.cluster.as_ref()).await))
+    Json(listed(&gather::facts_of_nodes(api.cluster.as_ref()).await))
 }
 
 /// POST /v1/credentials
@@ -91,7 +90,7 @@ pub async fn revoke<A: ClusterAccess>(
         only: wanted.id.is_some().then_some(first),
     };
     propose(&api, request, cause, Command::Access(command)).await?;
-    let mut list = listed(&reads::facts_of_nodes(api.cluster.as_ref()).await);
+    let mut list = listed(&gather::facts_of_nodes(api.cluster.as_ref()).await);
     list.items.retain(|it| is_meant(&it.name, &it.id));
     Ok(Json(list))
 }

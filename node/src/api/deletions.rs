@@ -1,24 +1,20 @@
 //! Deleting volumes, and bringing them back or erasing them while they are kept.
 
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN, SHOWN_WITHIN};
-use crate::api::changes::{earlier, operator, propose};
+use crate::api::context::{Api, earlier, operator, propose};
+use crate::api::deleted::{self, gone, idle_epoch};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
+use crate::api::gather;
 use crate::api::input::{self, Why};
-use crate::api::reads;
-use crate::api::routes::Api;
-use crate::api::snapshots::names;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
-use isthmus_api::{
-    DeletedVolume, DeletedVolumeList, Observed, UndeleteVolume, VolumeCreated, VolumeDeleted,
-    VolumeRole,
-};
-use isthmus_catalog::{Answer, Catalog, Command, Level, RequestId, VolumeCommand};
-use isthmus_engine::{Epoch, VolumeId};
+use isthmus_api::{DeletedVolumeList, Observed, UndeleteVolume, VolumeCreated, VolumeDeleted};
+use isthmus_catalog::{Answer, Command, Level, VolumeCommand};
+use isthmus_engine::VolumeId;
 use isthmusd_data_path::clock::now_ms;
 use serde::Deserialize;
 use std::sync::Arc;
@@ -89,22 +85,7 @@ pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<Dele
         confirmed: confirmed.is_some(),
     };
     let catalog = confirmed.unwrap_or_else(|| api.cluster.local());
-    let items = catalog.volumes.deleted().filter_map(|(id, deletion)| {
-        let record = catalog.volumes.get(&id)?;
-        Some(DeletedVolume {
-            name: record.name.clone(),
-            id: id.0,
-            bytes: record.bytes,
-            labels: record.labels.clone(),
-            deleted_ms: deletion.at_ms,
-            kept_until_ms: deletion.until_ms,
-            clones: names::clones(&catalog, id, None),
-        })
-    });
-    Json(DeletedVolumeList {
-        items: items.collect(),
-        observed,
-    })
+    Json(deleted::list(&catalog, observed))
 }
 
 /// POST /v1/deletedvolumes/{id}/undelete
@@ -118,23 +99,10 @@ pub async fn undelete<A: ClusterAccess>(
     let wanted: UndeleteVolume = input::body(&headers, &bytes)?;
     let cause = operator(&headers, input::reason(&wanted.reason)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let (volume, old_name) = find(&catalog, &number, id)?;
-    let name = wanted.name.unwrap_or(old_name);
-    if earlier(&catalog, id).is_none() && catalog.volumes.named(&name).is_some() {
-        let taken = HttpError::from(isthmus_catalog::Refusal::VolumeExists(name));
-        return Err(HttpError {
-            error: taken
-                .error
-                .next("give the deleted one another name, with --as"),
-            ..taken
-        });
-    }
-    let command = VolumeCommand::Undelete {
-        volume,
-        name: name.clone(),
-    };
-    propose(&api, id, cause, Command::Volume(command)).await?;
-    Ok(Json(VolumeCreated { name, id: volume.0 }))
+    let is_retry = earlier(&catalog, id).is_some();
+    let (answer, command) = deleted::undeletion(&catalog, &number, wanted.name, is_retry)?;
+    propose(&api, id, cause, command).await?;
+    Ok(Json(answer))
 }
 
 /// DELETE /v1/deletedvolumes/{id}
@@ -147,7 +115,7 @@ pub async fn erase<A: ClusterAccess>(
     let id = api.request_id(&headers)?;
     let cause = operator(&headers, input::reason_asked(why)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let (volume, name) = find(&catalog, &number, id)?;
+    let (volume, name) = deleted::find(&catalog, &number, earlier(&catalog, id).is_some())?;
     let command = VolumeCommand::Purge {
         volumes: [volume].into(),
     };
@@ -155,25 +123,11 @@ pub async fn erase<A: ClusterAccess>(
     Ok(Json(gone(&catalog, volume, name, None)))
 }
 
-fn gone(
-    catalog: &Catalog,
-    volume: VolumeId,
-    name: String,
-    kept_seconds: Option<u64>,
-) -> VolumeDeleted {
-    VolumeDeleted {
-        name,
-        kept_seconds,
-        snapshots: names::count(catalog, volume),
-        clones: names::clones(catalog, volume, None),
-    }
-}
-
 /// The facts, once a primary without clients has opened the volume or let go of it: an idle volume gets one for each snapshot.
 async fn settled(cluster: &impl ClusterAccess, volume: VolumeId, name: &str) -> Facts {
     let begun = Instant::now();
     loop {
-        let facts = reads::facts_of_volume(cluster, name).await;
+        let facts = gather::facts_of_volume(cluster, name).await;
         let primary = facts.catalog.volumes.get(&volume).and_then(|it| it.primary);
         let said = primary.and_then(|it| facts.runtime(it.node, volume));
         let is_passing =
@@ -183,29 +137,4 @@ async fn settled(cluster: &impl ClusterAccess, volume: VolumeId, name: &str) -> 
         }
         sleep(LOOK_PERIOD).await;
     }
-}
-
-/// A deleted volume and its name. An earlier try of the same request may have erased it, or brought it back.
-fn find(
-    catalog: &Catalog,
-    number: &str,
-    request: RequestId,
-) -> Result<(VolumeId, String), HttpError> {
-    let volume = number.parse().ok().map(VolumeId);
-    let volume =
-        volume.filter(|volume| catalog.is_deleted(*volume) || earlier(catalog, request).is_some());
-    let volume = volume
-        .ok_or_else(|| HttpError::not_found(format!("no deleted volume has the id {number}")))?;
-    let name = catalog.volumes.get(&volume).map(|it| it.name.clone());
-    Ok((volume, name.unwrap_or_else(|| volume.to_string())))
-}
-
-/// The epoch of a primary that serves, and says that it has no client: it is one only for the sake of another replica.
-fn idle_epoch(facts: &Facts, volume: VolumeId) -> Option<Epoch> {
-    let record = facts.catalog.volumes.get(&volume)?;
-    let runtime = facts.runtime(record.primary?.node, volume)?;
-    let (generation, number) = runtime.epoch;
-    let epoch = Epoch { generation, number };
-    let is_idle = runtime.role == VolumeRole::Primary && runtime.may_serve && runtime.clients == 0;
-    (is_idle && epoch == record.epoch).then_some(epoch)
 }

@@ -1,39 +1,9 @@
-//! Replicas that are in sync and hold different data: what is said of them, and the operator's answer.
+//! Replicas that are in sync and hold different data: what is said of them.
 
-use crate::api::access::ClusterAccess;
-use crate::api::changes::{operator, propose};
-use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::input;
-use crate::api::modify::{Asked, asked, shown};
-use crate::api::places::node_named;
-use crate::api::reads::ObservedVolume;
-use crate::api::routes::Api;
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::{Path, State};
-use axum::http::HeaderMap;
-use isthmus_api::{Comparison, MendVolume, Remedy, size};
-use isthmus_catalog::{Command, VolumeCommand, VolumeRecord};
+use isthmus_api::{Comparison, Remedy, size};
+use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
-use std::sync::Arc;
-
-/// POST /v1/volumes/{name}/mend
-pub async fn mend<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<ObservedVolume>, HttpError> {
-    let asked: Asked<MendVolume> = asked(&api, &name, &headers, &bytes).await?;
-    let command = Command::Volume(VolumeCommand::Mend {
-        volume: asked.volume,
-        from: node_named(&asked.catalog, &asked.wanted.from)?,
-    });
-    let cause = operator(&headers, input::reason(&asked.wanted.reason)?);
-    propose(&api, asked.id, cause, command).await?;
-    shown(&api, &name).await
-}
 
 /// Whether some replica of the volume says that it differs from another.
 pub fn are_known(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> bool {

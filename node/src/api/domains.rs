@@ -1,12 +1,13 @@
 //! Cluster domains and their updates as the API shows them.
 
 use crate::api::facts::Facts;
+use crate::api::rejection::Rejection;
 use crate::api::{causes, replicas};
 use isthmus_api::{
     ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus, DomainRole,
     DomainState, SyncStatus, UpdateAction, UpdateStatus,
 };
-use isthmus_catalog::{DomainRecord, DomainUpdate};
+use isthmus_catalog::{Catalog, DomainRecord, DomainUpdate};
 use isthmus_engine::DomainId;
 
 /// All cluster domains, as the answering node sees them.
@@ -234,4 +235,18 @@ pub fn state(state: isthmus_catalog::DomainState) -> DomainState {
         isthmus_catalog::DomainState::Inactive => DomainState::Inactive,
         isthmus_catalog::DomainState::Activating => DomainState::Activating,
     }
+}
+
+/// The domain of that name.
+///
+/// # Errors
+/// 404 when there is none.
+pub fn find(catalog: &Catalog, name: &str) -> Result<DomainId, Rejection> {
+    let found = catalog
+        .domains
+        .iter()
+        .find(|(_, record)| record.name == name);
+    found
+        .map(|(id, _)| *id)
+        .ok_or_else(|| Rejection::not_found(format!("provided cluster domain {name} not found")))
 }

@@ -1,11 +1,10 @@
 //! Errors with true HTTP codes.
 
-use crate::api::access::Unavailable;
+use crate::api::rejection::{Rejection, RejectionKind};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use isthmus_api::ApiError;
-use isthmus_catalog::Refusal;
 
 /// An error and its HTTP code.
 #[derive(Debug)]
@@ -19,26 +18,17 @@ pub struct HttpError {
 impl HttpError {
     /// 400: the request is wrong at `field`.
     pub fn field(field: &str, problem: impl Into<String>) -> HttpError {
-        HttpError {
-            status: StatusCode::BAD_REQUEST,
-            error: ApiError::new(format!("{field} is not valid")).because(problem),
-        }
+        Rejection::field(field, problem).into()
     }
 
     /// 409: a rule of the cluster, or its state, is against it.
     pub fn conflict(error: ApiError) -> HttpError {
-        HttpError {
-            status: StatusCode::CONFLICT,
-            error,
-        }
+        Rejection::conflict(error).into()
     }
 
     /// 404.
     pub fn not_found(error: impl Into<String>) -> HttpError {
-        HttpError {
-            status: StatusCode::NOT_FOUND,
-            error: ApiError::new(error),
-        }
+        Rejection::not_found(error).into()
     }
 }
 
@@ -52,32 +42,15 @@ impl IntoResponse for HttpError {
     }
 }
 
-impl From<Unavailable> for HttpError {
-    fn from(unavailable: Unavailable) -> HttpError {
-        let error = ApiError::new("the cluster can't agree on anything now").because(unavailable.0).next(
-            "no majority of kvdb's voters answers in time: see domain-ctl status, start the nodes that do not answer, then try again",
-        );
-        HttpError {
-            status: StatusCode::SERVICE_UNAVAILABLE,
-            error,
-        }
-    }
-}
-
-impl From<Refusal> for HttpError {
-    fn from(refusal: Refusal) -> HttpError {
-        let status = match refusal {
-            Refusal::UnknownNode(_)
-            | Refusal::UnknownDomain(_)
-            | Refusal::UnknownVolume(_)
-            | Refusal::UnknownSnapshot(_) => StatusCode::NOT_FOUND,
-            Refusal::Invalid(_) => StatusCode::BAD_REQUEST,
-            Refusal::NotFormed => StatusCode::SERVICE_UNAVAILABLE,
-            _ => StatusCode::CONFLICT,
+impl<T: Into<Rejection>> From<T> for HttpError {
+    fn from(rejection: T) -> HttpError {
+        let Rejection { kind, error } = rejection.into();
+        let status = match kind {
+            RejectionKind::Invalid => StatusCode::BAD_REQUEST,
+            RejectionKind::NotFound => StatusCode::NOT_FOUND,
+            RejectionKind::Conflict => StatusCode::CONFLICT,
+            RejectionKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
-        HttpError {
-            status,
-            error: ApiError::new(refusal.to_string()),
-        }
+        HttpError { status, error }
     }
 }

@@ -13,13 +13,12 @@ mod families;
 mod plan;
 mod targets;
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN, Unavailable};
-use crate::api::changes::{operator, propose};
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::api::context::{Api, operator, propose};
 use crate::api::errors::HttpError;
-use crate::api::facts::Facts;
-use crate::api::places::node_named;
-use crate::api::routes::Api;
-use crate::api::{input, reads};
+use crate::api::facts::{Facts, node_named};
+use crate::api::rejection::Unavailable;
+use crate::api::{gather, input};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -90,7 +89,7 @@ pub async fn evacuate<A: ClusterAccess>(
 async fn settled(cluster: &impl ClusterAccess) -> Facts {
     let begun = Instant::now();
     loop {
-        let facts = reads::facts(cluster).await;
+        let facts = gather::facts(cluster).await;
         let is_starting = |node: &NodeId| facts.answers(*node) && !facts.is_registered(*node);
         if !facts.catalog.nodes.keys().any(is_starting) || begun.elapsed() >= STARTED_WITHIN {
             return facts;

@@ -1,14 +1,13 @@
 //! The cluster's certificates and the rotation of their authority, from what the nodes say: pure.
 
-use crate::api::access::reports;
 use crate::api::facts::Facts;
-use crate::certificates::keyring::key_id;
+use crate::api::key_id::key_id;
+use crate::api::observation::reports;
+use crate::api::problems::{answering, distrust, said};
 use crate::certificates::warnings;
-use crate::diagnosis;
 use isthmus_api::expiry::{
-    CertificateList, CertificateRuntime, CertificateStatus, Rotation, RotationStep, RotationWait,
+    CertificateList, CertificateStatus, Rotation, RotationStep, RotationWait,
 };
-use isthmus_api::{NodeProblem, NodeProblemKind};
 use isthmus_catalog::{self as stored, CredentialKind};
 use isthmus_control::rotation::{Plan, Wait, pause_left, waits};
 use isthmus_control::time::passed_ms;
@@ -51,24 +50,6 @@ pub fn now_ms(facts: &Facts) -> u64 {
     passed.unwrap_or(facts.now_ms.max(facts.catalog.access.agreed_ms))
 }
 
-/// What the members that answer say of their certificates.
-pub fn answering(facts: &Facts) -> impl Iterator<Item = (NodeId, &CertificateRuntime)> {
-    facts
-        .catalog
-        .nodes
-        .keys()
-        .filter_map(|id| Some((*id, said(facts, *id)?)))
-}
-
-fn said(facts: &Facts, node: NodeId) -> Option<&CertificateRuntime> {
-    facts
-        .observations
-        .get(&node)?
-        .said()?
-        .certificates
-        .as_deref()
-}
-
 /// The nodes that had this key when they answered last.
 fn signers(facts: &Facts, key: &str) -> Vec<String> {
     let holders = facts.observations.iter().filter(|(_, seen)| {
@@ -102,35 +83,17 @@ fn of_node(facts: &Facts, node: NodeId) -> CertificateStatus {
 
 fn silence(facts: &Facts, node: NodeId) -> (String, String) {
     let name = facts.node_name(node);
-    match facts.observations.get(&node).and_then(|it| it.obstacle) {
-        Some((what, address)) => {
-            let problem = diagnosis::obstacle(&name, what, address);
-            (problem.reason, problem.next)
-        }
+    match facts
+        .observations
+        .get(&node)
+        .and_then(|it| it.obstacle.clone())
+    {
+        Some(problem) => (problem.reason, problem.next),
         None => (
             "it does not answer".to_owned(),
             format!("start {name}, or if it is lost for good: domain-ctl remove node {name}"),
         ),
     }
-}
-
-/// That a peer would refuse this node's certificate. Their session hides that until one of them restarts.
-pub fn distrust(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
-    let issuers = Some(&said(facts, node)?.issuer_keys).filter(|it| !it.is_empty())?;
-    let refuses =
-        |it: &CertificateRuntime| !issuers.iter().any(|key| it.trusted_keys.contains(key));
-    let (peer, _) = answering(facts).find(|(_, it)| refuses(it))?;
-    let (name, peer) = (facts.node_name(node), facts.node_name(peer));
-    Some(diagnosis::problem(
-        &name,
-        NodeProblemKind::CertificateFiles,
-        format!(
-            "{peer} does not trust the authority of its certificate, and will refuse their next session"
-        ),
-        format!(
-            "put the old files of {name} back, or add its authority to the authority's file of {peer}"
-        ),
-    ))
 }
 
 /// How a rotation stands.

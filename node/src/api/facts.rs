@@ -1,7 +1,7 @@
 //! What an answer is made from.
 
-use crate::api::access::{Observations, Unavailable};
-use crate::api::errors::HttpError;
+use crate::api::observation::Observations;
+use crate::api::rejection::{Rejection, Unavailable};
 use crate::reports::{can_serve, process};
 use isthmus_api::{KvdbView, Observed, VolumeRuntime};
 use isthmus_catalog::{
@@ -100,13 +100,13 @@ impl Facts {
     ///
     /// # Errors
     /// 404 when there is none; 503 when this node does not know one, and no majority says that there is none.
-    pub fn volume_named(&self, name: &str) -> Result<(VolumeId, &VolumeRecord), HttpError> {
+    pub fn volume_named(&self, name: &str) -> Result<(VolumeId, &VolumeRecord), Rejection> {
         volume_named(&self.catalog, name).map_err(|error| match self.confirmed {
             true => error,
             false => {
                 let unknown =
                     format!("this node knows of no volume {name}, but its view may be stale");
-                HttpError::from(Unavailable(unknown))
+                Rejection::from(Unavailable(unknown))
             }
         })
     }
@@ -182,11 +182,11 @@ impl Facts {
 pub fn volume_named<'a>(
     catalog: &'a Catalog,
     name: &str,
-) -> Result<(VolumeId, &'a VolumeRecord), HttpError> {
+) -> Result<(VolumeId, &'a VolumeRecord), Rejection> {
     catalog
         .volumes
         .named(name)
-        .ok_or_else(|| HttpError::not_found(format!("volume {name} not found")))
+        .ok_or_else(|| Rejection::not_found(format!("volume {name} not found")))
 }
 
 /// The nodes that answered just now, with the stores that the catalog knows.
@@ -196,4 +196,15 @@ pub fn answering(catalog: &Catalog, observations: &Observations) -> BTreeSet<Nod
             .is_some_and(|said| process(catalog, **id, said).takes_part(catalog, **id))
     });
     counted.map(|(id, _)| *id).collect()
+}
+
+/// The node of that name.
+///
+/// # Errors
+/// 404 when there is none.
+pub fn node_named(catalog: &Catalog, name: &str) -> Result<NodeId, Rejection> {
+    let found = catalog.nodes.iter().find(|(_, node)| node.name == name);
+    found
+        .map(|(id, _)| *id)
+        .ok_or_else(|| Rejection::not_found(format!("node {name} not found")))
 }

@@ -4,27 +4,27 @@
 //! request needs).
 
 pub mod browser;
+pub mod caller;
 mod holders;
 pub mod local_users;
 mod roles;
 
 use crate::api::access::ClusterAccess;
 use crate::api::errors::HttpError;
+use crate::api::guard::caller::{Caller, Refused};
 use crate::api::input::{self, AUTHENTICATED_HEADER};
-use crate::api::kubernetes;
 use crate::api::server::Connection;
 use crate::visitors::denials::Denials;
-use crate::visitors::judgement::{Denied, Presented};
+use crate::visitors::judgement::Denied;
 use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, Request, State};
+use axum::http::HeaderValue;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use holders::Holders;
 use isthmus_api::{AccessRole, ApiError};
-use isthmus_catalog::Catalog;
 use local_users::LocalUsers;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,29 +47,6 @@ pub struct Entrance {
     pub denials: Denials,
     /// The file of the cluster's certificate authority.
     pub authority: PathBuf,
-}
-
-/// Who was admitted.
-#[derive(Clone)]
-pub struct Caller {
-    /// The holder or user; none if nobody asked.
-    name: Option<String>,
-    /// The same for the audit trail, with how it was proven.
-    who: Option<String>,
-    /// What they may do.
-    pub role: AccessRole,
-    /// Until when, in ms since 1970.
-    pub expires_ms: Option<u64>,
-    /// Their token or certificate, if they needed one.
-    presented: Option<Presented>,
-}
-
-/// A request that is turned away.
-struct Refused {
-    status: StatusCode,
-    holder: Option<String>,
-    why: String,
-    next: &'static str,
 }
 
 /// The state of [`admit`] and [`admit_body`].
@@ -131,7 +108,7 @@ pub async fn admit_body<A: ClusterAccess>(
         && let Err(refused) = caller.check(AccessRole::Admin, "accepting data loss")
         && !bytes.is_empty()
         // Their handlers never accept it, and their patches have other content types.
-        && !kubernetes::owns(head.uri.path())
+        && !input::is_kubernetes_path(head.uri.path())
         && input::body::<Flags>(&head.headers, &bytes)?.accept_data_loss
     {
         return Err(guard.refuse(&head, &connection, refused));
@@ -195,24 +172,5 @@ impl<A: ClusterAccess> Guard<A> {
         let from = connection.from;
         self.denials.note(what, Denied { holder, from, why });
         HttpError { status, error }
-    }
-}
-
-impl Caller {
-    /// Why the credential that was admitted no longer counts; none while it does.
-    pub fn lapse(&self, catalog: &Catalog) -> Option<String> {
-        Some(self.presented?.judge(catalog).err()?.why)
-    }
-
-    fn check(&self, needed: AccessRole, what: &str) -> Result<(), Refused> {
-        if self.role >= needed {
-            return Ok(());
-        }
-        Err(Refused {
-            status: StatusCode::FORBIDDEN,
-            holder: self.name.clone(),
-            why: format!("{what} needs the role {needed}, not {}", self.role),
-            next: "log in with a credential that has this role, or ask an admin",
-        })
     }
 }

@@ -154,6 +154,12 @@ pub fn reason(text: &str) -> Result<String, HttpError> {
     Ok(text.to_owned())
 }
 
+/// Whether a path is one that Kubernetes clients use.
+pub fn is_kubernetes_path(path: &str) -> bool {
+    let first = path.split('/').nth(1);
+    matches!(first, Some("api" | "apis" | "openapi" | "version"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

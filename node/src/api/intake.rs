@@ -3,7 +3,6 @@
 use crate::api::errors::HttpError;
 use crate::api::events::stream;
 use crate::api::input::{self, BODY_BYTES_MAX, SNAPSHOT_BYTES_MAX};
-use crate::api::kubernetes::watch::Streamed;
 use crate::api::server::Connection;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::extract::{ConnectInfo, Request, State};
@@ -140,3 +139,7 @@ impl AsRef<[u8]> for Answer {
         &self.bytes
     }
 }
+
+/// Marks an answer that is sent as it comes about.
+#[derive(Clone)]
+pub struct Streamed;

@@ -17,9 +17,3 @@ pub mod schema;
 pub mod status;
 mod view;
 pub mod watch;
-
-/// Whether a path is one that Kubernetes clients use.
-pub fn owns(path: &str) -> bool {
-    let first = path.split('/').nth(1);
-    matches!(first, Some("api" | "apis" | "openapi" | "version"))
-}

@@ -1,8 +1,7 @@
 //! The links between the data domains as the API shows them: each once, as one of its ends measures it.
 
-use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use axum::http::StatusCode;
+use crate::api::rejection::Rejection;
 use isthmus_api::{
     ApiError, KeptOut, Link, LinkAction, LinkEvent, LinkList, LinkRuntime, LinkState,
 };
@@ -48,7 +47,7 @@ pub fn check_new_volume(
     facts: &Facts,
     name: &str,
     places: &BTreeSet<NodeId>,
-) -> Result<(), HttpError> {
+) -> Result<(), Rejection> {
     for from in places {
         for to in places {
             let Some(link) = said(facts, *from, *to) else {
@@ -65,10 +64,7 @@ pub fn check_new_volume(
                     ))
                     .next("wait until the link is good (domain-ctl get links), or raise [link] \
                         max_rtt_ms or set action = \"report\" on both nodes");
-                return Err(HttpError {
-                    status: StatusCode::CONFLICT,
-                    error,
-                });
+                return Err(Rejection::conflict(error));
             }
         }
     }

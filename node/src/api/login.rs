@@ -1,10 +1,9 @@
 //! Handlers of what a client needs to log in and stay so: who it is, whom to trust, and where the other nodes are.
 
 use crate::api::access::ClusterAccess;
-use crate::api::changes::operator;
+use crate::api::context::{Api, operator};
 use crate::api::errors::HttpError;
-use crate::api::guard::Caller;
-use crate::api::routes::Api;
+use crate::api::guard::caller::Caller;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};

@@ -1,7 +1,7 @@
 //! What gives kvdb its majority back: without it nothing can be committed, so that no site can be deactivated and no node fenced.
 
-use crate::api::causes;
 use crate::api::facts::Facts;
+use crate::api::{causes, rollbacks};
 use isthmus_api::{NodeProblemKind, Remedy};
 use isthmus_engine::NodeId;
 
@@ -25,9 +25,7 @@ pub fn next(facts: &Facts) -> String {
     let cures: Vec<String> = cures(facts).into_iter().map(|cure| cure.command).collect();
     match (facts.confirmed, start(facts)) {
         (true, _) => String::new(),
-        (false, _) if facts.kvdb.outvoted => {
-            crate::rollback::outvoted(&facts.node_name(facts.this_node))
-        }
+        (false, _) if facts.kvdb.outvoted => rollbacks::outvoted(&facts.node_name(facts.this_node)),
         (false, _) if !cures.is_empty() => cures.join("; "),
         (false, None) if is_a_voter_behind(facts) => format!(
             "a voter lacks decisions that another node has. If this persists, its disk was \

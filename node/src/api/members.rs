@@ -1,17 +1,16 @@
 //! Handlers that say which nodes hold a volume, and which nodes there are: a second replica in a site, a node that is replaced, and one that is
 //! off by an operator's word.
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN, reports};
-use crate::api::changes::{earlier, operator, propose};
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::api::context::{Api, Asked, asked, earlier, operator, propose};
 use crate::api::errors::HttpError;
-use crate::api::facts::volume_named;
+use crate::api::facts::{node_named, volume_named};
 use crate::api::input::Why;
-use crate::api::modify::{Asked, asked, shown};
-use crate::api::places::node_named;
-use crate::api::reads::{self, ObservedVolume};
-use crate::api::routes::Api;
+use crate::api::modify::shown;
+use crate::api::observation::reports;
+use crate::api::reads::ObservedVolume;
 use crate::api::snapshots::origins;
-use crate::api::{input, links, room};
+use crate::api::{gather, input, links, room};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -38,7 +37,7 @@ pub async fn add_replica<A: ClusterAccess>(
     let cause = operator(&headers, input::reason(&wanted.reason)?);
     let node = node_named(&catalog, &wanted.node)?;
     if api.cluster.link_action() == LinkAction::RefuseNew {
-        let facts = reads::facts(api.cluster.as_ref()).await;
+        let facts = gather::facts(api.cluster.as_ref()).await;
         let holders = catalog.volumes.get(&volume).map(|record| &record.replicas);
         let places = holders.into_iter().flatten().copied().chain([node]);
         links::check_new_volume(&facts, &name, &places.collect())?;
@@ -64,7 +63,7 @@ pub async fn remove_replica<A: ClusterAccess>(
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     let (volume, _) = volume_named(&catalog, &name)?;
     let node = node_named(&catalog, &node)?;
-    let facts = reads::facts(api.cluster.as_ref()).await;
+    let facts = gather::facts(api.cluster.as_ref()).await;
     let reports = reports(&facts.catalog, &facts.observations);
     let command = removal(&facts.catalog, &reports, volume, node);
     propose(&api, id, cause.clone(), command).await?;
@@ -88,7 +87,7 @@ pub async fn remove_node<A: ClusterAccess>(
         Err(_) if matches!(earlier(&catalog, id), Some(Answer::Done)) => {
             return Ok(Json(NodeRemoved { name }));
         }
-        Err(unknown) => return Err(unknown),
+        Err(unknown) => return Err(unknown.into()),
     };
     if node == api.cluster.this_node() {
         let error = ApiError::new(format!("node {name} can't remove itself"));
@@ -117,7 +116,7 @@ pub async fn fence_node<A: ClusterAccess>(
         status: StatusCode::CONFLICT,
         error,
     };
-    if reads::facts(api.cluster.as_ref()).await.answers(node) {
+    if gather::facts(api.cluster.as_ref()).await.answers(node) {
         let error = ApiError::new(format!("node {name} is not off: it answers"));
         return Err(refused(error.next(
             "stop it first; to keep a whole site from serving, deactivate its cluster domain",

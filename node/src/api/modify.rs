@@ -1,20 +1,19 @@
 //! Handlers that change what a volume is: its size, its policy, its labels.
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{durability, find, on_peer_loss, operator, propose};
+use crate::api::access::ClusterAccess;
+use crate::api::changes::{durability, on_peer_loss};
+use crate::api::context::{Api, Asked, asked, operator, propose};
+use crate::api::domains::find;
 use crate::api::errors::HttpError;
-use crate::api::facts::volume_named;
-use crate::api::input;
+use crate::api::facts::node_named;
 use crate::api::reads::{self, ObservedVolume};
-use crate::api::routes::Api;
+use crate::api::{gather, input};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use isthmus_api::{ChangePolicy, ExpandVolume, LabelVolume};
-use isthmus_catalog::{Catalog, Command, RequestId, VolumeCommand};
-use isthmus_engine::VolumeId;
-use serde::de::DeserializeOwned;
+use isthmus_api::{ChangePolicy, ExpandVolume, LabelVolume, MendVolume};
+use isthmus_catalog::{Command, VolumeCommand};
 use std::sync::Arc;
 
 /// POST /v1/volumes/{name}/expand
@@ -80,42 +79,28 @@ pub async fn labels<A: ClusterAccess>(
     shown(&api, &name).await
 }
 
-/// A change of one volume, read and found.
-pub(super) struct Asked<T> {
-    /// Names it.
-    pub id: RequestId,
-    /// What is wanted.
-    pub wanted: T,
-    /// The confirmed catalog.
-    pub catalog: Arc<Catalog>,
-    /// Of which volume.
-    pub volume: VolumeId,
-}
-
-/// Reads what is asked for the volume of this name.
-pub(super) async fn asked<A: ClusterAccess, T: DeserializeOwned>(
-    api: &Api<A>,
-    name: &str,
-    headers: &HeaderMap,
-    bytes: &Bytes,
-) -> Result<Asked<T>, HttpError> {
-    let id = api.request_id(headers)?;
-    let wanted = input::body(headers, bytes)?;
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let (volume, _) = volume_named(&catalog, name)?;
-    Ok(Asked {
-        id,
-        wanted,
-        catalog,
-        volume,
-    })
-}
-
 /// The volume after the change.
 pub(super) async fn shown<A: ClusterAccess>(
     api: &Api<A>,
     name: &str,
 ) -> Result<Json<ObservedVolume>, HttpError> {
-    let facts = reads::facts_of_volume(api.cluster.as_ref(), name).await;
+    let facts = gather::facts_of_volume(api.cluster.as_ref(), name).await;
     reads::shown(&facts, name).map(Json)
+}
+
+/// POST /v1/volumes/{name}/mend
+pub async fn mend<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<Json<ObservedVolume>, HttpError> {
+    let asked: Asked<MendVolume> = asked(&api, &name, &headers, &bytes).await?;
+    let command = Command::Volume(VolumeCommand::Mend {
+        volume: asked.volume,
+        from: node_named(&asked.catalog, &asked.wanted.from)?,
+    });
+    let cause = operator(&headers, input::reason(&asked.wanted.reason)?);
+    propose(&api, asked.id, cause, command).await?;
+    shown(&api, &name).await
 }

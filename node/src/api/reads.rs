@@ -1,10 +1,10 @@
 //! Handlers that change nothing.
 
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
+use crate::api::access::ClusterAccess;
+use crate::api::context::Api;
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::routes::Api;
-use crate::api::routes::CONTENT_TYPE;
+use crate::api::gather::{facts, facts_of_nodes, facts_of_volume};
 use crate::api::{domains, explain, failovers, links, nodes, verdict, volumes};
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
@@ -15,57 +15,8 @@ use isthmus_api::{
     ClusterDomainUpdateList, ClusterDomainsStatus, Explanation, FailoverReportList, LatencyList,
     LinkList, NodeList, NodeRuntime, Observed, Status, Volume, VolumeList,
 };
-use isthmus_catalog::Catalog;
-use isthmusd_data_path::clock::now_ms;
-use isthmusd_data_path::pages::Span;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-
-/// What can be known now: confirmed where a majority answers, else what this node knows.
-pub async fn facts<A: ClusterAccess>(cluster: &A) -> Facts {
-    facts_within(cluster, Span::ALL).await
-}
-
-/// The same without what nodes say of their replicas.
-pub async fn facts_of_nodes<A: ClusterAccess>(cluster: &A) -> Facts {
-    facts_within(cluster, Span::NONE).await
-}
-
-/// The same with the replicas of one volume only.
-pub async fn facts_of_volume<A: ClusterAccess>(cluster: &A, name: &str) -> Facts {
-    let id = |catalog: &Catalog| catalog.volumes.named(name).map(|(id, _)| id);
-    let known = id(&cluster.local());
-    let mut facts = facts_within(cluster, known.map_or(Span::NONE, Span::of)).await;
-    if let Some(volume) = id(&facts.catalog).filter(|id| known != Some(*id)) {
-        // This node had not heard of it yet.
-        facts.observations = cluster.observe_some(Span::of(volume)).await;
-    }
-    facts
-}
-
-async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
-    let (confirmed, observations) =
-        tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe_some(span));
-    let (catalog, confirmed) = match confirmed {
-        Ok(catalog) => (catalog, true),
-        Err(_) => (cluster.local(), false),
-    };
-    let whole_catalog = Arc::clone(&catalog);
-    let has_deleted = catalog.volumes.deleted().len() > 0;
-    let catalog = match has_deleted {
-        false => catalog,
-        true => Arc::new(catalog.without_deleted()),
-    };
-    Facts {
-        catalog,
-        whole_catalog,
-        confirmed,
-        observations,
-        kvdb: cluster.kvdb(),
-        this_node: cluster.this_node(),
-        now_ms: now_ms(),
-    }
-}
 
 /// GET /v1/clusterdomains
 pub async fn cluster_domains<A: ClusterAccess>(
@@ -193,3 +144,6 @@ pub async fn metrics<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> impl I
 pub async fn status<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<Status> {
     Json(verdict::status(&facts(api.cluster.as_ref()).await))
 }
+
+/// What the text of the metrics is.
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

@@ -1,9 +1,8 @@
 //! Disks that went back in time, clones, and what rests on a disk's word alone: for `status`, `explain` and reports.
 
 use crate::api::facts::Facts;
-use crate::rollback::{age_of_copy, outvoted};
 use isthmus_api::{DiskNotice, DiskNoticeKind, timestamp};
-use isthmus_catalog::Rollback;
+use isthmus_catalog::{Renewal, Rollback};
 use isthmus_engine::{DomainId, NodeId};
 use std::collections::BTreeSet;
 
@@ -96,4 +95,24 @@ fn matters(facts: &Facts, node: NodeId, rollback: &Rollback) -> bool {
     let mut stranded = catalog.volumes.values().filter(|it| it.stranded.is_some());
     facts.now_ms.saturating_sub(rollback.at_ms) < SHOWN_MS
         || stranded.any(|volume| volume.replicas.contains(&node))
+}
+
+/// What to say of a data node that has committed what kvdb's leader lacks.
+pub fn outvoted(name: &str) -> String {
+    format!(
+        "{name} knows decisions that most of kvdb's voters lack: their disks went back in time. {name} stays out of the cluster and keeps its data. To \
+         continue from its data, stop the other nodes and run this against {name}: domain-ctl kvdb recover --force-new-cluster --dry-run; to discard its \
+         data, empty its data directory"
+    )
+}
+
+/// When the copy was taken from which a store has returned, for people.
+pub fn age_of_copy(renewal: &Renewal) -> String {
+    match renewal.copied_ms {
+        0 => "the age of the copy is unknown".to_owned(),
+        ms => format!(
+            "the copy was taken about {}",
+            isthmus_api::timestamp::to_the_second(ms)
+        ),
+    }
 }

@@ -4,7 +4,7 @@
 use crate::api::access::ClusterAccess;
 use crate::api::access::Objections;
 use crate::api::access::Question;
-use crate::api::changes::earlier;
+use crate::api::context::earlier;
 use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
 use axum::http::StatusCode;

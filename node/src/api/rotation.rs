@@ -1,13 +1,12 @@
 //! Handlers that list the certificates, and that begin, hasten and cancel a rotation of their authority.
 
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{earlier, operator, propose};
+use crate::api::certificate_call::Call;
+use crate::api::context::{Api, earlier, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::routes::Api;
-use crate::api::{expiry, input, reads};
-use crate::certificates::call::Call;
-use crate::certificates::keyring::key_id;
+use crate::api::key_id::key_id;
+use crate::api::{expiry, gather, input, problems};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -35,7 +34,7 @@ const PLAN_BYTES: usize = 128;
 /// GET /v1/certificates
 pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<CertificateList> {
     Json(expiry::list(
-        &reads::facts_of_nodes(api.cluster.as_ref()).await,
+        &gather::facts_of_nodes(api.cluster.as_ref()).await,
     ))
 }
 
@@ -151,7 +150,7 @@ async fn steer<A: ClusterAccess>(
     let rotation = under_way(&facts.catalog).ok_or_else(no_rotation)?;
     let is_first_step = rotation.step == stored::RotationStep::Trusting;
     if to == stored::RotationStep::Cancelled {
-        let mut done = expiry::answering(&facts).filter_map(|(_, it)| it.rotation.as_ref());
+        let mut done = problems::answering(&facts).filter_map(|(_, it)| it.rotation.as_ref());
         // An operator may have replaced a certificate early.
         if !is_first_step || done.any(|it| it.number == rotation.number && it.is_reissued) {
             let error = ApiError::new("the rotation can no longer be cancelled")
@@ -218,7 +217,7 @@ impl NewAuthority {
             .transpose()
             .map_err(|it| HttpError::field("authority_key", it.to_string()))?;
         let id = signer.map(|it| key_id(it.certificate()));
-        let mut nodes = expiry::answering(facts).peekable();
+        let mut nodes = problems::answering(facts).peekable();
         let is_in_use = nodes.peek().is_some()
             && nodes.all(|(_, said)| {
                 said.trusted_keys.len() == all.len()
@@ -237,7 +236,7 @@ impl NewAuthority {
     }
 
     fn call(&self, facts: &Facts, keep: bool) -> Call {
-        let hosts: BTreeSet<&String> = expiry::answering(facts)
+        let hosts: BTreeSet<&String> = problems::answering(facts)
             .flat_map(|(_, it)| &it.own.hosts)
             .collect();
         Call::Prepare {
@@ -265,7 +264,7 @@ fn check_turn(facts: &Facts) -> Result<(), HttpError> {
 
 /// Who gets the new key at once: those that answer and have the old one, or the data nodes if nobody has it.
 fn holders(facts: &Facts) -> Result<Vec<NodeId>, HttpError> {
-    let holders = expiry::answering(facts).filter(|(_, said)| said.has_present_key);
+    let holders = problems::answering(facts).filter(|(_, said)| said.has_present_key);
     let holders = Vec::from_iter(holders.map(|(id, _)| id));
     if !holders.is_empty() {
         return Ok(holders);
@@ -304,7 +303,7 @@ fn pause_seconds(wanted: &RotateAuthority, facts: &Facts) -> Result<u64, HttpErr
 async fn confirmed<A: ClusterAccess>(api: &Api<A>) -> Result<Facts, HttpError> {
     let (catalog, facts) = tokio::join!(
         api.cluster.confirmed(DECIDED_WITHIN),
-        reads::facts_of_nodes(api.cluster.as_ref())
+        gather::facts_of_nodes(api.cluster.as_ref())
     );
     Ok(Facts {
         catalog: catalog?,

@@ -2,70 +2,35 @@
 
 use crate::api::access::ClusterAccess;
 use crate::api::console::siblings::{self, Siblings};
+use crate::api::context::Api;
 use crate::api::errors::HttpError;
 use crate::api::guard::{self, Audience, Entrance, Guard};
+use crate::api::openapi::OPENAPI;
 use crate::api::snapshots::{changed_blocks, clones, deleting, listing, restores, taking};
 use crate::api::{
-    attachments, changes, clients, credentials, deletions, differences, evacuation, input, intake,
-    login, members, modify, places, reads, recovery, rotation, support, upgrade,
+    attachments, changes, clients, credentials, deletions, evacuation, intake, login, members,
+    modify, places, reads, recovery, rotation, support, upgrade,
 };
 use crate::api::{console, events, kubernetes, schedules};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use isthmus_api::ApiError;
-use isthmus_catalog::RequestId;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// How long a request may take. Each step below has its own, shorter bound.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
-
-/// The API's description, written by hand; a test compares it with the routes.
-pub const OPENAPI: &str = include_str!("openapi.json");
-
-/// What the handlers share.
-pub struct Api<A> {
-    /// The cluster.
-    pub cluster: Arc<A>,
-    /// The file of its certificate authority.
-    pub authority: PathBuf,
-    /// Places for streams of events and for watches.
-    pub streams: Arc<Semaphore>,
-    /// Names the requests of clients that give no id.
-    client: u64,
-    requests: AtomicU64,
-}
-
-impl<A> Api<A> {
-    /// The id of a request: the client's, or a fresh one.
-    pub fn request_id(&self, headers: &HeaderMap) -> Result<RequestId, HttpError> {
-        let fresh = || RequestId {
-            client: self.client,
-            number: self.requests.fetch_add(1, Ordering::Relaxed),
-        };
-        Ok(input::request_id(headers)?.unwrap_or_else(fresh))
-    }
-}
 
 /// The whole API over a cluster. `client` is a random number of this listener.
 pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance) -> Router {
     let is_https = matches!(entrance.audience, Audience::Holders);
     let siblings = Siblings::new(Arc::clone(&cluster), is_https);
     let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
-    let api = Arc::new(Api {
-        cluster,
-        authority: entrance.authority,
-        streams: Arc::new(Semaphore::new(events::stream::STREAMS_MAX)),
-        client,
-        requests: AtomicU64::new(1),
-    });
+    let api = Arc::new(Api::new(cluster, entrance.authority, client));
     Router::new()
         .route("/v1/clusterdomains", get(reads::cluster_domains::<A>))
         .route(
@@ -121,7 +86,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
             "/v1/volumes/{name}/changed-blocks",
             get(changed_blocks::page::<A>),
         )
-        .route("/v1/volumes/{name}/mend", post(differences::mend::<A>))
+        .route("/v1/volumes/{name}/mend", post(modify::mend::<A>))
         .route("/v1/volumes/{name}/policy", post(modify::policy::<A>))
         .route("/v1/volumes/{name}/publish", post(places::publish::<A>))
         .route("/v1/volumes/{name}/unpublish", post(places::unpublish::<A>))
@@ -291,6 +256,3 @@ async fn bounded(request: Request, next: Next) -> Response {
         }
     }
 }
-
-/// What the text of the metrics is.
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

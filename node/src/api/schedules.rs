@@ -3,11 +3,11 @@
 mod plan;
 mod view;
 
-use crate::api::access::{ClusterAccess, DECIDED_WITHIN, SHOWN_WITHIN, Unavailable};
-use crate::api::changes::{earlier, operator, propose};
+use crate::api::access::{ClusterAccess, DECIDED_WITHIN, SHOWN_WITHIN};
+use crate::api::context::{Api, earlier, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::input::{self, Why};
-use crate::api::routes::Api;
+use crate::api::rejection::Unavailable;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;

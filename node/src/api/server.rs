@@ -6,8 +6,8 @@ mod wire;
 
 pub use connection::Connection;
 
-use crate::visitors::Visitors;
 use crate::visitors::judgement::Denied;
+use crate::visitors::reception::Visitors;
 use axum::Router;
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};

@@ -6,11 +6,13 @@
 pub mod changed_blocks;
 pub mod clones;
 pub mod deleting;
+pub mod held;
 mod holdings;
 pub mod listing;
 pub mod names;
 pub mod of_volume;
 pub mod origins;
 pub mod restores;
+mod restoring;
 mod shown;
 pub mod taking;

@@ -1,9 +1,9 @@
 //! The handler that fetches a node's part of a support bundle. It needs no majority.
 
 use crate::api::access::ClusterAccess;
+use crate::api::context::Api;
 use crate::api::errors::HttpError;
-use crate::api::places::node_named;
-use crate::api::routes::Api;
+use crate::api::facts::node_named;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;

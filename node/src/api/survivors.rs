@@ -2,7 +2,7 @@
 
 use crate::api::access::ClusterAccess;
 use crate::api::facts::Facts;
-use crate::api::reads;
+use crate::api::gather;
 use isthmus_engine::DomainId;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -18,7 +18,7 @@ pub async fn awaited<A: ClusterAccess>(cluster: &A, mut facts: Facts, domain: Do
     let begun = Instant::now();
     while begun.elapsed() < patience(&facts, domain) {
         sleep(LOOK_PERIOD).await;
-        let again = reads::facts(cluster).await;
+        let again = gather::facts(cluster).await;
         if again.confirmed {
             facts = again;
         }

@@ -11,17 +11,17 @@ mod links;
 mod recovering;
 mod snapshots;
 
-use crate::api::access::Objections;
-use crate::api::access::Question;
 use crate::api::access::{
-    ClusterAccess, HeldImage, ImageAnswer, ImageQuestion, Observation, Observations, SHOWN_WITHIN,
-    Unavailable,
+    Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question, SHOWN_WITHIN,
 };
+use crate::api::certificate_call::{Call, Reply};
 use crate::api::guard::{Audience, Entrance};
-use crate::api::routes::{self, OPENAPI};
+use crate::api::observation::{Observation, Observations};
+use crate::api::openapi::OPENAPI;
+use crate::api::rejection::Unavailable;
+use crate::api::routes;
 use crate::api::server::Connection;
-use crate::certificates::call::{Call, Reply};
-use crate::generation::Change;
+use crate::api::snapshots::held::HeldImage;
 use crate::visitors::denials::Denials;
 use axum::body::{Body, to_bytes};
 use axum::extract::ConnectInfo;
@@ -327,7 +327,8 @@ async fn send(memory: &Arc<Memory>, request: Request<Body>) -> (StatusCode, Valu
     let answer = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
     if method != Method::HEAD && path != "/metrics" {
         let description = Description::new(OPENAPI).unwrap();
-        let differences = match status.is_success() || !crate::api::kubernetes::owns(&path) {
+        let differences = match status.is_success() || !crate::api::input::is_kubernetes_path(&path)
+        {
             true => {
                 description.answer_differences(method.as_str(), &path, status.as_u16(), &answer)
             }

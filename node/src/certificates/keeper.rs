@@ -1,8 +1,9 @@
 //! What a node shows, trusts and can sign with, and the one way in which that changes.
 
 use super::files;
-use super::keyring::{Keyring, key_id};
+use super::keyring::Keyring;
 use super::time::{ClusterTime, Now};
+use crate::api::key_id::key_id;
 use crate::prerequisites;
 use anyhow::{Context, anyhow, ensure};
 use isthmus_api::expiry::RotationRuntime;

@@ -1,7 +1,7 @@
 //! The authorities' keys that a node has: `ca-key.pem`, and during a rotation `ca-key.next-KEY.pem`, beside the authority's file.
 
 use super::files;
-use isthmus_api::credentials::sha256;
+use crate::api::key_id::{id_of, key_id};
 use isthmus_transport::Certificate;
 use isthmus_transport::certificates::public_key_of;
 use std::fs;
@@ -100,15 +100,6 @@ impl Keyring {
 /// Where the key of the authority in this file is.
 pub fn present_path(authority: &Path) -> PathBuf {
     authority.with_file_name(PRESENT)
-}
-
-/// Names a certificate's key. Authorities are compared by this, since one may have several certificates.
-pub fn key_id(certificate: &Certificate) -> String {
-    id_of(&certificate.public_key)
-}
-
-fn id_of(public_key: &[u8]) -> String {
-    format!("{:.32}", sha256(public_key))
 }
 
 fn or_nothing<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -1,6 +1,6 @@
 //! A node that was removed from the cluster is refused by its certificate. Both sides say so.
 
-use crate::diagnosis;
+use crate::api::problems;
 use isthmus_api::{NodeProblem, NodeProblemKind};
 use isthmus_catalog::{AccessCommand, Cause, Command};
 use isthmus_config::Config;
@@ -134,6 +134,6 @@ impl Removals {
         let next = format!(
             "stop {node}; to use its machine again, add it as a new node with isthmusd config new-node"
         );
-        diagnosis::problem(node, NodeProblemKind::Removed, reason.to_owned(), next)
+        problems::problem(node, NodeProblemKind::Removed, reason.to_owned(), next)
     }
 }

@@ -1,9 +1,10 @@
 //! What a node says about its certificates: to `status`, `get certificates`, the leader and Prometheus.
 
 use super::keeper::{Keeper, State};
-use super::keyring::key_id;
 use super::term::Term;
 use super::warnings;
+use crate::api::key_id::key_id;
+use crate::api::problems;
 use crate::diagnosis;
 use isthmus_api::expiry::{CertificateKind, CertificateRuntime, CertificateStatus};
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind};
@@ -78,7 +79,7 @@ pub fn warnings(keeper: &Keeper) -> Vec<(String, NodeProblem)> {
     let shared = expiring.map(|it| {
         (
             it.name,
-            diagnosis::problem(node, Kind::CertificateExpiring, it.reason, it.next),
+            problems::problem(node, Kind::CertificateExpiring, it.reason, it.next),
         )
     });
     own.chain(shared).collect()
@@ -146,7 +147,7 @@ fn own_problems(keeper: &Keeper, state: &State) -> Vec<NodeProblem> {
             format!("it refuses its new certificate files, and keeps using the old ones: {why}");
         let next =
             format!("correct the files of {node}, or put the old ones back, before it restarts");
-        problems.push(diagnosis::problem(
+        problems.push(problems::problem(
             node,
             Kind::CertificateFiles,
             reason,
@@ -158,7 +159,7 @@ fn own_problems(keeper: &Keeper, state: &State) -> Vec<NodeProblem> {
         let next = format!(
             "check the clock of {node}, and that it may write to its certificate's directory"
         );
-        problems.push(diagnosis::problem(
+        problems.push(problems::problem(
             node,
             Kind::CertificateFiles,
             reason,

@@ -7,10 +7,11 @@
 //! | Retiring | only the new one | | the new one replaces the old one |
 //! | Cancelled | as it was | | the new one is deleted |
 
-use super::call::Call;
 use super::keeper::{InForce, Keeper};
-use super::keyring::{HeldKey, key_id, present_path};
+use super::keyring::{HeldKey, present_path};
 use super::{files, signing};
+use crate::api::certificate_call::Call;
+use crate::api::key_id::key_id;
 use anyhow::bail;
 use isthmus_api::expiry::RotationRuntime;
 use isthmus_catalog::{Catalog, Rotation, RotationStep};

@@ -1,10 +1,11 @@
 //! What a node does with an authority's key, for itself and for its peers. The transport has proven who asks.
 
-use super::call::{self, Call, Renewal, Reply};
+use super::call;
 use super::files;
 use super::keeper::Keeper;
-use super::keyring::key_id;
 use super::term::{Term, next_hosts};
+use crate::api::certificate_call::{Call, Renewal, Reply};
+use crate::api::key_id::key_id;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use isthmus_api::timestamp::to_the_second;

@@ -1,9 +1,9 @@
 //! A node's loop: takes up replaced files, follows a rotation, and renews its certificate when that is due.
 
-use super::call::{Call, Renewal};
 use super::keeper::{InForce, Keeper};
 use super::term::Term;
 use super::{report, rotation, signing};
+use crate::api::certificate_call::{Call, Renewal};
 use isthmus_api::SeenKind;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::to_beat;

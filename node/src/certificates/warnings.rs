@@ -1,6 +1,5 @@
 //! Which certificates of authorities and clients the cluster warns of, and in which words: pure.
 
-use crate::diagnosis::EXPIRING_SECONDS;
 use isthmus_api::expiry::{CertificateKind, CertificateStatus};
 use isthmus_api::timestamp::to_the_second;
 use isthmus_catalog::{Access, Credential, CredentialKind};
@@ -67,3 +66,6 @@ pub fn clients(access: &Access, now: u64) -> Vec<CertificateStatus> {
     statuses.sort_by_key(|it| it.expires_ms);
     statuses
 }
+
+/// So long before a certificate expires it is said.
+pub const EXPIRING_SECONDS: u64 = 30 * 24 * 3600;

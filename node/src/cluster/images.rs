@@ -1,7 +1,8 @@
 //! Asks a node about the snapshots that its replicas hold, and answers. This is apart from what a node says about itself, so that fences
 //! and status take no longer with many snapshots.
 
-use crate::api::access::{HeldImage, ImageAnswer, ImageQuestion};
+use crate::api::access::{ImageAnswer, ImageQuestion};
+use crate::api::snapshots::held::HeldImage;
 use crate::own_state::OwnState;
 use bytes::Bytes;
 use isthmus_api::ChangedRange;

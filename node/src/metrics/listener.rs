@@ -1,7 +1,7 @@
 //! Where only `GET /metrics` is answered, over plain HTTP, on whatever address the configuration names.
 
 use crate::api::intake;
-use crate::api::routes::CONTENT_TYPE;
+use crate::api::reads::CONTENT_TYPE;
 use crate::metrics::Metrics;
 use axum::Router;
 use axum::extract::State;

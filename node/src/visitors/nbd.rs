@@ -8,8 +8,8 @@ mod pass;
 mod signpost;
 mod standing;
 
-use super::Visitors;
 use super::judgement::Denied;
+use super::reception::Visitors;
 use crate::limits::open_files;
 use anyhow::Context;
 use isthmus_catalog::Catalog;

@@ -3,8 +3,9 @@
 //! Over HTTPS these are the nodes' HTTPS addresses. On loopback they are only the nodes on this machine: the loopback port of a node
 //! elsewhere may belong to anyone here.
 
-use crate::api::access::{ClusterAccess, Observations};
+use crate::api::access::ClusterAccess;
 use crate::api::guard::browser::{self, FromSibling};
+use crate::api::observation::Observations;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;

@@ -1,9 +1,9 @@
 //! The events as server-sent events: each message is an [`EventList`] of what is new, and its id the revision to resume after.
 
 use crate::api::access::ClusterAccess;
+use crate::api::context::{Api, STREAMS_MAX};
 use crate::api::errors::HttpError;
-use crate::api::reads;
-use crate::api::routes::Api;
+use crate::api::{gather, timeline};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
@@ -16,8 +16,6 @@ use tokio::time::{Instant, sleep};
 
 /// What a client accepts to get a stream.
 const CONTENT_TYPE: &str = "text/event-stream";
-/// Streams of one listener. Each asks all nodes once a second.
-pub const STREAMS_MAX: usize = 32;
 /// Then the client has to connect again, and so to show a credential that is still valid.
 const LIFETIME: Duration = Duration::from_secs(30);
 /// What nodes have seen is not in the catalog, so they are asked this often.
@@ -83,8 +81,8 @@ impl<A: ClusterAccess> Follower<A> {
             if self.known.is_some() {
                 self.pause().await;
             }
-            let facts = reads::facts_of_nodes(self.cluster.as_ref()).await;
-            let all = super::list(&facts, self.after);
+            let facts = gather::facts_of_nodes(self.cluster.as_ref()).await;
+            let all = timeline::list(&facts, self.after);
             self.after = all.items.last().map_or(self.after, |it| it.revision);
             let mut news = all.clone();
             let Some(known) = self.known.replace(all) else {

@@ -1,6 +1,6 @@
 //! A cluster domain explained.
 
-use super::{activate, all_of, deactivate, remedy};
+use super::wording::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::{causes, domains, majority, replicas, rollbacks, verdict};
 use isthmus_api::{ClusterDomain, DomainRole, DomainState, Explanation, Remedy, SyncStatus};

@@ -1,6 +1,6 @@
 //! A volume explained.
 
-use super::{activate, all_of, deactivate, remedy};
+use super::wording::{activate, all_of, deactivate, remedy};
 use crate::api::facts::Facts;
 use crate::api::replicas::{self, clock_time};
 use crate::api::{

@@ -2,7 +2,7 @@
 //!
 //! A page that the node itself serves passes all of these checks.
 
-use super::Refused;
+use super::caller::Refused;
 use crate::api::errors::HttpError;
 use crate::api::input;
 use axum::http::request::Parts;

@@ -3,7 +3,7 @@
 //! The node's own catalog decides, so that people get in while kvdb has no majority. If there is a majority, the node first catches up
 //! with it for a credential that it does not know (it may be new) and for a change (it may have been revoked).
 
-use super::{Caller, Refused};
+use super::caller::{Caller, Refused};
 use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
 use crate::api::credentials::shown_role;
 use crate::api::server::Connection;

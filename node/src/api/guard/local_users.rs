@@ -2,7 +2,7 @@
 
 mod accounts;
 
-use super::{Caller, Refused};
+use super::caller::{Caller, Refused};
 use crate::api::input;
 use crate::api::server::Connection;
 use accounts::Account;

@@ -1,6 +1,6 @@
 //! The role that a request needs: the `x-role` of its operation in the API's description.
 
-use crate::api::routes::OPENAPI;
+use crate::api::openapi::OPENAPI;
 use axum::extract::MatchedPath;
 use axum::http::Method;
 use axum::http::request::Parts;

@@ -6,8 +6,8 @@ use super::objects::{self, Object};
 use super::reads;
 use super::status::{self, Failure};
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::routes::Api;
-use crate::api::{changes, input};
+use crate::api::context::{self, Api};
+use crate::api::{changes, domain_changes, domains, input};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
@@ -65,7 +65,7 @@ pub(super) async fn from_object<A: ClusterAccess>(
     input::reason(&manifest.reason)?;
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     check_free(&catalog, name)?;
-    let domain = changes::find(&catalog, &spec.clusterdomain).map_err(|_| {
+    let domain = domains::find(&catalog, &spec.clusterdomain).map_err(|_| {
         let known: Vec<&str> = catalog.domains.values().map(|it| &*it.name).collect();
         let (asked, known) = (&spec.clusterdomain, known.join(", "));
         let problem = format!("Not found: \"{asked:.200}\": this cluster has {known}");
@@ -75,7 +75,7 @@ pub(super) async fn from_object<A: ClusterAccess>(
         true => UpdateAction::Activate,
         false => UpdateAction::Deactivate,
     };
-    if changes::already(&catalog, domain, &spec.clusterdomain, action).is_some() {
+    if domain_changes::already(&catalog, domain, &spec.clusterdomain, action).is_some() {
         return redundant(&catalog, domain, &manifest);
     }
     if is_dry {
@@ -141,7 +141,7 @@ async fn rehearse<A: ClusterAccess>(
         // The catalog alone decides on an activation, so a copy of it can.
         let request = Request {
             id: api.request_id(headers)?,
-            cause: changes::operator(headers, String::new()),
+            cause: context::operator(headers, String::new()),
             command: Command::Domain(DomainCommand::Activate { domain, name: None }),
         };
         return match catalog.clone().apply(&request) {

@@ -6,7 +6,7 @@ use super::objects::Object;
 use super::reads;
 use super::status::{self, Failure};
 use crate::api::access::ClusterAccess;
-use crate::api::routes::Api;
+use crate::api::context::Api;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;

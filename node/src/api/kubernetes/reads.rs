@@ -5,10 +5,11 @@ use super::objects::{self, Object, UNCONFIRMED};
 use super::status::{self, Failure};
 use super::view::View;
 use super::watch;
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN, Unavailable};
-use crate::api::guard::Caller;
-use crate::api::reads;
-use crate::api::routes::Api;
+use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
+use crate::api::context::Api;
+use crate::api::gather;
+use crate::api::guard::caller::Caller;
+use crate::api::rejection::Unavailable;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
@@ -112,7 +113,7 @@ pub(super) async fn catalog<A: ClusterAccess>(
 }
 
 async fn domains<A: ClusterAccess>(cluster: &A) -> Result<(Object, bool), Failure> {
-    let facts = reads::facts(cluster).await;
+    let facts = gather::facts(cluster).await;
     check_formed(&facts.catalog)?;
     Ok((objects::domains(&facts), facts.confirmed))
 }

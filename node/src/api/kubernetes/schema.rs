@@ -4,7 +4,7 @@
 //! `OpenAPIv2.proto` in google/gnostic.
 
 use super::kind::{self, API_VERSION, GROUP, UPDATES, VERSION};
-use crate::api::routes::OPENAPI;
+use crate::api::openapi::OPENAPI;
 use axum::Json;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};

@@ -1,8 +1,9 @@
 //! Errors as Kubernetes' `Status` objects, and warnings as the header that `kubectl` prints.
 
 use super::kind::{GROUP, Kind, UPDATES};
-use crate::api::access::Unavailable;
 use crate::api::errors::HttpError;
+use crate::api::input;
+use crate::api::rejection::Unavailable;
 use axum::Json;
 use axum::extract::Request;
 use axum::extract::rejection::QueryRejection;
@@ -130,7 +131,7 @@ impl From<QueryRejection> for Failure {
 
 /// On Kubernetes' paths, words the errors of the guard and the other layers as a `Status`.
 pub async fn translate(request: Request, next: Next) -> Response {
-    if !super::owns(request.uri().path()) {
+    if !input::is_kubernetes_path(request.uri().path()) {
         return next.run(request).await;
     }
     // Ignored, it would let a change through that the caller only meant to try with fewer rights.

@@ -9,10 +9,10 @@ use super::objects::{self, Object};
 use super::status::Failure;
 use super::view::{View, Watch};
 use crate::api::access::ClusterAccess;
-use crate::api::events::stream::STREAMS_MAX;
-use crate::api::guard::Caller;
-use crate::api::reads;
-use crate::api::routes::Api;
+use crate::api::context::{Api, STREAMS_MAX};
+use crate::api::gather;
+use crate::api::guard::caller::Caller;
+use crate::api::intake::Streamed;
 use axum::Extension;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
@@ -34,10 +34,6 @@ const LOOK_PERIOD: Duration = Duration::from_millis(100);
 const ASK_PERIOD: Duration = Duration::from_secs(1);
 /// Well below the time after which the listener closes a quiet connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-
-/// Marks an answer that is sent as it comes about.
-#[derive(Clone)]
-pub struct Streamed;
 
 /// The type of a change, and the object after it.
 type Event = (&'static str, Object);
@@ -187,7 +183,7 @@ impl<A: ClusterAccess> Watcher<A> {
         }
         match &mut self.position {
             Some(Position::Domains { version, asked }) if asked.elapsed() >= ASK_PERIOD => {
-                let now = objects::domains(&reads::facts(self.cluster.as_ref()).await);
+                let now = objects::domains(&gather::facts(self.cluster.as_ref()).await);
                 *asked = Instant::now();
                 if std::mem::replace(version, now.version) != now.version {
                     self.tell(&DOMAINS, vec![("MODIFIED", now)]);

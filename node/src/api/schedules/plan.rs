@@ -1,6 +1,6 @@
 //! A plan as it is asked for becomes one that the leader can carry out. The catalog checks its bounds.
 
-use crate::api::errors::HttpError;
+use crate::api::rejection::Rejection;
 use isthmus_api::schedules as api;
 use isthmus_catalog::{Catalog, Keep, Pace, ScheduleAction, SchedulePlan, Subjects};
 use isthmus_control::schedules::{Calendar, subjects};
@@ -13,8 +13,8 @@ pub fn checked(
     wanted: api::SchedulePlan,
     catalog: &Catalog,
     now_ms: u64,
-) -> Result<SchedulePlan, HttpError> {
-    let wrong = |problem: String| HttpError::field("the schedule", problem);
+) -> Result<SchedulePlan, Rejection> {
+    let wrong = |problem: String| Rejection::field("the schedule", problem);
     let texts = [
         Some(&wanted.time_zone),
         wanted.cron.as_ref(),
@@ -67,17 +67,17 @@ pub fn checked(
     })
 }
 
-fn pace(every_seconds: Option<u64>, cron: Option<String>) -> Result<Pace, HttpError> {
+fn pace(every_seconds: Option<u64>, cron: Option<String>) -> Result<Pace, Rejection> {
     match (every_seconds.map(u32::try_from), cron) {
         (Some(Ok(seconds @ 1..=EVERY_SECONDS_MAX)), None) => Ok(Pace::Every { seconds }),
-        (Some(_), None) => Err(HttpError::field(
+        (Some(_), None) => Err(Rejection::field(
             "every_seconds",
             "use a time from a second to a year",
         )),
         (None, Some(cron)) => Ok(Pace::Cron(
             Vec::from_iter(cron.split_whitespace()).join(" "),
         )),
-        _ => Err(HttpError::field(
+        _ => Err(Rejection::field(
             "the schedule",
             "give either every_seconds or cron",
         )),

@@ -3,9 +3,9 @@
 use super::holdings::{ARRIVES_WITHIN, LOOK_PERIOD};
 use super::names;
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN, ImageAnswer, ImageQuestion};
+use crate::api::context::Api;
 use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
-use crate::api::routes::Api;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};

@@ -2,10 +2,9 @@
 
 use super::{holdings, names};
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{self, earlier, operator, propose};
+use crate::api::context::{Api, earlier, operator, propose};
 use crate::api::errors::HttpError;
-use crate::api::routes::Api;
-use crate::api::{input, links, reads, room};
+use crate::api::{changes, gather, input, links, room};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -60,7 +59,7 @@ async fn clone<A: ClusterAccess>(
     let policy = policy(&catalog, &wanted, &original.policy)?;
 
     if cluster.link_action() == LinkAction::RefuseNew {
-        let facts = reads::facts_of_nodes(cluster).await;
+        let facts = gather::facts_of_nodes(cluster).await;
         links::check_new_volume(&facts, &name, &original.replicas)?;
     }
     let unmade = ApiError::new(format!("volume {name} was not created"));

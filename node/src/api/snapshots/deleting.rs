@@ -2,10 +2,9 @@
 
 use super::names;
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{earlier, operator, propose};
+use crate::api::context::{Api, earlier, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::input::{self, Why};
-use crate::api::routes::Api;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};

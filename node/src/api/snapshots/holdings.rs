@@ -1,7 +1,8 @@
 //! Which images the nodes hold, as they say themselves.
 
-use crate::api::access::{ClusterAccess, HeldImage, ImageAnswer, ImageQuestion};
+use crate::api::access::{ClusterAccess, ImageAnswer, ImageQuestion};
 use crate::api::errors::HttpError;
+use crate::api::snapshots::held::Holdings;
 use isthmus_api::ApiError;
 use isthmus_catalog::Catalog;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
@@ -15,63 +16,28 @@ use tokio::time::{Instant, sleep};
 pub const ARRIVES_WITHIN: Duration = Duration::from_secs(2);
 pub const LOOK_PERIOD: Duration = Duration::from_millis(10);
 
-type Images = BTreeMap<(VolumeId, SnapshotId), HeldImage>;
-
-/// The images of some volumes, at the nodes that answered.
-#[derive(Default)]
-pub struct Holdings(BTreeMap<NodeId, Images>);
-
-impl Holdings {
-    /// Asks each of these nodes about its volumes, all at once.
-    pub async fn gather<A: ClusterAccess>(
-        cluster: &Arc<A>,
-        catalog: &Catalog,
-        wanted: BTreeMap<NodeId, Vec<VolumeId>>,
-    ) -> Holdings {
-        let mut asked = JoinSet::new();
-        for (node, volumes) in wanted {
-            let (cluster, pages) = (Arc::clone(cluster), pages(catalog, volumes));
-            asked.spawn(async move {
-                let mut images = Images::new();
-                for page in pages {
-                    let answer = cluster.about_images(node, ImageQuestion::Held(page));
-                    let ImageAnswer::Held(held) = answer.await? else {
-                        return None;
-                    };
-                    images.extend(held.into_iter().map(|it| ((it.volume, it.snapshot), it)));
-                }
-                Some((node, images))
-            });
-        }
-        Holdings(asked.join_all().await.into_iter().flatten().collect())
+/// Asks each of these nodes about its volumes, all at once.
+pub async fn gather<A: ClusterAccess>(
+    cluster: &Arc<A>,
+    catalog: &Catalog,
+    wanted: BTreeMap<NodeId, Vec<VolumeId>>,
+) -> Holdings {
+    let mut asked = JoinSet::new();
+    for (node, volumes) in wanted {
+        let (cluster, pages) = (Arc::clone(cluster), pages(catalog, volumes));
+        asked.spawn(async move {
+            let mut images = Vec::new();
+            for page in pages {
+                let answer = cluster.about_images(node, ImageQuestion::Held(page));
+                let ImageAnswer::Held(held) = answer.await? else {
+                    return None;
+                };
+                images.extend(held);
+            }
+            Some((node, images))
+        });
     }
-
-    pub fn has_answered(&self, node: NodeId) -> bool {
-        self.0.contains_key(&node)
-    }
-
-    /// The image, if the node has all of it.
-    pub fn whole(
-        &self,
-        node: NodeId,
-        volume: VolumeId,
-        snapshot: SnapshotId,
-    ) -> Option<&HeldImage> {
-        let image = self.0.get(&node)?.get(&(volume, snapshot));
-        image.filter(|it| it.is_whole)
-    }
-
-    /// Whether the node says that it lacks the image, or a part of it.
-    pub fn lacks(&self, node: NodeId, volume: VolumeId, snapshot: SnapshotId) -> bool {
-        self.has_answered(node) && self.whole(node, volume, snapshot).is_none()
-    }
-
-    /// The images that a node has of a volume.
-    pub fn of(&self, node: NodeId, volume: VolumeId) -> impl Iterator<Item = SnapshotId> {
-        let all = (volume, SnapshotId(0))..=(volume, SnapshotId(u64::MAX));
-        let images = self.0.get(&node).map(|images| images.range(all));
-        images.into_iter().flatten().map(|(_, it)| it.snapshot)
-    }
+    asked.join_all().await.into_iter().flatten().collect()
 }
 
 /// Refuses to build on an image unless every in-sync replica that answers has it, and one does.
@@ -87,17 +53,9 @@ pub async fn check_held<A: ClusterAccess>(
     let begun = Instant::now();
     loop {
         let wanted = members.iter().map(|node| (*node, vec![volume])).collect();
-        let holdings = Holdings::gather(cluster, catalog, wanted).await;
-        let lacking = members
-            .iter()
-            .filter(|it| holdings.lacks(**it, volume, snapshot));
-        let lacking = Vec::from_iter(lacking.map(|node| catalog.node_name(*node)));
-        let reason = if !lacking.is_empty() {
-            format!("snapshot {name} is missing on {}", lacking.join(", "))
-        } else if members.iter().any(|node| holdings.has_answered(*node)) {
+        let holdings = gather(cluster, catalog, wanted).await;
+        let Some(reason) = holdings.shortfall(catalog, volume, snapshot) else {
             return Ok(());
-        } else {
-            format!("no in-sync replica answers that could have snapshot {name}")
         };
         if begun.elapsed() >= ARRIVES_WITHIN {
             let next = format!("see domain-ctl describe snapshot {name}");

@@ -1,12 +1,14 @@
 //! Handlers that show snapshots.
 
-use super::holdings::{ARRIVES_WITHIN, Holdings, LOOK_PERIOD};
+use super::held::Holdings;
+use super::holdings::{self, ARRIVES_WITHIN, LOOK_PERIOD};
 use super::{names, shown};
-use crate::api::access::{ClusterAccess, Unavailable};
+use crate::api::access::ClusterAccess;
+use crate::api::context::Api;
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::reads;
-use crate::api::routes::Api;
+use crate::api::gather;
+use crate::api::rejection::Unavailable;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
@@ -34,7 +36,7 @@ pub async fn list<A: ClusterAccess>(
     wanted: Result<Query<Wanted>, QueryRejection>,
 ) -> Result<Json<SnapshotList>, HttpError> {
     let Query(wanted) = wanted.map_err(|error| HttpError::field("query", error.body_text()))?;
-    let facts = reads::facts(api.cluster.as_ref()).await.with_deleted();
+    let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
     let catalog = &facts.catalog;
     let (chosen, mut records): (Vec<VolumeId>, Vec<_>) = match &wanted.volume {
         Some(name) => {
@@ -61,7 +63,7 @@ pub async fn one<A: ClusterAccess>(
     State(api): State<Arc<Api<A>>>,
     Path(name): Path<String>,
 ) -> Result<Json<ObservedSnapshot>, HttpError> {
-    let facts = reads::facts(api.cluster.as_ref()).await.with_deleted();
+    let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
     let named = names::snapshot_named(&facts.catalog, &name);
     if named.is_err() && !facts.confirmed {
         let unknown = format!("this node knows of no snapshot {name}, but its view may be stale");
@@ -111,7 +113,7 @@ async fn holdings<A: ClusterAccess>(
     }
     let begun = Instant::now();
     loop {
-        let holdings = Holdings::gather(cluster, &facts.catalog, wanted.clone()).await;
+        let holdings = holdings::gather(cluster, &facts.catalog, wanted.clone()).await;
         let is_late = |(node, volume, id): &(_, _, _)| holdings.lacks(*node, *volume, *id);
         if !expected.iter().any(is_late) || begun.elapsed() >= ARRIVES_WITHIN {
             return holdings;

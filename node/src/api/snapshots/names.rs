@@ -1,6 +1,6 @@
 //! Snapshots and their volumes by name, and the names of what belongs to them.
 
-use crate::api::errors::HttpError;
+use crate::api::rejection::Rejection;
 use isthmus_api::ApiError;
 use isthmus_catalog::{Catalog, SnapshotRecord, SnapshotState};
 use isthmus_engine::{SnapshotId, VolumeId};
@@ -12,8 +12,8 @@ use isthmus_engine::{SnapshotId, VolumeId};
 pub fn snapshot_named<'a>(
     catalog: &'a Catalog,
     name: &str,
-) -> Result<(SnapshotId, &'a SnapshotRecord), HttpError> {
-    let missing = || HttpError::not_found(format!("snapshot {name} not found"));
+) -> Result<(SnapshotId, &'a SnapshotRecord), Rejection> {
+    let missing = || Rejection::not_found(format!("snapshot {name} not found"));
     catalog.snapshots.named(name).ok_or_else(missing)
 }
 
@@ -25,18 +25,18 @@ pub fn image_named(
     catalog: &Catalog,
     name: &str,
     volume: Option<&str>,
-) -> Result<(SnapshotId, VolumeId), HttpError> {
+) -> Result<(SnapshotId, VolumeId), Rejection> {
     let (id, record) = snapshot_named(catalog, name)?;
     let unready = ApiError::new(format!("snapshot {name} is not ready"));
     match &record.state {
         SnapshotState::Ready => {}
         SnapshotState::Cutting { .. } => {
             let error = unready.because("it is still being taken");
-            return Err(HttpError::conflict(error.next("try again").after(1)));
+            return Err(Rejection::conflict(error.next("try again").after(1)));
         }
         SnapshotState::Failed { why } => {
             let error = unready.because(format!("it could not be taken: {why}"));
-            return Err(HttpError::conflict(error.next("use another one")));
+            return Err(Rejection::conflict(error.next("use another one")));
         }
     }
     let mut fitting = Vec::from_iter(record.members.keys().copied());
@@ -55,7 +55,7 @@ pub fn image_named(
             format!("snapshot {name} has several volumes: choose one of {members} with --volume")
         }
     };
-    Err(HttpError::field("volume", problem))
+    Err(Rejection::field("volume", problem))
 }
 
 /// A snapshot of this volume that is ready.
@@ -66,7 +66,7 @@ pub fn snapshot_of(
     catalog: &Catalog,
     volume: VolumeId,
     name: &str,
-) -> Result<SnapshotId, HttpError> {
+) -> Result<SnapshotId, Rejection> {
     let wanted = volume_name(catalog, volume);
     match image_named(catalog, name, Some(&wanted))? {
         (id, member) if member == volume => Ok(id),
@@ -74,7 +74,7 @@ pub fn snapshot_of(
             let error =
                 format!("snapshot {name} is of a deleted volume that was also called {wanted}");
             let next = format!("clone it: domain-ctl create volume NEW --from-snapshot {name}");
-            Err(HttpError::conflict(ApiError::new(error).next(next)))
+            Err(Rejection::conflict(ApiError::new(error).next(next)))
         }
     }
 }

@@ -1,10 +1,10 @@
 //! A deleted origin has no name to add or remove its replicas by, so they follow those of its clones.
 
-use crate::api::access::{ClusterAccess, reports};
-use crate::api::changes::propose;
+use crate::api::access::ClusterAccess;
+use crate::api::context::{Api, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::Facts;
-use crate::api::routes::Api;
+use crate::api::observation::reports;
 use axum::http::HeaderMap;
 use isthmus_catalog::{Answer, Catalog, Cause, Command, ReplicaCommand, Request};
 use isthmus_control::places::removal;

@@ -1,6 +1,6 @@
 //! Snapshots as the API shows them. The facts include deleted volumes.
 
-use super::holdings::Holdings;
+use super::held::Holdings;
 use super::names;
 use crate::api::facts::Facts;
 use crate::api::replicas;

@@ -2,10 +2,9 @@
 
 use super::names;
 use crate::api::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::api::changes::{earlier, operator, propose};
+use crate::api::context::{Api, earlier, operator, propose};
 use crate::api::errors::HttpError;
 use crate::api::facts::volume_named;
-use crate::api::routes::Api;
 use crate::api::{input, room};
 use axum::Json;
 use axum::body::Bytes;

@@ -3,6 +3,7 @@
 use super::explaining::{consequence, explained, serve, texts};
 use super::links::link_to;
 use super::*;
+use crate::api::problems::problem;
 use isthmus_catalog::{ClusterCommand, DomainCommand};
 
 const LAST_RESORT: &str = "domain-ctl kvdb recover --force-new-cluster --dry-run";
@@ -291,9 +292,11 @@ async fn nobody_is_advised_to_start_a_node_that_runs_another_version() {
         let said = observations.get_mut(&NodeId(1)).unwrap();
         said.runtime.as_mut().unwrap().links = vec![link_to(2, 500)];
     }
-    let met = (
-        isthmus_transport::Obstacle::Version,
-        ([127, 0, 0, 1], 9541).into(),
+    let met = problem(
+        "b1",
+        isthmus_api::NodeProblemKind::Version,
+        "it speaks another version of the peer protocol".to_owned(),
+        "run the same version of isthmusd on b1 as on the others".to_owned(),
     );
     memory
         .observations

@@ -3,6 +3,7 @@
 use super::explaining::serve;
 use super::links::link_to;
 use super::*;
+use crate::api::problems::problem;
 use isthmus_api::{NodeProblem, NodeProblemKind, Status, Verdict};
 
 const FAIL_OVER: &str = "domain-ctl deactivate clusterdomain site-b --wait";
@@ -255,7 +256,12 @@ async fn a_volume_is_down_between_refused_writes_while_all_its_disks_are_full() 
         (2, "DOWN: demo has run out of space"),
     ] {
         says(&memory, node, |said| {
-            said.problems.extend(crate::diagnosis::space(&said.name, 0))
+            let (kind, reason) = (
+                isthmus_api::NodeProblemKind::Space,
+                "the disk of its data directory is out of space (0 MiB free)".to_owned(),
+            );
+            let next = format!("make room on the disk of {}", said.name);
+            said.problems.push(problem(&said.name, kind, reason, next));
         });
         expect(&memory, beginning, "make room on the disk of a1").await;
     }

@@ -1,7 +1,7 @@
 //! What `kubectl` can't be made to show: resumed watches, their bounds, and answers without a majority.
 
 use super::*;
-use crate::api::events::stream::STREAMS_MAX;
+use crate::api::context::STREAMS_MAX;
 use axum::response::Response;
 use futures_util::StreamExt;
 use isthmus_catalog::{DomainCommand, UpdateEnd};
