@@ -23,7 +23,7 @@ use support::{StandIn, stand_in};
 const OF_THEIR_OWN: [&str; 3] = ["get clusterdomains ", "kvdb status", "kvdb snapshot"];
 
 fn description() -> Description {
-    Description::new(&fs::read_to_string("../node/src/api/openapi.json").unwrap()).unwrap()
+    Description::new(&fs::read_to_string("../admin/src/openapi.json").unwrap()).unwrap()
 }
 
 /// `METHOD path` with its status and JSON.

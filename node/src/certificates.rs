@@ -20,4 +20,3 @@ pub mod signing;
 pub mod term;
 mod time;
 pub mod upkeep;
-pub mod warnings;

@@ -4,16 +4,18 @@ pub mod errands;
 pub mod images;
 pub mod placing;
 
-use crate::api::access::{Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question};
-use crate::api::certificate_call::{Call, Reply};
-use crate::api::observation::{Observation, Observations};
-use crate::api::rejection::Unavailable;
 use crate::certificates::signing;
 use crate::diagnostics::Collector;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
-use crate::visitors::errand::{Errand, Outcome};
 use crate::{diagnosis, sampling};
+use isthmus_admin::access::{
+    Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question,
+};
+use isthmus_admin::certificates::call::{Call, Reply};
+use isthmus_admin::visitors::errand::{Errand, Outcome};
+use isthmus_advice::observation::{Observation, Observations};
+use isthmus_advice::rejection::Unavailable;
 use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};

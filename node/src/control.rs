@@ -5,9 +5,9 @@
 
 mod proposer;
 
-use crate::api::access::{ClusterAccess, SHOWN_WITHIN};
-use crate::api::observation::reports;
 use crate::updates_waiting::UpdatesWaiting;
+use isthmus_admin::access::{ClusterAccess, SHOWN_WITHIN};
+use isthmus_advice::observation::reports;
 use isthmus_catalog::Catalog;
 use isthmus_catalog::members::Step;
 use isthmus_control::agenda::PAUSE_MAX;

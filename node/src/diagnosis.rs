@@ -1,7 +1,7 @@
 //! What a node can know to be wrong with itself, or on the way to a peer, in words for an operator: pure.
 
-use crate::api::problems::problem;
 use crate::memory::Memory;
+use isthmus_advice::problems::problem;
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind, timestamp};
 use isthmus_transport::{Obstacle, Validity};
 use std::net::SocketAddr;

@@ -7,9 +7,9 @@
 //! Each generation has a folder of its own for kvdb's part of the store. It is made whole first; what changes the generation is one
 //! write of the page that names it.
 
-use crate::api::access::Change;
 use crate::store::{self, Store};
 use anyhow::Context;
+use isthmus_admin::access::Change;
 use isthmus_catalog::{
     Answer, Catalog, ClusterCommand, Command, Lineage, Refusal, Request, RequestId,
 };

@@ -2,13 +2,13 @@
 //!
 //! `domain-ctl kvdb recover` can't do it, because such a node does not start.
 
-use crate::api::access::Change;
 use crate::generation;
 use crate::membership::own_cause;
 use crate::setup::layout::or_installed;
 use crate::standard_output::say;
 use crate::store;
 use anyhow::{Context, ensure};
+use isthmus_admin::access::Change;
 use isthmus_api::KvdbSnapshot;
 use isthmus_catalog::Catalog;
 use isthmus_config::{Config, NodeRole};

@@ -1,13 +1,12 @@
 //! `isthmusd`: one node of an Isthmus cluster, and `quickstart`, a whole one on this machine.
 //!
 //! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`switchboard`], [`own_state`], [`cluster`],
-//! [`isthmusd_data_path`] (a crate of its own), [`api`], [`control`] (what a leader does by itself), [`reports`],
+//! [`isthmusd_data_path`] (a crate of its own), [`listeners`] (of [`isthmus_admin`]), [`control`] (what a leader does by itself),
 //! [`generation`], [`links`], [`metrics`], [`quickstart`], [`attach`], [`diagnosis`], [`config_check`], [`setup`], [`new_node`], [`renewal`].
 
 #![allow(rustdoc::private_intra_doc_links)]
 
 mod admission;
-mod api;
 mod attach;
 mod boot;
 mod certificates;
@@ -23,6 +22,7 @@ mod kvdb_recovery;
 mod latencies;
 mod limits;
 mod links;
+mod listeners;
 mod logging;
 mod membership;
 mod memory;
@@ -34,7 +34,6 @@ mod parts;
 mod prerequisites;
 mod quickstart;
 mod renewal;
-mod reports;
 mod rollback;
 mod run;
 mod salvage;

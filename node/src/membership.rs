@@ -1,10 +1,10 @@
 //! How a node becomes a member: one node forms the cluster ([`crate::founding`] says which), those that it did not know of add themselves, each registers its start (I12).
 
-use crate::api::rollbacks::age_of_copy;
 use crate::founding::meeting::Founding;
 use crate::generation;
 use crate::links::Links;
 use crate::store::Store;
+use isthmus_advice::rollbacks::age_of_copy;
 use isthmus_catalog::NodeTerms;
 use isthmus_catalog::{
     Answer, BootId, Command, DomainRecord, DomainRole, DomainState, Finding, Level, LockId,

@@ -2,9 +2,9 @@
 //!
 //! A process has one incarnation from its start to its end. So a store that went back takes a new one, and the node starts anew.
 
-use crate::api::rollbacks::outvoted;
 use crate::store::Store;
 use crate::store::knows_this_start;
+use isthmus_advice::rollbacks::outvoted;
 use isthmus_catalog::{Finding, Renewal};
 use isthmus_kvdb::{Kvdb, to_beat};
 use isthmusd_data_path::alarm::{Alarm, Alarms};

@@ -4,9 +4,6 @@
 //! anything is made), kvdb, data path, transport, membership, API. Order of stopping: the reverse.
 
 use crate::admission::{self, Refused};
-use crate::api::access::Change;
-use crate::api::listeners::{Listeners, https_aliases, https_url};
-use crate::api::server::{self, Reception};
 use crate::certificates::keeper::Keeper;
 use crate::certificates::removed::Removals;
 use crate::certificates::upkeep;
@@ -20,6 +17,7 @@ use crate::generation::{self, Generation};
 use crate::limits::needs::Needs;
 use crate::limits::{open_files, threads};
 use crate::links::{Actions, Limits, Links};
+use crate::listeners::{Listeners, https_aliases, https_url};
 use crate::membership::terms;
 use crate::memory;
 use crate::metrics::{Metrics, listener};
@@ -36,6 +34,8 @@ use crate::updates_waiting::UpdatesWaiting;
 use crate::visitors;
 use crate::{boot, control, membership, prerequisites};
 use anyhow::Context;
+use isthmus_admin::access::Change;
+use isthmus_admin::server::{self, Reception};
 use isthmus_api::LinkAction;
 use isthmus_catalog::{Level, starts_counted};
 use isthmus_config::{Config, FailoverPolicy, LatencyAction, NodeRole};

@@ -1,17 +1,13 @@
 //! Those who reach a node over TLS and are not nodes: callers of the admin API, and NBD clients.
 //!
-//! Reading order: [`judgement`] (whether a credential counts), [`denials`] (the record of refusals), [`nbd`] (NBD over TLS), [`errand`] (what nodes ask each other).
+//! [`isthmus_admin::visitors`] judges them, [`nbd`] serves NBD over TLS, and [`recording`] keeps the refusals.
 
-pub mod denials;
-pub mod errand;
-pub mod judgement;
 pub mod nbd;
-pub mod reception;
 mod recording;
 
 use crate::prerequisites;
-use crate::visitors::reception::Visitors;
-use denials::Denials;
+use isthmus_admin::visitors::denials::Denials;
+use isthmus_admin::visitors::reception::Visitors;
 use isthmus_config::Config;
 use isthmus_kvdb::Kvdb;
 use isthmus_transport::visitors::VisitorTls;

@@ -1,6 +1,6 @@
 //! Sends a call about certificates to a peer.
 
-use crate::api::certificate_call::{Call, Reply};
+use isthmus_admin::certificates::call::{Call, Reply};
 use isthmus_engine::NodeId;
 use isthmusd_data_path::peers::{Outlet, SERVICE_CERTIFICATES};
 use std::time::Duration;

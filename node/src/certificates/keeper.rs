@@ -3,9 +3,9 @@
 use super::files;
 use super::keyring::Keyring;
 use super::time::{ClusterTime, Now};
-use crate::api::key_id::key_id;
 use crate::prerequisites;
 use anyhow::{Context, anyhow, ensure};
+use isthmus_admin::certificates::key_id::key_id;
 use isthmus_api::expiry::RotationRuntime;
 use isthmus_api::timestamp::to_the_second;
 use isthmus_api::{SeenEvent, SeenKind};

@@ -1,6 +1,6 @@
 //! A node that was removed from the cluster is refused by its certificate. Both sides say so.
 
-use crate::api::problems;
+use isthmus_advice::problems;
 use isthmus_api::{NodeProblem, NodeProblemKind};
 use isthmus_catalog::{AccessCommand, Cause, Command};
 use isthmus_config::Config;

@@ -2,10 +2,10 @@
 
 use super::keeper::{Keeper, State};
 use super::term::Term;
-use super::warnings;
-use crate::api::key_id::key_id;
-use crate::api::problems;
 use crate::diagnosis;
+use isthmus_admin::certificates::key_id::key_id;
+use isthmus_admin::certificates::warnings;
+use isthmus_advice::problems;
 use isthmus_api::expiry::{CertificateKind, CertificateRuntime, CertificateStatus};
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind};
 use isthmus_transport::certificates::is_host;

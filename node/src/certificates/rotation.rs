@@ -10,9 +10,9 @@
 use super::keeper::{InForce, Keeper};
 use super::keyring::{HeldKey, present_path};
 use super::{files, signing};
-use crate::api::certificate_call::Call;
-use crate::api::key_id::key_id;
 use anyhow::bail;
+use isthmus_admin::certificates::call::Call;
+use isthmus_admin::certificates::key_id::key_id;
 use isthmus_api::expiry::RotationRuntime;
 use isthmus_catalog::{Catalog, Rotation, RotationStep};
 use isthmus_control::rotation::{Plan, under_way};

@@ -1,6 +1,6 @@
 //! A certificate's life, and what its successor looks like: pure.
 
-use crate::certificates::warnings::EXPIRING_SECONDS;
+use isthmus_admin::certificates::warnings::EXPIRING_SECONDS;
 use isthmus_config::Config;
 use isthmus_transport::certificates::{LIFETIME_MAX, is_host};
 use isthmus_transport::{Certificate, NODE_LIFETIME};

@@ -3,7 +3,7 @@
 use super::keeper::{InForce, Keeper};
 use super::term::Term;
 use super::{report, rotation, signing};
-use crate::api::certificate_call::{Call, Renewal};
+use isthmus_admin::certificates::call::{Call, Renewal};
 use isthmus_api::SeenKind;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::to_beat;

@@ -1,8 +1,8 @@
 //! Asks nodes about their clients or for a client's certificate, and answers them.
 
 use crate::own_state::OwnState;
-use crate::visitors::errand::{Errand, Outcome};
 use bytes::Bytes;
+use isthmus_admin::visitors::errand::{Errand, Outcome};
 use isthmus_api::{CreateCredential, NbdClient, SignCertificate};
 use isthmus_engine::NodeId;
 use isthmus_transport::Authority;

@@ -1,10 +1,10 @@
 //! Asks a node about the snapshots that its replicas hold, and answers. This is apart from what a node says about itself, so that fences
 //! and status take no longer with many snapshots.
 
-use crate::api::access::{ImageAnswer, ImageQuestion};
-use crate::api::snapshots::held::HeldImage;
 use crate::own_state::OwnState;
 use bytes::Bytes;
+use isthmus_admin::access::{ImageAnswer, ImageQuestion};
+use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_api::ChangedRange;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ImageRequest, Outcome};

@@ -1,13 +1,12 @@
 //! What a node is asked about a new replica: before, whether it has room; afterwards, whether it has made it. While all is well, neither
 //! answer takes time in the number of volumes.
 
-use crate::api::access::Objections;
-use crate::api::access::Question;
 use crate::diagnosis;
 use crate::own_state::OwnState;
-use crate::reports::can_serve;
 use crate::store::space;
 use bytes::Bytes;
+use isthmus_admin::access::{Objections, Question};
+use isthmus_advice::reports::can_serve;
 use isthmus_api::NodeProblem;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_data_path::pages::Span;

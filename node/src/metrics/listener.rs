@@ -1,13 +1,13 @@
 //! Where only `GET /metrics` is answered, over plain HTTP, on whatever address the configuration names.
 
-use crate::api::intake;
-use crate::api::reads::CONTENT_TYPE;
 use crate::metrics::Metrics;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use isthmus_admin::intake;
+use isthmus_admin::reads::CONTENT_TYPE;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

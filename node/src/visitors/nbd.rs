@@ -8,10 +8,10 @@ mod pass;
 mod signpost;
 mod standing;
 
-use super::judgement::Denied;
-use super::reception::Visitors;
 use crate::limits::open_files;
 use anyhow::Context;
+use isthmus_admin::visitors::judgement::Denied;
+use isthmus_admin::visitors::reception::Visitors;
 use isthmus_catalog::Catalog;
 use isthmus_config::Config;
 use isthmus_nbd::{Admitted, BoxFuture, Gate, Visitor};

@@ -1,7 +1,7 @@
 //! Puts refusals into the audit trail, at a rate at which strangers can't keep kvdb busy.
 
-use super::denials::Attempt;
-use super::judgement::Denied;
+use isthmus_admin::visitors::denials::Attempt;
+use isthmus_admin::visitors::judgement::Denied;
 use isthmus_catalog::{AccessCommand, Cause, Command, Level};
 use isthmus_kvdb::Kvdb;
 use isthmusd_data_path::clock::now_ms;

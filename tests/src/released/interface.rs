@@ -25,7 +25,7 @@ pub fn interface(programs: &Path, source: &Path) -> BTreeSet<String> {
     keys(&said(&isthmusd, &["config", "reference"]), &mut lines);
     metrics(&said(&isthmusd, &["metrics"]), &mut lines);
     let read = |file| std::fs::read_to_string(source.join(file)).expect("it is in the tree");
-    routes(&read("node/src/api/openapi.json"), &mut lines);
+    routes(&read("admin/src/openapi.json"), &mut lines);
     resources(&read("deploy/kubernetes/crds.yaml"), &mut lines);
     lines
 }

@@ -2,7 +2,7 @@
 
 use super::signpost::Signpost;
 use super::standing::{Judge, Shown, Standing};
-use crate::visitors::judgement::Denied;
+use isthmus_admin::visitors::judgement::Denied;
 use isthmus_api::text::visible;
 use isthmus_nbd::{
     BoxFuture, Connection, Export, ExportEntry, ExportInfo, Exports, Refusal, RefusalKind,

@@ -1,7 +1,7 @@
 //! What a certificate allows at the NBD port: a client's its volumes, a member's all.
 
-use crate::visitors::judgement::{Denied, Presented};
-use crate::visitors::reception::Visitors;
+use isthmus_admin::visitors::judgement::{Denied, Presented};
+use isthmus_admin::visitors::reception::Visitors;
 use isthmus_catalog::{Catalog, CredentialKind, Fingerprint};
 use isthmus_engine::NodeId;
 use isthmus_transport::visitors::names_node;

@@ -1,0 +1,193 @@
+//! The seam between the admin API (and the controllers' loop) and the cluster.
+
+use crate::certificates::call::{Call, Reply};
+use crate::visitors::errand::{Errand, Outcome};
+use isthmus_advice::observation::Observations;
+use isthmus_advice::rejection::Unavailable;
+use isthmus_advice::snapshots::held::HeldImage;
+use isthmus_api::{ChangedRange, Diagnostics, LatencySeries, NodeProblem};
+use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
+use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmusd_data_path::pages::Span;
+use serde::Deserialize;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What is shown says whether it is confirmed, so it does not wait long.
+pub const SHOWN_WITHIN: Duration = Duration::from_secs(1);
+/// What is to be changed is decided on a confirmed catalog. A site is mostly deactivated just after it died, with kvdb's leader as like as
+/// not: this is longer than the election of the next one.
+pub const DECIDED_WITHIN: Duration = Duration::from_secs(3);
+
+/// All that the API needs of the cluster. Every method answers or gives up within a bounded time.
+pub trait ClusterAccess: Send + Sync + 'static {
+    /// Has a command applied, once per id, wherever kvdb's leader is. Gives up after about 5 s.
+    fn propose(
+        &self,
+        id: RequestId,
+        cause: Cause,
+        command: Command,
+    ) -> impl Future<Output = Result<Answer, Unavailable>> + Send;
+
+    /// The catalog as a majority has it now or later.
+    fn confirmed(
+        &self,
+        within: Duration,
+    ) -> impl Future<Output = Result<Arc<Catalog>, Unavailable>> + Send;
+
+    /// The catalog as this node has applied it; may be old.
+    fn local(&self) -> Arc<Catalog>;
+
+    /// The catalog as this node has applied it, once it `is_so` or the time is over.
+    fn awaited(
+        &self,
+        within: Duration,
+        is_so: &(dyn Fn(&Catalog) -> bool + Sync),
+    ) -> impl Future<Output = Arc<Catalog>> + Send;
+
+    /// kvdb as this node sees it.
+    fn kvdb(&self) -> KvdbView;
+
+    /// Asks all nodes of the catalog, and waits about half a second for the slowest.
+    fn observe(&self) -> impl Future<Output = Observations> + Send;
+
+    /// Asks these nodes about a new replica.
+    fn objections(
+        &self,
+        nodes: BTreeSet<NodeId>,
+        question: Question,
+    ) -> impl Future<Output = Objections> + Send;
+
+    /// Asks a node about the snapshots that it holds; none if it does not answer.
+    fn about_images(
+        &self,
+        node: NodeId,
+        question: ImageQuestion,
+    ) -> impl Future<Output = Option<ImageAnswer>> + Send;
+
+    /// Has a node do something about certificates.
+    fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;
+
+    /// As [`ClusterAccess::observe`] where only some replicas matter: others may be left out.
+    fn observe_some(&self, _span: Span) -> impl Future<Output = Observations> + Send {
+        self.observe()
+    }
+
+    /// What the nodes said when they were last asked, without their replicas.
+    fn heard(&self) -> Observations;
+
+    /// The latencies of a volume, or else of the nodes and their links.
+    fn latencies(
+        &self,
+        volume: Option<VolumeId>,
+    ) -> impl Future<Output = Vec<LatencySeries>> + Send;
+
+    /// Asks these nodes about clients. Those that do not answer are left out.
+    fn errand(
+        &self,
+        _nodes: Vec<NodeId>,
+        _errand: Errand,
+    ) -> impl Future<Output = BTreeMap<NodeId, Outcome>> + Send {
+        async { BTreeMap::new() }
+    }
+
+    /// What this node tells Prometheus.
+    fn metrics(&self) -> impl Future<Output = Arc<str>> + Send;
+
+    /// What this node says about itself.
+    fn own_runtime(&self) -> impl Future<Output = NodeRuntime> + Send;
+
+    /// A node's part of a support bundle, or why it gives none.
+    fn diagnostics(&self, node: NodeId)
+    -> impl Future<Output = Result<Diagnostics, String>> + Send;
+
+    /// What this node does about links that are too slow.
+    fn link_action(&self) -> LinkAction;
+
+    /// For how long this node has deleted volumes kept.
+    fn keep_deleted(&self) -> Duration;
+
+    /// Which node this is.
+    fn this_node(&self) -> NodeId;
+
+    /// The generation of the cluster that this node belongs to.
+    fn lineage(&self) -> Lineage;
+
+    /// The cluster's id, as this node's store has it.
+    fn cluster_id(&self) -> u64;
+
+    /// Tells this node to go on in another generation, which it does by starting anew. False when it was told already.
+    fn change_generation(&self, change: Change) -> bool;
+}
+
+/// What is asked.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Question {
+    /// Whether there is room for another replica.
+    Room,
+    /// Whether the replica of this volume was made, if the node is to hold one.
+    Made(VolumeId),
+    /// Whether its disk has room for what a snapshot will keep.
+    Space,
+}
+
+/// What stands against it at each node that has answered.
+pub type Objections = BTreeMap<NodeId, Vec<NodeProblem>>;
+
+/// What a node is asked about snapshots.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ImageQuestion {
+    /// Which images its replicas of these volumes hold.
+    Held(Vec<VolumeId>),
+    /// One page of what differs between two of them.
+    Changes {
+        /// Of which volume.
+        volume: VolumeId,
+        /// The newer one.
+        to: SnapshotId,
+        /// The older one; none for all data.
+        from: Option<SnapshotId>,
+        /// Where the page begins, in bytes.
+        offset: u64,
+    },
+}
+
+impl ImageQuestion {
+    /// Images that one question should be about at most: less than 1 MB of answer.
+    pub const IMAGES_MAX: usize = 8192;
+}
+
+/// What it answers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ImageAnswer {
+    /// The images.
+    Held(Vec<HeldImage>),
+    /// The page.
+    Changes {
+        /// What differs.
+        ranges: Vec<ChangedRange>,
+        /// Where the next page begins; none behind the last.
+        next: Option<u64>,
+    },
+    /// Why it can't say.
+    Unable(String),
+}
+
+/// How this node goes on in another generation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// It goes on alone, by the operator's word.
+    Force {
+        /// Its lineage.
+        lineage: Lineage,
+        /// For the audit trail.
+        cause: Cause,
+        /// What to begin with instead of what this node holds: a catalog that was saved.
+        catalog: Option<Arc<Catalog>>,
+    },
+    /// It follows a node that did.
+    Follow(Lineage),
+}

@@ -1,0 +1,229 @@
+//! Handlers that change something: each makes one command for kvdb, which applies it once per request id.
+
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, earlier, operator, propose};
+use crate::errors::HttpError;
+use crate::{gather, input, room, survivors};
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use isthmus_advice::domain_changes::{self, Decision};
+use isthmus_advice::domains::find;
+use isthmus_advice::links;
+use isthmus_api::{CreateVolume, DomainChange, DomainChanged, LinkAction, VolumeCreated};
+use isthmus_catalog::{
+    Answer, Catalog, Cause, Command, DomainRole, Durability, OnPeerLoss, RequestId, VolumeCommand,
+    VolumePolicy,
+};
+use isthmus_engine::DomainId;
+use std::sync::Arc;
+
+/// POST /v1/clusterdomains/{name}/activate
+pub async fn activate<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    begin_activation(&api, name, &headers, input::body(&headers, &bytes)?).await
+}
+
+/// 202 if an update was recorded, 200 if none was needed.
+pub(super) async fn begin_activation<A: ClusterAccess>(
+    api: &Api<A>,
+    name: String,
+    headers: &HeaderMap,
+    change: DomainChange,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    let id = api.request_id(headers)?;
+    for (field, set) in [
+        ("accept_data_loss", change.accept_data_loss),
+        ("dry_run", change.dry_run),
+    ] {
+        if set {
+            return Err(HttpError::field(field, "it applies only to deactivations"));
+        }
+    }
+    let cause = operator(headers, input::reason(&change.reason)?);
+    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+    let is_retry = earlier(&catalog, id).is_some();
+    let decision = domain_changes::activation(&catalog, name, change, is_retry)?;
+    carry_out(api, id, cause, decision).await
+}
+
+/// POST /v1/clusterdomains/{name}/deactivate
+pub async fn deactivate<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    begin_deactivation(&api, name, &headers, input::body(&headers, &bytes)?).await
+}
+
+/// 202 if an update was recorded, 200 for a dry run or if none was needed.
+pub(super) async fn begin_deactivation<A: ClusterAccess>(
+    api: &Api<A>,
+    name: String,
+    headers: &HeaderMap,
+    change: DomainChange,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    let id = api.request_id(headers)?;
+    let cause = operator(headers, input::reason(&change.reason)?);
+    let mut facts = gather::facts(api.cluster.as_ref()).await;
+    if !facts.confirmed {
+        api.cluster.confirmed(DECIDED_WITHIN).await?;
+        facts = gather::facts(api.cluster.as_ref()).await;
+    }
+    let domain = find(&facts.catalog, &name)?;
+    let facts = survivors::awaited(api.cluster.as_ref(), facts, domain).await;
+    let is_retry = earlier(&facts.catalog, id).is_some();
+    let decision = domain_changes::deactivation(&facts, name, change, is_retry)?;
+    carry_out(api, id, cause, decision).await
+}
+
+async fn carry_out<A: ClusterAccess>(
+    api: &Api<A>,
+    id: RequestId,
+    cause: Cause,
+    Decision {
+        mut answer,
+        command,
+    }: Decision,
+) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+    let Some(command) = command else {
+        return Ok((StatusCode::OK, Json(answer)));
+    };
+    if let Answer::Update(update) = propose(api, id, cause, command).await? {
+        answer.update = Some(update);
+    }
+    Ok((StatusCode::ACCEPTED, Json(answer)))
+}
+
+/// Creates an empty volume.
+pub(super) async fn create_volume<A: ClusterAccess>(
+    api: &Api<A>,
+    headers: &HeaderMap,
+    bytes: &[u8],
+) -> Result<(StatusCode, Json<VolumeCreated>), HttpError> {
+    let id = api.request_id(headers)?;
+    let wanted: CreateVolume = input::body(headers, bytes)?;
+    let cause = operator(headers, input::reason(&wanted.reason)?);
+    check(&wanted)?;
+    let preferred_domain = match &wanted.preferred_domain {
+        None => None,
+        Some(name) => {
+            let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+            Some(preferred_domain(&catalog, name)?)
+        }
+    };
+    let policy = VolumePolicy {
+        on_peer_loss: on_peer_loss(wanted.on_peer_loss),
+        durability: durability(wanted.durability),
+        preferred_domain,
+    };
+    check_links(api, id, &wanted).await?;
+    let answering = room::for_volume(api.cluster.as_ref(), id, &wanted).await?;
+    let command = Command::Volume(VolumeCommand::Create {
+        name: wanted.name.clone(),
+        bytes: wanted.bytes,
+        block_bytes: wanted.block_bytes,
+        policy,
+        replicas_per_domain: wanted.replicas_per_domain,
+    });
+    let Answer::Volume(volume) = propose(api, id, cause, command).await? else {
+        return Err(id_used(&wanted.name));
+    };
+    room::until_made(api.cluster.as_ref(), &wanted.name, volume, answering).await?;
+    Ok((
+        StatusCode::CREATED,
+        Json(VolumeCreated {
+            name: wanted.name,
+            id: volume.0,
+        }),
+    ))
+}
+
+/// The command for a new volume was answered as an earlier request with its id.
+pub(super) fn id_used(name: &str) -> HttpError {
+    let error = format!("the request id of volume {name} was used for something else");
+    HttpError::conflict(isthmus_api::ApiError::new(error).next("retry with a new request id"))
+}
+
+pub(super) fn preferred_domain(catalog: &Catalog, name: &str) -> Result<DomainId, HttpError> {
+    let mut domains = catalog.domains.iter();
+    let found = domains.find(|(_, record)| record.name == name && record.role == DomainRole::Data);
+    found.map(|(id, _)| *id).ok_or_else(|| {
+        let problem = format!("'{name}' is not a data domain of this cluster");
+        HttpError::field("preferred_domain", problem)
+    })
+}
+
+pub(super) fn on_peer_loss(wanted: isthmus_api::OnPeerLoss) -> OnPeerLoss {
+    match wanted {
+        isthmus_api::OnPeerLoss::Degrade => OnPeerLoss::Degrade,
+        isthmus_api::OnPeerLoss::Suspend => OnPeerLoss::Suspend,
+    }
+}
+
+pub(super) fn durability(wanted: isthmus_api::Durability) -> Durability {
+    match wanted {
+        isthmus_api::Durability::Acknowledged => Durability::Acknowledged,
+        isthmus_api::Durability::Flush => Durability::Flush,
+    }
+}
+
+/// Whether the links to where its replicas would be are good enough for a new volume. Not asked by the command itself: what links are like is
+/// measured, not agreed on; and a volume that is created just as its link becomes too slow is one that was created before.
+async fn check_links<A: ClusterAccess>(
+    api: &Api<A>,
+    id: RequestId,
+    wanted: &CreateVolume,
+) -> Result<(), HttpError> {
+    if api.cluster.link_action() != LinkAction::RefuseNew {
+        return Ok(());
+    }
+    let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
+    let is_there = facts.volume_named(&wanted.name).is_ok();
+    // A repetition is answered as the first try was; one that is there is refused for that.
+    if is_there || earlier(&facts.catalog, id).is_some() {
+        return Ok(());
+    }
+    match facts.catalog.place(wanted.replicas_per_domain) {
+        Ok(places) => Ok(links::check_new_volume(&facts, &wanted.name, &places)?),
+        // The command says why.
+        Err(_) => Ok(()),
+    }
+}
+
+fn check(wanted: &CreateVolume) -> Result<(), HttpError> {
+    input::name(&wanted.name)?;
+    if wanted.bytes == 0
+        || !wanted.bytes.is_multiple_of(4096)
+        || wanted.bytes > Catalog::VOLUME_BYTES_MAX
+    {
+        let problem = format!(
+            "{} bytes: a size must be a multiple of 4096, more than 0 and at most 256 TiB",
+            wanted.bytes
+        );
+        return Err(HttpError::field("bytes", problem));
+    }
+    if !(1..=Catalog::REPLICAS_PER_DOMAIN_MAX).contains(&wanted.replicas_per_domain) {
+        return Err(HttpError::field(
+            "replicas_per_domain",
+            format!(
+                "{}: use 1 to {}",
+                wanted.replicas_per_domain,
+                Catalog::REPLICAS_PER_DOMAIN_MAX
+            ),
+        ));
+    }
+    if !matches!(wanted.block_bytes, 512 | 4096) {
+        return Err(HttpError::field(
+            "block_bytes",
+            format!("{}: use 512 or 4096", wanted.block_bytes),
+        ));
+    }
+    Ok(())
+}

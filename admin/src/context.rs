@@ -1,0 +1,126 @@
+//! What all handlers share: the cluster, request ids, and the way to commit a command.
+
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::errors::HttpError;
+use crate::input;
+use axum::body::Bytes;
+use axum::http::HeaderMap;
+use isthmus_advice::facts::volume_named;
+use isthmus_catalog::{Answer, Catalog, Cause, Command, RequestId};
+use isthmus_engine::VolumeId;
+use isthmusd_data_path::clock::now_ms;
+use serde::de::DeserializeOwned;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::Semaphore;
+
+/// Streams of one listener. Each asks all nodes once a second.
+pub const STREAMS_MAX: usize = 32;
+
+/// What the handlers share.
+pub struct Api<A> {
+    /// The cluster.
+    pub cluster: Arc<A>,
+    /// The file of its certificate authority.
+    pub authority: PathBuf,
+    /// Places for streams of events and for watches.
+    pub streams: Arc<Semaphore>,
+    /// Names the requests of clients that give no id.
+    client: u64,
+    requests: AtomicU64,
+}
+
+impl<A> Api<A> {
+    /// The state of one listener. `client` is a random number.
+    pub fn new(cluster: Arc<A>, authority: PathBuf, client: u64) -> Api<A> {
+        Api {
+            cluster,
+            authority,
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            client,
+            requests: AtomicU64::new(1),
+        }
+    }
+
+    /// The id of a request: the client's, or a fresh one.
+    pub fn request_id(&self, headers: &HeaderMap) -> Result<RequestId, HttpError> {
+        let fresh = || RequestId {
+            client: self.client,
+            number: self.requests.fetch_add(1, Ordering::Relaxed),
+        };
+        Ok(input::request_id(headers)?.unwrap_or_else(fresh))
+    }
+}
+
+/// Who asks, in the audit trail.
+const OPERATOR: &str = "operator";
+
+/// An operator's wish: whose, as it was authenticated, or else as the caller says it of itself.
+pub fn operator(headers: &HeaderMap, why: String) -> Cause {
+    let caller = input::caller(headers);
+    let authenticated = headers.get(input::AUTHENTICATED_HEADER);
+    Cause {
+        who: match (authenticated, caller.as_str()) {
+            (Some(who), _) => String::from_utf8_lossy(who.as_bytes()).into_owned(),
+            (None, "") => OPERATOR.to_owned(),
+            (None, caller) => format!("{OPERATOR} ({caller})"),
+        },
+        why,
+        at_ms: now_ms(),
+    }
+}
+
+/// Has a command applied.
+pub async fn propose<A: ClusterAccess>(
+    api: &Api<A>,
+    id: RequestId,
+    cause: Cause,
+    command: Command,
+) -> Result<Answer, HttpError> {
+    match api.cluster.propose(id, cause, command).await? {
+        Answer::Refused(refusal) => Err(refusal.into()),
+        answer => Ok(answer),
+    }
+}
+
+/// The recorded answer to an earlier try of the same request.
+pub fn earlier(catalog: &Catalog, id: RequestId) -> Option<&Answer> {
+    catalog
+        .answers
+        .iter()
+        .rev()
+        .find(|(known, _)| *known == id)
+        .map(|(_, answer)| answer)
+}
+
+/// A change of one volume, read and found.
+pub struct Asked<T> {
+    /// Names it.
+    pub id: RequestId,
+    /// What is wanted.
+    pub wanted: T,
+    /// The confirmed catalog.
+    pub catalog: Arc<Catalog>,
+    /// Of which volume.
+    pub volume: VolumeId,
+}
+
+/// Reads what is asked for the volume of this name.
+pub async fn asked<A: ClusterAccess, T: DeserializeOwned>(
+    api: &Api<A>,
+    name: &str,
+    headers: &HeaderMap,
+    bytes: &Bytes,
+) -> Result<Asked<T>, HttpError> {
+    let id = api.request_id(headers)?;
+    let wanted = input::body(headers, bytes)?;
+    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+    let (volume, _) = volume_named(&catalog, name)?;
+    Ok(Asked {
+        id,
+        wanted,
+        catalog,
+        volume,
+    })
+}

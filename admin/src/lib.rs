@@ -1,0 +1,48 @@
+//! The admin API: JSON over HTTP on loopback and over HTTPS, for `domain-ctl` and programs. Any node serves it.
+//!
+//! What is read is confirmed by a majority of kvdb's voters where one is reachable in time; else it is what this node knows,
+//! and says so. What is changed is a command for kvdb, applied once per request id. A handler decides nothing: it parses the
+//! request, gathers facts, calls a planner of [`isthmus_advice`], and proposes the command.
+//!
+//! Reading order: [`access`] (all that the API needs of the cluster), [`server`] (connections), [`guard`] (rights), [`intake`] (memory),
+//! [`routes`], `context` and `gather` (what handlers share), then the handlers; `kubernetes` serves `kubectl`, and `console` the web page.
+
+#![allow(rustdoc::private_intra_doc_links)]
+
+pub mod access;
+mod attachments;
+pub mod certificates;
+mod changes;
+mod clients;
+mod console;
+mod context;
+mod credentials;
+mod deletions;
+mod errors;
+mod evacuation;
+mod events;
+mod gather;
+pub mod guard;
+mod input;
+pub mod intake;
+mod kubernetes;
+mod login;
+mod members;
+mod modify;
+mod openapi;
+mod places;
+pub mod reads;
+mod recovery;
+mod room;
+mod rotation;
+pub mod routes;
+mod schedules;
+pub mod server;
+mod snapshots;
+mod support;
+mod survivors;
+mod upgrade;
+pub mod visitors;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,213 @@
+//! Handlers that say where a volume is used: published to a node by an orchestrator, and moved from one site to the other.
+
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, Asked, asked, operator, propose};
+use crate::errors::HttpError;
+use crate::modify::shown;
+use crate::reads::ObservedVolume;
+use crate::{gather, input};
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use isthmus_advice::domains::find;
+use isthmus_advice::facts::node_named;
+use isthmus_advice::publications::{check_not_forwarding, way_out};
+use isthmus_advice::relocation::{domain_of, goal, goals, primaries_in};
+use isthmus_api::{
+    ApiError, DomainRelocate, DomainRelocated, PublishVolume, Relocate, UnpublishVolume,
+};
+use isthmus_catalog::{Catalog, Cause, Command, Refusal, RequestId, VolumeCommand};
+use isthmus_engine::{NodeId, VolumeId};
+use isthmusd_data_path::clock::now_ms;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// How often a publication looks whether the primary has heard of it, and the pause in between.
+const ACTED_LOOKS_MAX: u32 = 40;
+const ACTED_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
+
+/// POST /v1/volumes/{name}/publish
+pub async fn publish<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<Json<ObservedVolume>, HttpError> {
+    let Asked {
+        id,
+        wanted,
+        catalog,
+        volume,
+    } = asked::<A, PublishVolume>(&api, &name, &headers, &bytes).await?;
+    let node = node_named(&catalog, &wanted.node)?;
+    let command = Command::Volume(VolumeCommand::Publish {
+        volume,
+        node,
+        read_only: wanted.read_only,
+    });
+    let now = catalog.published(volume).map(|now| now.node);
+    if let Some(holder) = now.filter(|holder| *holder != node) {
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
+        check_not_forwarding(&facts, volume, holder)?;
+    }
+    let cause = operator(&headers, String::new());
+    place(&api, (id, cause), command, &catalog, volume, now).await?;
+    until_primary_has_acted(&api, &name).await;
+    shown(&api, &name).await
+}
+
+/// Waits until the volume's primary has acted on this node's catalog, and so has closed other machines' connections (I16). A primary that
+/// does not answer is not waited for.
+async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name: &str) {
+    let mut revision = None;
+    for _ in 0..ACTED_LOOKS_MAX {
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), name).await;
+        let revision = *revision.get_or_insert(facts.catalog.revision);
+        let primary = facts.volume_named(name).ok().and_then(|(_, it)| it.primary);
+        let runtime = (primary.and_then(|it| facts.observations.get(&it.node)))
+            .and_then(|seen| seen.runtime.as_ref().filter(|_| seen.answers));
+        if runtime.is_none_or(|it| it.acted_on_revision >= revision) {
+            return;
+        }
+        tokio::time::sleep(ACTED_PAUSE).await;
+    }
+}
+
+/// POST /v1/volumes/{name}/unpublish
+pub async fn unpublish<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<Json<ObservedVolume>, HttpError> {
+    let Asked {
+        id, wanted, volume, ..
+    } = asked::<A, UnpublishVolume>(&api, &name, &headers, &bytes).await?;
+    let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
+    let node = node_named(&facts.catalog, &wanted.node)?;
+    check_not_forwarding(&facts, volume, node)?;
+    // What is forwarded is attached at the primary.
+    let served_by = match facts.catalog.volumes.get(&volume) {
+        Some(record) if facts.catalog.forwards(record, node) => {
+            record.primary.map_or(node, |primary| primary.node)
+        }
+        Some(_) | None => node,
+    };
+    let idle = facts
+        .runtime(served_by, volume)
+        .is_some_and(|runtime| runtime.clients == 0);
+    let command = Command::Volume(VolumeCommand::Unpublish { volume, node, idle });
+    let cause = operator(&headers, String::new());
+    let held_by = Some(node);
+    place(&api, (id, cause), command, &facts.catalog, volume, held_by).await?;
+    shown(&api, &name).await
+}
+
+/// Has the command applied; a refusal because `held_by` may serve the volume says what ends that, and when time does.
+async fn place<A: ClusterAccess>(
+    api: &Api<A>,
+    (id, cause): (RequestId, Cause),
+    command: Command,
+    catalog: &Catalog,
+    volume: VolumeId,
+    held_by: Option<NodeId>,
+) -> Result<(), HttpError> {
+    match api.cluster.propose(id, cause, command).await? {
+        isthmus_catalog::Answer::Refused(
+            refusal @ (Refusal::Published { .. } | Refusal::MayServe { .. }),
+        ) => Err(HttpError {
+            status: StatusCode::CONFLICT,
+            error: way_out(
+                ApiError::new(refusal.to_string()),
+                catalog,
+                volume,
+                held_by,
+                now_ms(),
+            ),
+        }),
+        isthmus_catalog::Answer::Refused(refusal) => Err(refusal.into()),
+        _ => Ok(()),
+    }
+}
+
+/// POST /v1/volumes/{name}/relocate
+pub async fn relocate_volume<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<(StatusCode, Json<ObservedVolume>), HttpError> {
+    let Asked { id, wanted, .. } = asked::<A, Relocate>(&api, &name, &headers, &bytes).await?;
+    let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
+    let (volume, record) = facts.volume_named(&name)?;
+    let nodes = goals(&facts, &wanted.to)?;
+    let to = goal(&facts, (volume, record), &nodes).map_err(|reason| {
+        refused(
+            &format!("volume {name} can't be moved to {}", wanted.to),
+            reason,
+        )
+    })?;
+    let cause = operator(&headers, input::reason(&wanted.reason)?);
+    propose(
+        &api,
+        id,
+        cause,
+        Command::Volume(VolumeCommand::Relocate { volume, to }),
+    )
+    .await?;
+    Ok((StatusCode::ACCEPTED, shown(&api, &name).await?))
+}
+
+/// POST /v1/clusterdomains/{name}/relocate
+pub async fn relocate_domain<A: ClusterAccess>(
+    State(api): State<Arc<Api<A>>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> Result<(StatusCode, Json<DomainRelocated>), HttpError> {
+    let wanted: DomainRelocate = input::body(&headers, &bytes)?;
+    let cause = operator(&headers, input::reason(&wanted.reason)?);
+    api.cluster.confirmed(DECIDED_WITHIN).await?;
+    let facts = gather::facts(api.cluster.as_ref()).await;
+    let from = find(&facts.catalog, &name)?;
+    let to: BTreeSet<NodeId> = match &wanted.to {
+        Some(to) => goals(&facts, to)?,
+        None => facts.catalog.nodes.keys().copied().collect(),
+    };
+    let to: BTreeSet<NodeId> = to
+        .into_iter()
+        .filter(|node| domain_of(&facts.catalog, *node) != Some(from))
+        .collect();
+    let mut answer = DomainRelocated {
+        cluster_domain: name,
+        moving: Vec::new(),
+        refused: Vec::new(),
+    };
+    for (volume, record) in primaries_in(&facts.catalog, from) {
+        let id = api.request_id(&HeaderMap::new())?;
+        let moved = match goal(&facts, (volume, record), &to) {
+            Err(reason) => Err(reason),
+            Ok(to) => propose(
+                &api,
+                id,
+                cause.clone(),
+                Command::Volume(VolumeCommand::Relocate { volume, to }),
+            )
+            .await
+            .map_err(|error| error.error.to_string()),
+        };
+        match moved {
+            Ok(_) => answer.moving.push(record.name.clone()),
+            Err(reason) => answer.refused.push((record.name.clone(), reason)),
+        }
+    }
+    Ok((StatusCode::ACCEPTED, Json(answer)))
+}
+
+fn refused(error: &str, reason: String) -> HttpError {
+    HttpError {
+        status: StatusCode::CONFLICT,
+        error: ApiError::new(error).because(reason),
+    }
+}

@@ -1,0 +1,112 @@
+//! A new replica goes only where there is room, and is reported only if it could be made. A node that is silent, or of the first release,
+//! objects to nothing: volumes can be created while a site is down.
+
+use crate::access::{ClusterAccess, Objections, Question};
+use crate::context::earlier;
+use crate::errors::HttpError;
+use axum::http::StatusCode;
+use isthmus_advice::facts::volume_named;
+use isthmus_api::{ApiError, CreateVolume};
+use isthmus_catalog::{Catalog, DomainRole, DomainState, RequestId, VolumeRecord};
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeSet;
+
+/// Refuses a volume that would be placed on a node at a limit. Gives the nodes that have answered.
+pub async fn for_volume(
+    cluster: &impl ClusterAccess,
+    id: RequestId,
+    wanted: &CreateVolume,
+) -> Result<BTreeSet<NodeId>, HttpError> {
+    let catalog = cluster.local();
+    let stores = catalog.nodes.iter().filter(|(node, record)| {
+        let domain = catalog.domains.get(&record.domain);
+        !catalog.is_diskless(**node)
+            && domain
+                .is_some_and(|it| it.role == DomainRole::Data && it.state == DomainState::Active)
+    });
+    let stores = stores.map(|(node, _)| *node).collect();
+    let mut objections = cluster.objections(stores, Question::Room).await;
+    let answering = objections.keys().copied().collect();
+    let catalog = cluster.local();
+    // A repetition, a name that is taken and a volume without a place are for the command to answer.
+    if objections.values().any(|found| !found.is_empty())
+        && earlier(&catalog, id).is_none()
+        && volume_named(&catalog, &wanted.name).is_err()
+        && let Ok(places) = catalog.place(wanted.replicas_per_domain)
+    {
+        objections.retain(|node, _| places.contains(node));
+        heed(
+            objections,
+            format!("volume {} was not created", wanted.name),
+        )?;
+    }
+    Ok(answering)
+}
+
+/// Refuses another replica on a node at a limit.
+pub async fn for_replica(
+    cluster: &impl ClusterAccess,
+    name: &str,
+    node: NodeId,
+) -> Result<(), HttpError> {
+    let objections = cluster.objections([node].into(), Question::Room).await;
+    heed(objections, format!("no replica was added to volume {name}"))
+}
+
+/// Refuses a clone if a node of its original is at a limit. Gives the nodes that have answered.
+pub async fn for_clone(
+    cluster: &impl ClusterAccess,
+    catalog: &Catalog,
+    original: &VolumeRecord,
+    name: &str,
+) -> Result<BTreeSet<NodeId>, HttpError> {
+    let nodes = original.replicas.iter().copied();
+    let nodes = nodes.filter(|node| catalog.in_active_domain(*node));
+    let objections = cluster.objections(nodes.collect(), Question::Room).await;
+    let answering = objections.keys().copied().collect();
+    heed(objections, format!("volume {name} was not created"))?;
+    Ok(answering)
+}
+
+/// Refuses a snapshot if a disk under one of its volumes is nearly full: every later write would need new space there.
+pub async fn for_snapshot(
+    cluster: &impl ClusterAccess,
+    catalog: &Catalog,
+    volumes: &BTreeSet<VolumeId>,
+    error: String,
+) -> Result<(), HttpError> {
+    let records = volumes.iter().filter_map(|id| catalog.volumes.get(id));
+    let nodes = records.flat_map(|record| &record.replicas).copied();
+    let nodes: BTreeSet<NodeId> = nodes.filter(|it| catalog.in_active_domain(*it)).collect();
+    heed(cluster.objections(nodes, Question::Space).await, error)
+}
+
+/// Waits for these nodes to make their replicas of a new volume, and fails if one can't.
+pub async fn until_made(
+    cluster: &impl ClusterAccess,
+    name: &str,
+    volume: VolumeId,
+    nodes: BTreeSet<NodeId>,
+) -> Result<(), HttpError> {
+    let objections = cluster.objections(nodes, Question::Made(volume)).await;
+    heed(
+        objections,
+        format!("volume {name} exists, but lacks a replica"),
+    )
+}
+
+fn heed(objections: Objections, error: String) -> Result<(), HttpError> {
+    let all = objections.into_values().flatten();
+    let (reasons, cures): (Vec<_>, Vec<_>) = all
+        .map(|it| (format!("node {}: {}", it.node, it.reason), it.next))
+        .unzip();
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(HttpError {
+        status: StatusCode::CONFLICT,
+        error: ApiError::new(error)
+            .because(reasons.join("; "))
+            .next(cures.join("; ")),
+    })
+}

@@ -1,0 +1,13 @@
+//! Handlers of snapshots, clones and restores.
+//!
+//! Reading order: [`holdings`] (asks the nodes for their images), [`taking`], [`listing`], [`deleting`], [`clones`], [`restores`],
+//! [`changed_blocks`], [`origins`] (of replicas that come and go).
+
+pub mod changed_blocks;
+pub mod clones;
+pub mod deleting;
+mod holdings;
+pub mod listing;
+pub mod origins;
+pub mod restores;
+pub mod taking;

@@ -1,0 +1,70 @@
+//! What an operator can do about a damaged replica that no other one can replace (I18).
+
+use crate::facts::Facts;
+use isthmus_api::{ByteRange, FaultKind, Remedy, Replica, VolumeRole};
+use isthmus_catalog::Level;
+use isthmus_engine::{NodeId, VolumeId};
+
+/// Whether the node's replica has lost records from its journal.
+pub fn has_lost_records(facts: &Facts, node: NodeId, volume: VolumeId) -> bool {
+    let said = facts.runtime(node, volume);
+    let fault = said.and_then(|said| said.disk.fault.as_ref());
+    fault.is_some_and(|fault| fault.kind == FaultKind::Lost)
+}
+
+/// Whether an operator may have the volume go on from this replica's last checkpoint: it is whole, and no member could do better.
+pub fn may_accept_loss(facts: &Facts, node: NodeId, volume: VolumeId) -> bool {
+    facts.catalog.level >= Level::THIRD
+        && is_member(facts, node, volume)
+        && facts.runtime(node, volume).is_some_and(|said| said.whole)
+        && members(facts, volume).all(|member| has_lost_records(facts, member, volume))
+}
+
+/// The ways forward, the least laborious first, if this replica is damaged and all other members are, too.
+pub fn remedies(facts: &Facts, node: NodeId, volume: VolumeId) -> Vec<Remedy> {
+    let is_damaged = |node| {
+        let said = facts.runtime(node, volume);
+        has_lost_records(facts, node, volume)
+            || said.is_some_and(|it| it.role == VolumeRole::Stopped)
+    };
+    let record = facts.catalog.volumes.get(&volume);
+    let is_last = is_member(facts, node, volume) && members(facts, volume).all(is_damaged);
+    let Some(name) = record.filter(|_| is_last).map(|record| &record.name) else {
+        return Vec::new();
+    };
+    let node_name = facts.node_name(node);
+    let accept = may_accept_loss(facts, node, volume).then(|| Remedy {
+        command: format!("domain-ctl recover volume {name} --from {node_name} --accept-data-loss"),
+        consequence: "the volume goes on from the replica's last checkpoint; writes since then are lost, and some of their blocks fail \
+                      until they are written again"
+            .to_owned(),
+    });
+    let salvage = Remedy {
+        command: format!(
+            "stop {node_name}, and run there: isthmusd salvage DATA_DIR {name} {name}.raw"
+        ),
+        consequence: "copies all that is readable to a file, and changes nothing".to_owned(),
+    };
+    accept.into_iter().chain([salvage]).collect()
+}
+
+/// Where a replica's bad blocks are.
+pub fn bad_ranges(replica: &Replica) -> Option<String> {
+    let ranges = &replica.disk.bad_ranges;
+    (!ranges.is_empty()).then(|| {
+        format!(
+            "bad on {}: {}; unless another in-sync replica has them, reads there fail until they are written again",
+            replica.node,
+            ByteRange::list(ranges)
+        )
+    })
+}
+
+fn is_member(facts: &Facts, node: NodeId, volume: VolumeId) -> bool {
+    members(facts, volume).any(|member| member == node)
+}
+
+fn members(facts: &Facts, volume: VolumeId) -> impl Iterator<Item = NodeId> {
+    let record = facts.catalog.volumes.get(&volume).into_iter();
+    record.flat_map(|record| record.in_sync.iter().map(|replica| replica.node))
+}

@@ -1,0 +1,43 @@
+//! Facts in; the verdict, explanations and plans for dangerous commands out. Pure: `isthmusd` and the simulator run the same code.
+//!
+//! Reading order:
+//!
+//! * Input: [`observation`] (what the nodes said), [`reports`] (the same for the controllers), [`facts`].
+//! * State: [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`snapshots`], [`failovers`], [`timeline`], [`versions`].
+//! * Diagnosis: [`causes`], [`majority`], then [`verdict`] and [`explain`].
+//! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`].
+//!   A planner refuses with a [`rejection`].
+
+pub mod causes;
+pub mod deleted;
+pub mod differences;
+pub mod domain_changes;
+pub mod domains;
+pub mod evacuation;
+pub mod explain;
+pub mod facts;
+pub mod failovers;
+pub mod kvdb_recovery;
+pub mod last_copy;
+pub mod links;
+pub mod losses;
+pub mod majority;
+pub mod nodes;
+pub mod observation;
+pub mod older_copies;
+pub mod overdue;
+pub mod problems;
+pub mod publications;
+pub mod rejection;
+pub mod relocation;
+pub mod replicas;
+pub mod reports;
+pub mod rollbacks;
+pub mod schedules;
+pub mod seen;
+pub mod snapshots;
+pub mod timeline;
+pub mod verdict;
+pub mod versions;
+pub mod volume_recovery;
+pub mod volumes;

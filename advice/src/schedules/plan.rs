@@ -1,0 +1,85 @@
+//! A plan as it is asked for becomes one that the leader can carry out. The catalog checks its bounds.
+
+use crate::rejection::Rejection;
+use isthmus_api::schedules as api;
+use isthmus_catalog::{Catalog, Keep, Pace, ScheduleAction, SchedulePlan, Subjects};
+use isthmus_control::schedules::{Calendar, subjects};
+
+/// A year.
+const EVERY_SECONDS_MAX: u32 = 366 * 86_400;
+
+/// The plan, with the defaults filled in.
+pub fn checked(
+    wanted: api::SchedulePlan,
+    catalog: &Catalog,
+    now_ms: u64,
+) -> Result<SchedulePlan, Rejection> {
+    let wrong = |problem: String| Rejection::field("the schedule", problem);
+    let texts = [
+        Some(&wanted.time_zone),
+        wanted.cron.as_ref(),
+        wanted.selector.as_ref(),
+    ];
+    if (texts.into_iter().flatten()).any(|it| it.len() > Catalog::TEXT_BYTES_MAX) {
+        return Err(wrong(format!(
+            "cron, time_zone and selector have at most {} bytes each",
+            Catalog::TEXT_BYTES_MAX
+        )));
+    }
+    let pace = pace(wanted.every_seconds, wanted.cron)?;
+    let zone = Some(wanted.time_zone.as_str()).filter(|it| !it.is_empty());
+    let calendar = Calendar::new(&pace, zone.unwrap_or("UTC")).map_err(wrong)?;
+    if calendar.next_after(now_ms).is_none() {
+        return Err(wrong(
+            "it would never run: no month has such a day".to_owned(),
+        ));
+    }
+    let subjects = match (wanted.volumes.is_empty(), wanted.selector) {
+        (false, None) => Subjects::Named(wanted.volumes.into_iter().collect()),
+        (true, Some(selector)) => Subjects::Selected(selector),
+        _ => return Err(wrong("give either volumes or a selector".to_owned())),
+    };
+    subjects::find(catalog, &subjects).map_err(wrong)?;
+    let api::Keep {
+        last,
+        hourly,
+        daily,
+        weekly,
+        monthly,
+    } = wanted.keep;
+    let mut keep = Keep {
+        last,
+        hourly,
+        daily,
+        weekly,
+        monthly,
+    };
+    if keep.total() == 0 {
+        keep.last = api::Keep::USUAL;
+    }
+    Ok(SchedulePlan {
+        pace,
+        time_zone: calendar.zone_name().to_owned(),
+        subjects,
+        action: match wanted.action {
+            api::ScheduleAction::Snapshot => ScheduleAction::Snapshot(keep),
+        },
+    })
+}
+
+fn pace(every_seconds: Option<u64>, cron: Option<String>) -> Result<Pace, Rejection> {
+    match (every_seconds.map(u32::try_from), cron) {
+        (Some(Ok(seconds @ 1..=EVERY_SECONDS_MAX)), None) => Ok(Pace::Every { seconds }),
+        (Some(_), None) => Err(Rejection::field(
+            "every_seconds",
+            "use a time from a second to a year",
+        )),
+        (None, Some(cron)) => Ok(Pace::Cron(
+            Vec::from_iter(cron.split_whitespace()).join(" "),
+        )),
+        _ => Err(Rejection::field(
+            "the schedule",
+            "give either every_seconds or cron",
+        )),
+    }
+}

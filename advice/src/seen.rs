@@ -1,0 +1,45 @@
+//! What the nodes that answer saw happen to other nodes and to volumes. Each speaks for itself: if only one misses a node, the link is the cause.
+
+use crate::facts::Facts;
+use isthmus_api::{LinkRuntime, LinkState, SeenEvent, SeenKind};
+use isthmus_engine::NodeId;
+
+/// Events in one answer.
+const EVENTS_MAX: usize = 256;
+
+/// The last of them, oldest first.
+pub fn events(facts: &Facts) -> Vec<SeenEvent> {
+    let mut events = Vec::new();
+    let answering = facts.observations.values().filter(|seen| seen.answers);
+    for said in answering.filter_map(|seen| seen.runtime.as_ref()) {
+        events.extend_from_slice(&said.freezes);
+        events.extend(said.certificates.iter().flat_map(|it| it.events.clone()));
+        for link in &said.links {
+            events.extend(of_peer(facts, &said.name, link));
+        }
+    }
+    events.sort_by_key(|event| event.at_ms);
+    events.split_off(events.len().saturating_sub(EVENTS_MAX))
+}
+
+/// When the node at the other end of a link fell silent, and when it answered again.
+fn of_peer(facts: &Facts, from: &str, link: &LinkRuntime) -> Vec<SeenEvent> {
+    let (mut events, mut before, mut since_ms) = (Vec::new(), LinkState::Unknown, 0);
+    for change in &link.changes {
+        if let Some(kind) = SeenKind::of_link(before, change.state) {
+            if kind == SeenKind::NodeDown {
+                since_ms = change.at_ms;
+            }
+            events.push(SeenEvent {
+                at_ms: change.at_ms,
+                from: from.to_owned(),
+                kind,
+                subject: facts.node_name(NodeId(link.peer)),
+                since_ms,
+                reason: change.reason.clone(),
+            });
+        }
+        before = change.state;
+    }
+    events
+}

@@ -1,0 +1,78 @@
+//! What a volume shows of its snapshots: its sizes, its origin, its restore.
+
+use super::names;
+use crate::facts::Facts;
+use isthmus_api::{Origin, Progress, RestoreEnded, Restoring, VolumeRuntime};
+use isthmus_catalog::VolumeRecord;
+use isthmus_engine::VolumeId;
+
+/// The data of one replica, in bytes.
+#[derive(Default)]
+pub struct Sizes {
+    /// In the live image.
+    pub used: Option<u64>,
+    /// In the live image and in no snapshot.
+    pub exclusive: Option<u64>,
+    /// On the disk, with all snapshots.
+    pub stored: Option<u64>,
+}
+
+/// As the primary says, or else another in-sync replica.
+pub fn sizes(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Sizes {
+    let members = record.primary.iter().chain(&record.in_sync);
+    let mut said = members.filter_map(|it| facts.runtime(it.node, id));
+    match said.find(|it| it.used_bytes.is_some()) {
+        None => Sizes::default(),
+        Some(VolumeRuntime {
+            used_bytes, images, ..
+        }) => Sizes {
+            used: images.map_or(*used_bytes, |it| it.used_bytes),
+            exclusive: images.map_or(*used_bytes, |it| it.exclusive_bytes),
+            stored: *used_bytes,
+        },
+    }
+}
+
+/// What it was cloned from.
+pub fn origin(facts: &Facts, record: &VolumeRecord) -> Option<Origin> {
+    let (origin, catalog) = (record.origin?, &facts.whole_catalog);
+    let snapshot = catalog.snapshots.get(&origin.snapshot);
+    Some(Origin {
+        volume: names::volume_name(catalog, origin.volume),
+        volume_deleted: catalog.is_deleted(origin.volume),
+        snapshot: snapshot
+            .filter(|it| !it.is_deleted)
+            .map(|it| it.name.clone()),
+    })
+}
+
+/// The restore that is under way.
+pub fn restore(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<Restoring> {
+    let restore = record.restore?;
+    let name = |id| {
+        let snapshot = facts.whole_catalog.snapshots.get(id);
+        snapshot.map(|it| it.name.clone()).unwrap_or_default()
+    };
+    let said = record.primary.and_then(|it| facts.runtime(it.node, id));
+    Some(Restoring {
+        snapshot: name(&restore.to),
+        before: name(&restore.before),
+        since_ms: restore.since_ms,
+        progress: said.and_then(|it| it.images?.restoring),
+    })
+}
+
+/// How the last one ended.
+pub fn last_restore(record: &VolumeRecord) -> Option<RestoreEnded> {
+    record.last_restore.as_ref().map(|last| RestoreEnded {
+        since_ms: last.restore.since_ms,
+        failure: last.failure.clone(),
+    })
+}
+
+/// How far the slowest replica is with freeing space.
+pub fn reclaiming(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<Progress> {
+    let nodes = record.replicas.iter();
+    let each = nodes.filter_map(|node| facts.runtime(*node, id)?.images?.reclaiming);
+    each.max_by_key(Progress::left_bytes)
+}
