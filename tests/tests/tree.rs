@@ -7,6 +7,8 @@
 
 #[path = "tree/circles.rs"]
 mod circles;
+#[path = "tree/cycles.rs"]
+mod cycles;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,7 +16,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 25] = [
+const ARROWS: [(&str, &[&str]); 27] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -52,6 +54,29 @@ const ARROWS: [(&str, &[&str]); 25] = [
         "isthmus-control",
         &["isthmus-engine", "isthmus-catalog", "isthmus-mutation"],
     ),
+    (
+        "isthmus-advice",
+        &[
+            "isthmus-api",
+            "isthmus-catalog",
+            "isthmus-control",
+            "isthmus-engine",
+            "isthmus-host",
+            "isthmus-mutation",
+        ],
+    ),
+    (
+        "isthmus-admin",
+        &[
+            "isthmus-advice",
+            "isthmus-api",
+            "isthmus-catalog",
+            "isthmus-control",
+            "isthmus-engine",
+            "isthmus-transport",
+            "isthmusd-data-path",
+        ],
+    ),
     ("isthmus-manual", &[]),
     ("isthmus-resources", &[]),
     ("isthmus-applications", &["isthmus-resources"]),
@@ -87,13 +112,14 @@ const ARROWS: [(&str, &[&str]); 25] = [
 ];
 
 /// Crates that are synchronous and threadless: no runtime, no sockets, no clock.
-const BELOW_THE_RIM: [&str; 6] = [
+const BELOW_THE_RIM: [&str; 7] = [
     "engine",
     "journal",
     "volume",
     "kvdb/catalog",
     "host",
     "control",
+    "advice",
 ];
 
 fn members() -> Vec<PathBuf> {

@@ -61,7 +61,7 @@ fn first_names(code: &str) -> Vec<String> {
 }
 
 /// What is left when modules that import no other, or that no other imports, are taken away one by one.
-fn in_circles(mut left: Imports) -> Imports {
+pub fn in_circles(mut left: Imports) -> Imports {
     while let Some((free, _)) = left.iter().find(|(name, used)| {
         !used.iter().any(|it| left.contains_key(it)) || !left.values().any(|it| it.contains(*name))
     }) {
