@@ -212,6 +212,10 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
     let said = facts.with_names(primary.node, &runtime.reason);
     match runtime.role {
         VolumeRole::Primary => (ServiceState::Serving, said, String::new()),
+        // Its last client has left, and kvdb is about to record the release.
+        VolumeRole::Idle if facts.confirmed && runtime.clients == 0 => {
+            (ServiceState::Idle, String::new(), String::new())
+        }
         VolumeRole::Idle | VolumeRole::Secondary | VolumeRole::Opening => {
             let reason = if said.is_empty() {
                 format!("{node} is reconciling the replicas before it serves")

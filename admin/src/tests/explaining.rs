@@ -233,3 +233,16 @@ async fn a_domain_says_what_its_loss_would_mean_and_what_changes_its_state() {
     let (status, _) = get(&memory, "/v1/events?since=1").await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
 }
+
+#[tokio::test]
+async fn a_volume_that_its_primary_is_releasing_is_idle() {
+    let memory = with_volume().await;
+    serve(&memory, 1, VolumeRole::Idle, "");
+    for (clients, service) in [(1, "Opening"), (0, "Idle")] {
+        if let Some(seen) = memory.observations.lock().get_mut(&NodeId(1)) {
+            seen.runtime.as_mut().unwrap().volumes[0].clients = clients;
+        }
+        let (_, volume) = get(&memory, "/v1/volumes/demo").await;
+        assert_eq!(volume["service"], json!(service));
+    }
+}
