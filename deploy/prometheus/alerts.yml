@@ -34,6 +34,13 @@ groups:
           summary: "{{ $labels.volume }}: {{ $value | humanize1024 }}B would be lost with one site"
           description: "This much of {{ $labels.volume }} has changed since the other site's replica left the in-sync set."
           runbook: docs/runbook.md#isthmusvolumeatrisk
+      - alert: IsthmusVolumeLostWrites
+        expr: time() - max by (volume) (isthmus_volume_last_loss_timestamp_seconds) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.volume }} may have lost acknowledged writes"
+          description: "{{ $labels.volume }} may have gone back to older data {{ $value | humanizeDuration }} ago."
+          runbook: docs/runbook.md#isthmusvolumelostwrites
       - alert: IsthmusResyncStands
         expr: isthmus_volume_resync_left_bytes > 0 and delta(isthmus_volume_resync_left_bytes[10m]) >= 0
         for: 10m

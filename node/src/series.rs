@@ -91,6 +91,7 @@ series! {
     FROZEN_TOTAL = FractionalCounter "isthmus_volume_frozen_seconds_total" VOLUME, "Total time that I/O has been frozen on this node. Sampled ten times a second.";
     FROZEN = Gauge "isthmus_volume_frozen_seconds" VOLUME, "Duration of the current I/O freeze; 0 if not frozen.";
     UNPROTECTED = Gauge "isthmus_volume_unprotected_seconds" VOLUME, "How long a domain that holds replicas has had none in the in-sync set, according to this node's kvdb; 0 if each has one.";
+    LAST_LOSS = Gauge "isthmus_volume_last_loss_timestamp_seconds" VOLUME, "When acknowledged writes may last have been lost, in seconds since 1970; 0 if never.";
     AT_RISK = Gauge "isthmus_volume_at_risk_bytes" VOLUME, "Primary only: data that would be lost with its site, counted in granules of 64 KiB. 0 while another site holds everything acknowledged.";
     DIRTY = Gauge "isthmus_volume_dirty_bytes" REPLICA, "Primary only: data that a replica outside the in-sync set may be missing.";
     RESYNC_LEFT = Gauge "isthmus_volume_resync_left_bytes" REPLICA, "Primary only: data still to be compared or copied.";

@@ -174,6 +174,7 @@ impl Page {
             (series::OLDEST, row.oldest),
             (series::FROZEN, row.frozen_for),
             (series::UNPROTECTED, row.unprotected),
+            (series::LAST_LOSS, row.last_loss),
         ] {
             self.gauge(series, &labels, value.as_secs_f64());
         }

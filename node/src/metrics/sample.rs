@@ -75,6 +75,8 @@ pub struct Row {
     pub restore_left_bytes: u64,
     /// For how long its set has lacked a domain.
     pub unprotected: Duration,
+    /// When it may last have lost acknowledged writes, since 1970; zero if never.
+    pub last_loss: Duration,
     /// What would be lost with this site; none from who is not primary.
     pub at_risk_bytes: Option<u64>,
     /// What replicas may lack, by their nodes' names.
@@ -113,6 +115,7 @@ impl Row {
         self.reclaim_left_bytes += other.reclaim_left_bytes;
         self.restore_left_bytes += other.restore_left_bytes;
         self.unprotected = self.unprotected.max(other.unprotected);
+        self.last_loss = self.last_loss.max(other.last_loss);
         if let Some(bytes) = other.at_risk_bytes {
             *self.at_risk_bytes.get_or_insert(0) += bytes;
         }
@@ -237,6 +240,7 @@ fn row(catalog: &Catalog, measured: VolumeFigures, now_ms: u64) -> Row {
     } = measured;
     let record = catalog.volumes.get(&status.volume);
     let since = record.and_then(|record| record.unprotected_since_ms);
+    let loss = record.and_then(|record| record.loss.as_ref());
     let is_primary = matches!(
         status.standing,
         Standing::Serving { .. } | Standing::Promoting { .. }
@@ -272,6 +276,7 @@ fn row(catalog: &Catalog, measured: VolumeFigures, now_ms: u64) -> Row {
         reclaim_left_bytes: status.images.merging.map_or(0, |it| it.left_bytes),
         restore_left_bytes: status.images.restoring.map_or(0, |it| it.left_bytes),
         unprotected: Duration::from_millis(since.map_or(0, |since| now_ms.saturating_sub(since))),
+        last_loss: Duration::from_millis(loss.map_or(0, |loss| loss.at_ms)),
         at_risk_bytes: is_primary.then(|| at_risk.unwrap_or(0)),
         dirty,
         resyncs: resyncs.collect(),

@@ -24,6 +24,7 @@ fn row(volume: &str) -> Row {
     Row {
         volume: volume.to_owned(),
         figures,
+        last_loss: Duration::from_secs(1_795_341_845),
         at_risk_bytes: Some(65_536),
         dirty: [("b1".to_owned(), 65_536)].into(),
         resyncs: [("b1".to_owned(), (1000, 500))].into(),
@@ -111,6 +112,7 @@ fn each_line_of_the_page_is_well_formed() {
     }
     for line in [
         "isthmus_volume_writes_total{volume=\"demo\",node=\"a1\"} 1",
+        "isthmus_volume_last_loss_timestamp_seconds{volume=\"demo\",node=\"a1\"} 1795341845",
         "isthmus_volume_written_bytes_total{volume=\"demo\",node=\"a1\"} 4096",
         "isthmus_volume_write_seconds_bucket{volume=\"demo\",node=\"a1\",le=\"0.000256\"} 0",
         "isthmus_volume_write_seconds_bucket{volume=\"demo\",node=\"a1\",le=\"0.000512\"} 1",
