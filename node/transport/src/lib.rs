@@ -44,6 +44,7 @@ mod lanes;
 mod listening;
 mod mixed;
 mod obstacle;
+mod pacing;
 mod peer;
 mod quic;
 mod receiving;

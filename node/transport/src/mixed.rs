@@ -59,6 +59,9 @@ pub(crate) async fn carry(
     if let Err(error) = tls.limit_unsent() {
         tracing::debug!(%error, "the kernel may queue megabytes ahead of a quiet volume");
     }
+    if class == Class::Resync {
+        tls.pace();
+    }
     let mut taken = Taken::default();
     let mut together = Vec::new();
     let retransmits = &session.retransmits[class.index()];

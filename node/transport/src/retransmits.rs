@@ -34,8 +34,14 @@ impl Retransmits {
 }
 
 fn total_retransmits(socket: &impl AsRawFd) -> Option<u32> {
-    let mut info = [0_u8; INFO_BYTES];
-    let mut length = INFO_BYTES as libc::socklen_t;
+    let info = tcp_info::<INFO_BYTES>(socket)?;
+    Some(u32::from_ne_bytes(*info[RETRANSMITS_AT..].first_chunk()?))
+}
+
+/// The first `BYTES` of the kernel's `tcp_info`, if it has that many.
+pub(crate) fn tcp_info<const BYTES: usize>(socket: &impl AsRawFd) -> Option<[u8; BYTES]> {
+    let mut info = [0_u8; BYTES];
+    let mut length = BYTES as libc::socklen_t;
     // SAFETY: the kernel writes at most `length` bytes into `info`, which has that many, and says in `length` how many it wrote.
     let outcome = unsafe {
         libc::getsockopt(
@@ -46,11 +52,7 @@ fn total_retransmits(socket: &impl AsRawFd) -> Option<u32> {
             &raw mut length,
         )
     };
-    if outcome != 0 || (length as usize) < INFO_BYTES {
-        return None;
-    }
-    let field = info[RETRANSMITS_AT..].first_chunk()?;
-    Some(u32::from_ne_bytes(*field))
+    (outcome == 0 && length as usize >= BYTES).then_some(info)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! The records are rustls's ("unbuffered" interface); the buffers are ours, so that one read takes all that the socket has and one write
 //! sends all that was sealed. A stream that is cut off is the end of its session, whoever cut it: no closing record is needed.
 
+use crate::pacing::Pacer;
 use bytes::{Buf, BytesMut};
 use rustix::net::sockopt;
 use rustls::client::UnbufferedClientConnection;
@@ -14,7 +15,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -57,6 +58,7 @@ pub(crate) struct TlsSocket {
     /// Opened, and not taken yet.
     pub(crate) plain: BytesMut,
     outgoing: Outgoing,
+    pacer: Option<Pacer>,
 }
 
 /// What was sealed and is not sent yet.
@@ -118,6 +120,7 @@ impl TlsSocket {
             incoming: BytesMut::new(),
             plain: BytesMut::new(),
             outgoing: Outgoing::default(),
+            pacer: None,
         };
         while tls.is_shaking_hands() {
             tls.drive(&[])?;
@@ -164,6 +167,19 @@ impl TlsSocket {
         socket2::SockRef::from(&self.socket).set_tcp_notsent_lowat(SEALED_BYTES_MAX as u32)
     }
 
+    /// Makes this a bulk connection, which slows down when its link queues. That needs [`TlsSocket::limit_unsent`], or the kernel would
+    /// send megabytes between two samples.
+    pub(crate) fn pace(&mut self) {
+        self.pacer = Some(Pacer::new(Instant::now()));
+    }
+
+    fn has_sent(&mut self, bytes: usize) {
+        self.outgoing.has_sent(bytes);
+        if let Some(pacer) = &mut self.pacer {
+            pacer.on_sent(&self.socket, bytes);
+        }
+    }
+
     /// Seals bytes into what is to be sent.
     pub(crate) fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
         self.drive(plain)
@@ -178,7 +194,7 @@ impl TlsSocket {
     pub(crate) fn send_at_once(&mut self) -> io::Result<()> {
         while self.is_sending() {
             match self.socket.try_write(self.outgoing.rest()) {
-                Ok(bytes) => self.outgoing.has_sent(bytes),
+                Ok(bytes) => self.has_sent(bytes),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),
             }
@@ -235,7 +251,7 @@ impl TlsSocket {
         while self.is_sending() {
             let rest = self.outgoing.rest();
             let bytes = ready!(Pin::new(&mut self.socket).poll_write(context, rest))?;
-            self.outgoing.has_sent(bytes);
+            self.has_sent(bytes);
         }
         Poll::Ready(Ok(()))
     }
@@ -251,7 +267,7 @@ impl TlsSocket {
         if self.is_sending() {
             let rest = self.outgoing.rest();
             if let Poll::Ready(bytes) = Pin::new(&mut self.socket).poll_write(context, rest) {
-                self.outgoing.has_sent(bytes?);
+                self.has_sent(bytes?);
                 progress = Poll::Ready(Ok(None));
             }
         }

@@ -55,7 +55,7 @@ impl Over {
 
 impl Tunnel {
     /// A tunnel over this connection. What `over` gives is done when the session is over.
-    pub(crate) fn new<F>(socket: TlsSocket, over: impl Fn() -> F) -> Tunnel
+    pub(crate) fn new<F>(mut socket: TlsSocket, over: impl Fn() -> F) -> Tunnel
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -64,6 +64,10 @@ impl Tunnel {
         if let Err(error) = sockopt::set_tcp_user_timeout(socket.socket(), 0) {
             tracing::debug!(%error, "a tunnel keeps the limit of the lanes for what is not taken");
         }
+        if let Err(error) = socket.limit_unsent() {
+            tracing::debug!(%error, "a tunnel may fill the queue of its link");
+        }
+        socket.pace();
         let protocol = socket.protocol().unwrap_or_default();
         let tells_of_clients = protocol.starts_with(TUNNEL_PROTOCOL);
         Tunnel {
