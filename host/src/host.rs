@@ -27,6 +27,7 @@ use crate::replica::{Replica, Streaming};
 use crate::status::VolumeStatus;
 use crate::turns::Turns;
 use crate::wire::Malformed;
+use crate::writers::Submission;
 use bytes::Bytes;
 use chores::Chores;
 use closed::{answer_for_closed, say_unable};
@@ -300,38 +301,30 @@ impl<D: Disk, R> Host<D, R> {
         }
     }
 
-    /// An attached client asks for something.
+    /// An attached client asks for something. `submission` is what [`crate::writers::Writers::on_request`] has said of it.
     pub fn submit(
         &mut self,
         now: Time,
         volume: VolumeId,
+        submission: Submission,
         reply: R,
         request: ClientRequest,
         outputs: &mut Outputs<R>,
     ) {
         self.schedule.wake(volume);
-        match self.replicas.get_mut(&volume) {
-            Some(replica) => replica.submit(context!(self, now, outputs), reply, request),
-            None => outputs
-                .replies
-                .push((reply, Outcome::Failed(ClientError::NoReplica))),
-        }
-    }
-
-    /// As [`Host::submit`], for a connection's first request: it waits for all changes that arrived before it (I16).
-    pub fn submit_first(
-        &mut self,
-        now: Time,
-        volume: VolumeId,
-        reply: R,
-        request: ClientRequest,
-        outputs: &mut Outputs<R>,
-    ) {
-        self.schedule.wake(volume);
-        match self.replicas.get_mut(&volume) {
-            Some(replica) => replica.submit_first(context!(self, now, outputs), reply, request),
-            None => self.submit(now, volume, reply, request, outputs),
-        }
+        let error = match (self.replicas.get_mut(&volume), submission) {
+            (Some(replica), Submission::Next) => {
+                return replica.submit(context!(self, now, outputs), reply, request);
+            }
+            (Some(replica), Submission::First) => {
+                return replica.submit_first(context!(self, now, outputs), reply, request);
+            }
+            (_, Submission::Refused) => {
+                ClientError::NotServed("this connection may no longer use the volume".to_owned())
+            }
+            (None, _) => ClientError::NoReplica,
+        };
+        outputs.replies.push((reply, Outcome::Failed(error)));
     }
 
     /// kvdb has answered a proposal: done, or refused or not reached.

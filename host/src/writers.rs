@@ -84,14 +84,14 @@ pub struct Eviction {
     pub reason: String,
 }
 
-/// How to hand a request to the host.
+/// How [`crate::Host::submit`] treats a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Submission {
-    /// It is its connection's first: use [`crate::Host::submit_first`].
+    /// It is its connection's first: it waits for all changes that arrived before it.
     First,
-    /// Use [`crate::Host::submit`].
+    /// It is a later one.
     Next,
-    /// Its connection has lost its right: fail it.
+    /// Its connection has lost its right: it fails.
     Refused,
 }
 

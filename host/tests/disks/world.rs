@@ -13,6 +13,7 @@ use isthmus_catalog::{
 use isthmus_engine::{
     BLOCK_BYTES, DomainId, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId,
 };
+use isthmus_host::writers::Submission;
 use isthmus_host::{
     ClientError, ClientRequest, Host, Identity, Lane, Outcome, OutgoingFrame, Outputs, ScrubPace,
     VolumeFigures, VolumeStatus, command_of, wire,
@@ -519,20 +520,25 @@ impl World {
 
     /// Hands a request over; its answer is asked for by number.
     pub fn submit(&mut self, node: usize, volume: u64, request: ClientRequest) -> u64 {
-        self.requests += 1;
-        let (number, now, mut outputs) = (self.requests, Time(self.now), Outputs::default());
-        self.host(node)
-            .submit(now, VolumeId(volume), number, request, &mut outputs);
-        self.take(node, outputs);
-        number
+        self.submit_as(node, volume, Submission::Next, request)
     }
 
     /// The same for a connection's first request.
     pub fn submit_first(&mut self, node: usize, volume: u64, request: ClientRequest) -> u64 {
+        self.submit_as(node, volume, Submission::First, request)
+    }
+
+    fn submit_as(
+        &mut self,
+        node: usize,
+        volume: u64,
+        how: Submission,
+        request: ClientRequest,
+    ) -> u64 {
         self.requests += 1;
         let (number, now, mut outputs) = (self.requests, Time(self.now), Outputs::default());
         self.host(node)
-            .submit_first(now, VolumeId(volume), number, request, &mut outputs);
+            .submit(now, VolumeId(volume), how, number, request, &mut outputs);
         self.take(node, outputs);
         number
     }

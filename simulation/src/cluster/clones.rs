@@ -6,6 +6,7 @@ use super::node::SimulatedHost;
 use crate::clock::NodeClock;
 use crate::scenario::{Micros, NodeSet};
 use isthmus_engine::{BLOCK_BYTES, Epoch, VolumeId};
+use isthmus_host::writers::Submission;
 use isthmus_host::{ClientRequest, Outcome, Outputs};
 
 /// The number of the read, which no client's request has.
@@ -27,7 +28,8 @@ impl Original {
             offset: 0,
             length: BLOCK_BYTES,
         };
-        self.host.submit(time, volume, PROBE, read, &mut outputs);
+        self.host
+            .submit(time, volume, Submission::Next, PROBE, read, &mut outputs);
         for _ in 0..TURNS_MAX {
             self.host.run(time, &mut outputs);
             if let Some(at) = self.host.disk_mut().next_event() {

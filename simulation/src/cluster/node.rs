@@ -12,7 +12,6 @@ use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, Finding};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
-use isthmus_host::writers::Submission;
 use isthmus_host::{
     CacheEvidence, ClientRequest, Host, Identity, ImageRequest, Lane, Outcome, Outputs, ScrubPace,
 };
@@ -535,16 +534,7 @@ impl Simulation {
                 let Some(host) = &mut self.nodes[index].host else {
                     return;
                 };
-                match submission {
-                    Submission::First => {
-                        host.submit_first(time, volume, number, request, &mut outputs)
-                    }
-                    Submission::Next => host.submit(time, volume, number, request, &mut outputs),
-                    Submission::Refused => {
-                        let error = isthmus_host::ClientError::NotServed("it is closed".into());
-                        outputs.replies.push((number, Outcome::Failed(error)));
-                    }
-                }
+                host.submit(time, volume, submission, number, request, &mut outputs);
             }
         }
         self.take_outputs(index, outputs);

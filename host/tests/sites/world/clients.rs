@@ -1,6 +1,7 @@
 //! Clients: they open the volume anywhere, write and read, leave, and say what a read may give.
 
 use super::*;
+use isthmus_host::writers::Submission;
 
 impl World {
     /// The client's connection is over: nobody says what came of what was under way.
@@ -88,7 +89,7 @@ impl World {
         self.clients[index].under_way.insert(number, operation);
         self.widen(block);
         self.with_host(node, |host, now, outputs| {
-            host.submit(now, VOLUME, number, request, outputs);
+            host.submit(now, VOLUME, Submission::Next, number, request, outputs);
         });
     }
 

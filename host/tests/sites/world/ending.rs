@@ -2,6 +2,7 @@
 
 use super::*;
 use isthmus_catalog::VolumeCommand;
+use isthmus_host::writers::Submission;
 
 impl World {
     /// Each replica serves once, and all give the same.
@@ -75,7 +76,7 @@ impl World {
             self.with_host(node, |host, now, outputs| {
                 let (offset, length) = (block * BLOCK_BYTES, BLOCK_BYTES);
                 let request = ClientRequest::Read { offset, length };
-                host.submit(now, VOLUME, number, request, outputs);
+                host.submit(now, VOLUME, Submission::Next, number, request, outputs);
             });
             while self.last_read.is_none() {
                 self.assert(self.now < limit && self.lives(node, life), || {

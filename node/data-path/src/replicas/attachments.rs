@@ -1,12 +1,12 @@
 //! Applies the one-writer rules (I16, [`isthmus_host::writers`]) to NBD connections.
 
 use super::host_loop::HostLoop;
-use super::inputs::{AttachError, Ticket, answer};
+use super::inputs::{AttachError, Ticket};
 use super::proposals::Topic;
 use isthmus_catalog::{Command, Concerned, VolumeCommand};
 use isthmus_engine::{Time, VolumeId};
-use isthmus_host::writers::{Denial, Submission};
-use isthmus_host::{ClientError, ClientRequest, Outcome};
+use isthmus_host::writers::Denial;
+use isthmus_host::{ClientError, ClientRequest};
 
 impl HostLoop {
     /// Hands a request to the host, unless its connection has lost its right since it was queued.
@@ -18,15 +18,8 @@ impl HostLoop {
         request: ClientRequest,
         ticket: Ticket,
     ) {
-        let (host, outputs) = (&mut self.host, &mut self.outputs);
-        match self.writers.on_request((volume, connection), &request) {
-            Submission::Next => host.submit(now, volume, ticket, request, outputs),
-            Submission::First => host.submit_first(now, volume, ticket, request, outputs),
-            Submission::Refused => {
-                let reason = "this connection may no longer use the volume".to_owned();
-                answer(ticket, Outcome::Failed(ClientError::NotServed(reason)));
-            }
-        }
+        let submission = self.writers.on_request((volume, connection), &request);
+        (self.host).submit(now, volume, submission, ticket, request, &mut self.outputs);
     }
 
     /// The error for a refused client. If an abandoned attachment is in its way, asks kvdb to end that.

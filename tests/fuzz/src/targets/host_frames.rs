@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, Cause, Command, NodeCommand, Request, RequestId, VolumeCommand};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
+use isthmus_host::writers::Submission;
 use isthmus_host::{ClientRequest, Host, Identity, Lane, Outcome, Outputs, command_of};
 use isthmus_journal::Shape;
 use std::sync::Arc;
@@ -150,7 +151,14 @@ impl Life {
                 self.session = up;
             }
             ATTACH => host.attach(now, VOLUME, 0, outputs),
-            SUBMIT => host.submit(now, VOLUME, 1, client_request(chunk.place), outputs),
+            SUBMIT => host.submit(
+                now,
+                VOLUME,
+                Submission::Next,
+                1,
+                client_request(chunk.place),
+                outputs,
+            ),
             ANSWER => host.on_answer(now, VOLUME, chunk.place == 1, outputs),
             CONFIRMED => {
                 host.on_confirmed(now, now, catalogs.last().map(|newest| &**newest), outputs)
