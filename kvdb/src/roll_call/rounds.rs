@@ -21,6 +21,8 @@ struct Rounds<R: Runtime> {
     waits_since: Option<InstantOf<R>>,
     /// If it went on as the only voter: the members that have not answered since. They may have got their votes back.
     missed: BTreeSet<NodeId>,
+    /// Whether it needs the votes of learners with newer logs. It can't be elected, so it stays behind, which `status` reports.
+    lacks_votes: bool,
 }
 
 /// Runs until kvdb is dropped, or stops.
@@ -28,6 +30,7 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
     let mut rounds = Rounds::<R> {
         waits_since: None,
         missed: BTreeSet::new(),
+        lacks_votes: false,
     };
     while let Some(shared) = shared.upgrade() {
         let kvdb = Kvdb { shared };
@@ -116,7 +119,9 @@ impl<R: Runtime> Rounds<R> {
             gate.was_admitted = true;
             gate.note_contact();
         }
-        if tally.own.last < gate.floor {
+        self.lacks_votes =
+            (self.lacks_votes || tally.has_newer_learner()) && !tally.could_have_leader();
+        if tally.own.last < gate.floor || self.lacks_votes {
             return kvdb.admit(&mut gate, Admission::CatchingUp);
         }
         self.waits_since = None;

@@ -51,6 +51,26 @@ impl Tally {
             .max()
     }
 
+    /// Whether a voter of this member's log has become a learner in a newer log. It neither stands nor votes for this member.
+    pub fn has_newer_learner(&self) -> bool {
+        self.others.iter().any(|(node, other)| {
+            self.own.counts_as_voter(*node)
+                && !other.counts_as_voter(*node)
+                && other.last > self.own.last
+        })
+    }
+
+    /// Whether there is a leader, or a majority has answered that could elect this member.
+    pub fn could_have_leader(&self) -> bool {
+        let would_vote = |node: &&NodeId| {
+            let other = self.others.get(node);
+            **node == self.me || other.is_some_and(|other| other.last <= self.own.last)
+        };
+        let mut sets = self.own.voters.iter();
+        self.leader().is_some()
+            || sets.all(|voters| voters.iter().filter(would_vote).count() * 2 > voters.len())
+    }
+
     /// Whether this member is the only voter by its own log.
     pub fn votes_alone(&self) -> bool {
         self.own.voters == [BTreeSet::from([self.me])]
