@@ -173,11 +173,16 @@ mod searching {
         )
     }
 
-    /// Pinned seeds have no attachments, and no barrier before a connection's first request.
+    /// Pinned seeds have no attachments, no barrier before a connection's first request, and fewer kinds of disk fault.
     fn first_seed(mutation: Mutation, options: &Options) -> u64 {
         match mutation {
             Mutation::AdmitWhileHolderIsAway
             | Mutation::TakeoverKeepsClients
+            | Mutation::TrustBootId
+            | Mutation::AnyLogLeads
+            | Mutation::ShortestLogLeads
+            | Mutation::KeepRoleOnHungDisk
+            | Mutation::LoseRecordsToBadBlock
             | Mutation::OvertakeDeadClient => options.from.max(simulation::scenario::UNPINNED_FROM),
             _ => options.from,
         }

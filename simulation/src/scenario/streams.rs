@@ -2,7 +2,8 @@
 //! checkpoints and crashes are aimed at the others.
 
 use super::{
-    ClientPlan, Fault, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario, Visit, Wish,
+    ClientPlan, Fault, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
+    UNPINNED_FROM, Visit, Wish,
 };
 use crate::checkers::Kind;
 use isthmus_catalog::Level;
@@ -35,6 +36,12 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
     if random.chance(4, 5) {
         (scenario.faults).retain(|_| random.chance(FAULTS_KEPT, count));
     }
+    let rotting = draw_rotting_node(scenario);
+    if rotting.is_some() {
+        // The other nodes must keep their copies.
+        scenario.faults.clear();
+        scenario.wishes.clear();
+    }
     enlarge_volumes(scenario, random);
     // Each read or short write ends the streams of its extent.
     let kept_percent = pick(random, &[0, 0, 20, 50]);
@@ -49,6 +56,9 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
             }
         };
         add_episode(scenario, random, at);
+        if let Some(node) = rotting {
+            rot_before_replay(scenario, random, node, at);
+        }
     }
     scenario.faults.sort_by_key(|planned| planned.at_us);
     scenario.wishes.retain(|planned| planned.at_us < end);
@@ -57,6 +67,25 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
 
 fn pick<T: Copy>(random: &mut Random, from: &[T]) -> T {
     from[random.below(from.len() as u64) as usize]
+}
+
+/// In some seeds, a node whose disk corrupts the blocks of streams.
+fn draw_rotting_node(scenario: &Scenario) -> Option<usize> {
+    let mut random = Random::new(scenario.seed ^ 0x72_6f74);
+    let nodes = Vec::from_iter(scenario.world.data_nodes());
+    (scenario.seed >= UNPINNED_FROM && random.chance(1, 8)).then(|| pick(&mut random, &nodes))
+}
+
+/// The node is killed soon after a stream begins, and bits flip while it is down: its journal may name corrupt blocks.
+fn rot_before_replay(scenario: &mut Scenario, random: &mut Random, node: usize, at: Micros) {
+    let at_us = at + 10 * MS + random.below(150 * MS);
+    let for_us = MS + random.below(300 * MS);
+    let count = 2 + random.below(12);
+    let faults = [
+        (at_us, Fault::Kill { node, for_us }),
+        (at_us + 1, Fault::FlipBits { node, count }),
+    ];
+    (scenario.faults).extend(faults.map(|(at_us, fault)| PlannedFault { at_us, fault }));
 }
 
 /// To a few extents, the last of which may be short.

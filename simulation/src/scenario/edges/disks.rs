@@ -66,6 +66,10 @@ fn caches_are_lost(scenario: &mut Scenario, random: &mut Random) {
     while at < scenario.world.faults_end_us {
         let first = any_node(scenario, random);
         let follow = random.chance(2, 3);
+        if follow && random.chance(1, 2) {
+            at = others_sync_first(scenario, random, first, at) + 5 * SECOND;
+            continue;
+        }
         for node in scenario
             .world
             .data_nodes()
@@ -88,6 +92,32 @@ fn caches_are_lost(scenario: &mut Scenario, random: &mut Random) {
         }
         at += 8 * SECOND + random.below(2 * SECOND);
     }
+}
+
+/// The primary loses its cache under load. The other nodes notice, sync, and go down before it returns. Its log is then the shortest, and
+/// clients come back to it. Returns when all have started again.
+fn others_sync_first(
+    scenario: &mut Scenario,
+    random: &mut Random,
+    first: usize,
+    at: Micros,
+) -> Micros {
+    let noticed = at + scenario.world.session_timeout_ms * MS + 100 * MS;
+    let (all_down, all_back) = (noticed + 300 * MS, noticed + SECOND);
+    for node in scenario.world.data_nodes() {
+        let down = match node == first {
+            true => at,
+            false => noticed + random.below(all_down - noticed),
+        };
+        let back = all_down + random.below(all_back - all_down);
+        scenario.fault(down, outage(random, node, back - down));
+    }
+    for volume in 0..scenario.volumes.len() {
+        scenario.visitor(random, (volume, first), at - SECOND..at, &[Kind::Write]);
+        let after = all_back..all_back + 100 * MS;
+        scenario.visitor(random, (volume, first), after, &[Kind::Read]);
+    }
+    all_back
 }
 
 /// One disk hangs for most of a minute, at a primary or a secondary, and nothing else happens.
