@@ -14,11 +14,10 @@ use serde_json::json;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use tests::bench::http;
 use tests::cluster::config::CLUSTER_ID;
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
-use tests::{Node, tool};
+use tests::{Node, http, tool};
 
 const JSON: &str = "content-type: application/json";
 

@@ -12,10 +12,9 @@ use isthmus_transport::{CertificateFiles, Validity};
 use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
 use std::fs;
 use std::time::{Duration, SystemTime};
-use tests::Node;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
+use tests::{Node, http};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 

@@ -3,10 +3,9 @@
 use crate::rounds::{DEMO, SOON};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
-use tests::{Node, verify};
+use tests::{Node, http, verify};
 
 /// Added to a block, the polynomial of CRC-32 leaves its checksum as it is.
 const POLYNOMIAL: [u8; 5] = [0x41, 0x06, 0x71, 0xdb, 0x01];

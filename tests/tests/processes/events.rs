@@ -2,10 +2,9 @@
 
 use crate::rounds::SOON;
 use isthmus_api::{EventList, SeenEvent, SeenKind};
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
-use tests::{Node, verify};
+use tests::{Node, http, verify};
 
 /// Waits until the witness tells that this is the last that a1 saw of the subject.
 fn seen(cluster: &Cluster, kind: SeenKind, subject: &str) -> SeenEvent {

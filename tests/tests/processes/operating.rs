@@ -7,12 +7,10 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
-use tests::Node;
-use tests::bench::http;
-use tests::binaries;
 use tests::cluster::{Cluster, Options, config};
 use tests::link::Condition;
 use tests::patience::wait_until;
+use tests::{Node, binaries, http};
 
 /// Where a node answers Prometheus apart from its admin API.
 const METRICS_PORT: u16 = 9464;

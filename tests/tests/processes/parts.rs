@@ -5,11 +5,10 @@ use crate::limits::{assert_served, client, set_limit};
 use crate::rounds::{SOON, until_voters};
 use serde_json::{Value, json};
 use std::fs;
-use tests::Node;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::lossy::Faults;
 use tests::patience::wait_until;
+use tests::{Node, http};
 
 /// Asks for one more entry in kvdb's log. It may be refused there.
 fn commit(cluster: &Cluster) {

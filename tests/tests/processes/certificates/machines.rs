@@ -5,9 +5,8 @@ use crate::rounds::SOON;
 use isthmus_api::expiry::{CertificateList, CertificateStatus};
 use std::fs;
 use std::path::PathBuf;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
-use tests::{Node, tool};
+use tests::{Node, http, tool};
 
 /// Starts it, with more keys under `[tls]` for some nodes. Its first certificates name no host, as those of the first release.
 pub fn start(options: &Options, tls: &[(Node, &str)]) -> Cluster {

@@ -7,10 +7,9 @@ use crate::rounds::SOON;
 use isthmus_api::{Credential, NodeProblemKind, Status};
 use serde_json::json;
 use std::fs;
-use tests::Node;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
+use tests::{Node, http};
 
 #[test]
 fn certificates_are_renewed_and_replaced_without_a_new_session() {

@@ -5,10 +5,9 @@ use crate::access::curl;
 use crate::rounds::{DEMO, SOON};
 use isthmus_api::VolumeCreated;
 use serde_json::json;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options};
 use tests::length::short_or_long;
-use tests::{Node, binaries, tool};
+use tests::{Node, binaries, http, tool};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)> it's $(exit 1) &amp;";
 

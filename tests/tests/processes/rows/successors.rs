@@ -2,13 +2,11 @@
 
 use crate::rounds::SOON;
 use isthmus_api::NodeRuntime;
-use tests::Node;
-use tests::bench::http;
 use tests::cluster::{Cluster, Options, Signal};
 use tests::nbd::endpoint::Endpoint;
 use tests::nbd::request::WRITE;
 use tests::patience::wait_until;
-use tests::verify;
+use tests::{Node, http, verify};
 
 /// A volume that freezes, and stays so, when a site does not answer.
 const VOLUME: &str = "suspended";

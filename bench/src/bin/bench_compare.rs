@@ -6,18 +6,18 @@
 //! `--slow-disks` limits what each process may write, once the volumes are filled, and runs only the jobs that write.
 
 use anyhow::{Context, bail};
+use bench::floor::{self, Floor};
+use bench::picture;
+use bench::server::{Rival, Server};
+use bench::slow_disk::SlowDisk;
+use bench::table::{self, Column, Row};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use tests::bench::fio::{self, JOBS, Job, Place};
-use tests::bench::floor::{self, Floor};
-use tests::bench::picture;
-use tests::bench::server::{Rival, Server};
-use tests::bench::slow_disk::SlowDisk;
-use tests::bench::table::{self, Column, Row};
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
+use tests::fio::{self, JOBS, Job, Place};
 use tests::{binaries, tool, verify};
 
 const VOLUME_BYTES: u64 = 1 << 30;

@@ -1,14 +1,13 @@
 //! A volume that takes snapshots, as the bench of those sees it; and ours.
 
-use crate::bench::http;
-use crate::cluster::{Cluster, Node};
-use crate::nbd::Session;
-use crate::nbd::endpoint::Endpoint;
-use crate::{patience, scratch, verify};
 use anyhow::{Context, ensure};
 use isthmus_api::{CreateSnapshot, SnapshotCreated, SnapshotState};
 use std::path::PathBuf;
 use std::time::Duration;
+use tests::cluster::{Cluster, Node};
+use tests::nbd::Session;
+use tests::nbd::endpoint::Endpoint;
+use tests::{http, patience, scratch, verify};
 
 const SOON: Duration = Duration::from_secs(60);
 

@@ -2,18 +2,14 @@
 //! (docs.ceph.com, "Manual Deployment"). Without authentication, encryption and the client's cache: an answer means durable at both.
 
 use super::server::{Killed, spawn};
-use crate::patience;
 use anyhow::{Context, ensure};
 use std::fs;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
-
-/// The pool that the image is in.
-pub const POOL: &str = "rbd";
-/// The image.
-pub const IMAGE: &str = "demo";
+use tests::fio::{IMAGE, POOL};
+use tests::patience;
 
 const UP_WITHIN: Duration = Duration::from_secs(60);
 const UUIDS: &str = "/proc/sys/kernel/random/uuid";

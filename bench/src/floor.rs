@@ -2,8 +2,6 @@
 //! fast link and disk are.
 
 use super::bare::Log;
-use crate::link::namespace;
-use crate::nbd::{Session as Client, request};
 use anyhow::{Context, bail};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transport::{Answer, Authority, Config, Handler, Lane, SessionId, Transport};
@@ -15,6 +13,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
+use tests::link::namespace;
+use tests::nbd::{Session as Client, request};
 
 const LANE: Lane = Lane::Write(VolumeId(1));
 const WITHIN: Duration = Duration::from_secs(10);

@@ -1,15 +1,14 @@
 //! Many volumes at once: made, opened and written by several clients side by side.
 
-use crate::bench::http;
-use crate::cluster::{Cluster, Node};
-use crate::nbd::Session;
-use crate::nbd::endpoint::Endpoint;
-use crate::patience;
 use anyhow::{Context, anyhow};
 use isthmus_api::{CreateVolume, Durability, OnPeerLoss, VolumeCreated};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
+use tests::cluster::{Cluster, Node};
+use tests::nbd::Session;
+use tests::nbd::endpoint::Endpoint;
+use tests::{http, patience};
 
 /// Clients that make or open volumes side by side.
 const HANDS: usize = 8;

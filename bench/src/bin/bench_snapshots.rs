@@ -4,18 +4,17 @@
 //! `bench-snapshots [SECONDS [MIB]]`: how long each job of fio runs (2), and the size of the volume that it works on (1024).
 
 use anyhow::Context;
+use bench::foreground::{Foreground, Times};
+use bench::qcow2::{Qcow2, Snapshots};
+use bench::snapshots::{self, Ours, Subject};
 use isthmus_api::{ImageState, SnapshotList};
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use tests::bench::fio::{self, JOBS, Place};
-use tests::bench::foreground::{Foreground, Times};
-use tests::bench::http;
-use tests::bench::qcow2::{Qcow2, Snapshots};
-use tests::bench::snapshots::{self, Ours, Subject};
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
+use tests::fio::{self, JOBS, Place};
 use tests::nbd::Session;
-use tests::{patience, tool, verify};
+use tests::{http, patience, tool, verify};
 
 const MIB: u64 = 1 << 20;
 const BLOCK: u64 = 4096;

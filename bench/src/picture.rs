@@ -1,7 +1,7 @@
 //! The comparison as a picture: a group of bars a job, a bar a server, as long as its requests a second against the best of that job.
 
-use crate::bench::fio::Job;
-use crate::bench::table::Column;
+use crate::table::Column;
+use ::tests::fio::Job;
 use std::fmt::Write as _;
 
 const LEFT: f64 = 270.0;
@@ -89,13 +89,13 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::fio::JOBS;
-    use crate::bench::table::Row;
+    use crate::table::Row;
+    use ::tests::fio::JOBS;
 
     #[test]
     fn every_server_has_a_bar_for_every_job() {
         let row = |per_second| {
-            let figures = crate::bench::fio::Figures {
+            let figures = ::tests::fio::Figures {
                 per_second,
                 ..Default::default()
             };

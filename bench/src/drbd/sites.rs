@@ -5,12 +5,12 @@ use super::guest::{Guest, Link, SLOWDOWN};
 use super::job::{EMPTY, JOBS, Job};
 use super::profile::{Blocks, Part, Profiler, Symbols};
 use super::server::Server;
-use crate::{binaries, patience};
 use anyhow::{Context, ensure};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tests::{binaries, patience};
 
 /// Both data sites and the witness.
 pub struct Sites {

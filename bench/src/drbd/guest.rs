@@ -2,7 +2,6 @@
 
 use super::counts::{Counter, Counts, Site};
 use super::profile::Blocks;
-use crate::patience;
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -14,6 +13,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::Duration;
+use tests::patience;
 
 /// How many times slower than this machine's the guests' clocks run. At full speed, handshakes time out on an emulated processor, and timers take
 /// much of it.

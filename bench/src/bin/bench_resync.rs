@@ -4,18 +4,17 @@
 //! `bench-resync [-o json] [GIB [CLIENTS]]`: how much is overwritten (2), and how many clients write random blocks, one each at a time (4).
 
 use anyhow::{Context, bail, ensure};
+use bench::floor;
+use bench::foreground::{Foreground, Seen};
+use bench::server::used_us;
 use isthmus_api::{ReplicaState, Volume};
 use serde_json::json;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use tests::bench::fio::{self, Place};
-use tests::bench::floor;
-use tests::bench::foreground::{Foreground, Seen};
-use tests::bench::http;
-use tests::bench::server::used_us;
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
-use tests::{patience, verify};
+use tests::fio::{self, Place};
+use tests::{http, patience, verify};
 
 const BLOCK_BYTES: u64 = 4096;
 const DEGRADED_WITHIN: Duration = Duration::from_secs(20);

@@ -6,14 +6,14 @@
 //! `bench-volumes growth [VOLUMES...]`: instead, how costs grow with the number of volumes (500 and 5000).
 
 use anyhow::{Context, ensure};
+use bench::foreground::{Foreground, Seen};
+use bench::growth::{self, resident_bytes};
+use bench::server::used_us;
+use bench::volumes;
 use std::time::{Duration, Instant};
-use tests::bench::fio::{self, Job, Place};
-use tests::bench::foreground::{Foreground, Seen};
-use tests::bench::growth::{self, resident_bytes};
-use tests::bench::server::used_us;
-use tests::bench::volumes;
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
+use tests::fio::{self, Job, Place};
 use tests::patience;
 
 const WRITERS: usize = 64;

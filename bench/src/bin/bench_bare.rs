@@ -1,9 +1,9 @@
 //! One site of a bare server, which `bench-compare` starts: `bench-bare SERVER FILE BYTES PORT [MIRROR-PORT]`.
 
 use anyhow::bail;
+use bench::bare;
+use bench::server::Rival;
 use std::path::Path;
-use tests::bench::bare;
-use tests::bench::server::Rival;
 
 fn main() -> anyhow::Result<()> {
     let words: Vec<String> = std::env::args().skip(1).collect();

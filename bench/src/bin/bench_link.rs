@@ -4,11 +4,11 @@
 //! `bench-link [SECONDS [ROUND-TRIP-MS...]]`: how long each job runs (4 by default), and the round trips (0 2 5 10).
 
 use anyhow::Context;
+use bench::floor;
 use std::time::Duration;
-use tests::bench::fio::{self, JOBS, Job, Place};
-use tests::bench::floor;
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
+use tests::fio::{self, JOBS, Job, Place};
 use tests::link::Condition;
 use tests::verify;
 

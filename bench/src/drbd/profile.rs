@@ -1,13 +1,13 @@
 //! Whose instructions they were: from the plugin's addresses to functions, and from those to parts of the system. Nothing is sampled.
 
 use super::counts::{Counter, Counts, Site};
-use crate::tool;
 use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
+use tests::tool;
 
 const KERNEL_START: u64 = 1 << 63;
 /// Linux 6.1 is linked folder by folder. Each of these symbols begins a stretch that lasts until the next.

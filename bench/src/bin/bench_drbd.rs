@@ -4,10 +4,10 @@
 //! `faketime`, `nbd-client`, `iproute2` and a C compiler, and downloads Debian's kernel and `drbd-utils` the first time.
 
 use anyhow::{Context, bail};
+use bench::drbd::report;
+use bench::drbd::server::Server;
+use bench::drbd::sites::Sites;
 use std::fs;
-use tests::bench::drbd::report;
-use tests::bench::drbd::server::Server;
-use tests::bench::drbd::sites::Sites;
 use tests::{binaries, tool};
 
 fn main() -> anyhow::Result<()> {

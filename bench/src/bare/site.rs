@@ -127,14 +127,14 @@ fn place_all(file: &File, handfuls: &Receiver<Handful>) -> io::Result<()> {
 }
 
 /// A file that is written round and round, and the batch that goes there next.
-pub(in crate::bench) struct Log {
+pub(crate) struct Log {
     file: File,
     at: usize,
     memory: Vec<u8>,
 }
 
 impl Log {
-    pub(in crate::bench) fn create(path: &Path) -> io::Result<Log> {
+    pub(crate) fn create(path: &Path) -> io::Result<Log> {
         let mut options = File::options();
         options.write(true).create(true);
         let mut log = Log {
@@ -148,12 +148,12 @@ impl Log {
         Ok(log)
     }
 
-    pub(in crate::bench) fn batch(&mut self) -> &mut [u8] {
+    pub(crate) fn batch(&mut self) -> &mut [u8] {
         let start = self.memory.as_ptr().align_offset(PAGE_BYTES);
         &mut self.memory[start..start + BATCH_BYTES]
     }
 
-    pub(in crate::bench) fn append(&mut self, bytes: usize) -> io::Result<()> {
+    pub(crate) fn append(&mut self, bytes: usize) -> io::Result<()> {
         let bytes = bytes.next_multiple_of(PAGE_BYTES);
         if self.at + bytes > LOG_BYTES {
             self.at = 0;

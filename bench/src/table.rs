@@ -1,7 +1,7 @@
 //! The comparison as a table in Markdown.
 
-use crate::bench::fio::{Figures, Job};
 use std::fmt::Write as _;
+use tests::fio::{Figures, Job};
 
 /// One server's figures for one job.
 #[derive(Clone, Copy, Debug)]

@@ -1,11 +1,20 @@
 //! fio's jobs, and what of its figures is kept.
 
-use crate::bench::ceph::{IMAGE, POOL};
-use crate::bench::server::RBD;
 use crate::tool;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::time::Duration;
+
+/// Before the configuration file, where the volume is Ceph's.
+pub const RBD: &str = "rbd:";
+
+/// The pool that the image is in.
+/// Ceph's pool.
+pub const POOL: &str = "rbd";
+
+/// The image.
+/// The image in it.
+pub const IMAGE: &str = "demo";
 
 /// What clients do.
 #[derive(Clone, Copy, Debug)]

@@ -5,10 +5,10 @@
 //! `bench-kvdb [SECONDS [REPETITIONS]]`: how long each number of clients puts (4), and how often all is done, in turn (3).
 
 use anyhow::Context;
+use bench::kvdb_member::{self, Role};
+use bench::kvdb_rivals::{Api, EtcdGroup, Figures, KvdbGroup};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tests::bench::kvdb_member::{self, Role};
-use tests::bench::kvdb_rivals::{Api, EtcdGroup, Figures, KvdbGroup};
 
 const CLIENTS: [usize; 3] = [1, 16, 64];
 /// Heartbeat and election time-out in ms: as both are by default, and shorter.

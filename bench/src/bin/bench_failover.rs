@@ -5,18 +5,18 @@
 //! client that is connected at the old site, and one that connects at the new one from the command on, until it is let in.
 
 use anyhow::{Context, ensure};
+use bench::server::used_us;
+use bench::volumes;
 use isthmus_api::{ClusterDomainUpdateList, UpdateStatus};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
-use tests::bench::server::used_us;
-use tests::bench::{http, volumes};
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
 use tests::nbd::endpoint::Endpoint;
-use tests::patience;
+use tests::{http, patience};
 
 const VOLUME_BYTES: u64 = 64 << 20;
 const BLOCK: usize = 4096;

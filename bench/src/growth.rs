@@ -3,14 +3,14 @@
 //! The volumes are thin. Some are written before and after the failover, the others stay empty. Memory and open files are those of the
 //! first site's node; processor time is that of all nodes.
 
-use crate::bench::server::used_us;
-use crate::bench::volumes;
-use crate::cluster::config::Timing;
-use crate::cluster::{Cluster, Node, Options};
-use crate::patience;
+use crate::server::used_us;
+use crate::volumes;
 use anyhow::{Context, ensure};
 use std::fs;
 use std::time::{Duration, Instant};
+use tests::cluster::config::Timing;
+use tests::cluster::{Cluster, Node, Options};
+use tests::patience;
 
 const VOLUME_BYTES: u64 = 1 << 30;
 const BLOCK_BYTES: usize = 4096;

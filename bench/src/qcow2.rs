@@ -1,9 +1,7 @@
 //! The peer for snapshots: `qemu-storage-daemon` with one qcow2 image. Each write is durable when it is answered, on that one copy.
 
-use crate::bench::server::{Killed, spawn};
-use crate::bench::snapshots::Subject;
-use crate::nbd::endpoint::Endpoint;
-use crate::{patience, scratch, tool};
+use crate::server::{Killed, spawn};
+use crate::snapshots::Subject;
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use std::fs;
@@ -14,6 +12,8 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
+use tests::nbd::endpoint::Endpoint;
+use tests::{patience, scratch, tool};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 

@@ -1,14 +1,14 @@
 //! Clients that write all the time, one request each, and note when and for how long: what something else costs those who work meanwhile.
 
-use crate::nbd::endpoint::Endpoint;
-use crate::random::Random;
-use crate::verify;
 use anyhow::{Context, anyhow};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+use tests::nbd::endpoint::Endpoint;
+use tests::random::Random;
+use tests::verify;
 
 const BLOCK: usize = 4096;
 const OPEN_WITHIN: Duration = Duration::from_secs(20);

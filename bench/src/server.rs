@@ -1,10 +1,7 @@
 //! The servers that are compared, each a few processes whose CPU time is counted.
 
-use crate::bench::bare::Layout;
-use crate::bench::ceph;
-use crate::cluster::{Cluster, Node};
-use crate::patience;
-use crate::verify;
+use crate::bare::Layout;
+use crate::ceph;
 use anyhow::{Context, ensure};
 use std::fs;
 use std::net::TcpStream;
@@ -12,13 +9,13 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tests::cluster::{Cluster, Node};
+use tests::fio::RBD;
+use tests::{patience, verify};
 
 const READY_WITHIN: Duration = Duration::from_secs(20);
 /// The first of three that a rival takes; each rival has its own.
 const PORTS_FROM: u16 = 20_820;
-
-/// Before the configuration file, where the volume is Ceph's.
-pub const RBD: &str = "rbd:";
 
 /// Whom Isthmus is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +30,7 @@ pub enum Rival {
     OneDurable,
     /// `nbdkit`: one copy, in the page cache.
     OneCached,
-    /// Nothing but a sync at each site: [`bare`](crate::bench::bare).
+    /// Nothing but a sync at each site: [`bare`](crate::bare).
     Bare(Layout),
 }
 

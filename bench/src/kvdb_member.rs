@@ -5,7 +5,6 @@
 //! A put is a typed command that changes the catalog, alternately `CreateVolume` and `DeleteVolume` of a volume of the client's own:
 //! validated, recorded in the audit trail, and durable at a majority before it is answered. No data node acts on it here.
 
-use crate::patience;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use isthmus_catalog::{
@@ -24,6 +23,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use tests::patience;
 use tokio::runtime::{Handle, Runtime};
 
 /// Members.
