@@ -12,7 +12,7 @@ pub struct Settings {
     pub replica_timeout: Duration,
 }
 
-/// Two clocks run apart by at most this many parts in a hundred (DESIGN, promise 3).
+/// Two clocks run apart by at most this many parts in a hundred.
 const DRIFT_PERCENT: u32 = 1;
 /// Grants are asked for this many times in a lease: two may be lost.
 const RENEWALS_A_LEASE: u32 = 5;

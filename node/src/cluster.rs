@@ -9,16 +9,16 @@ use crate::diagnostics::Collector;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
 use crate::{diagnosis, sampling};
-use isthmus_admin::access::{
-    Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question,
-};
-use isthmus_admin::certificates::call::{Call, Reply};
-use isthmus_admin::visitors::errand::{Errand, Outcome};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction, NodeRuntime};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
+use isthmusd_admin::access::{
+    Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question,
+};
+use isthmusd_admin::certificates::call::{Call, Reply};
+use isthmusd_admin::visitors::errand::{Errand, Outcome};
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
 use isthmusd_data_path::pages::{self, Span};

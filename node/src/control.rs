@@ -6,13 +6,13 @@
 mod proposer;
 
 use crate::updates_waiting::UpdatesWaiting;
-use isthmus_admin::access::{ClusterAccess, SHOWN_WITHIN};
 use isthmus_advice::observation::reports;
 use isthmus_catalog::Catalog;
 use isthmus_catalog::members::Step;
 use isthmus_control::agenda::PAUSE_MAX;
 use isthmus_control::{Agenda, Detail, Reports, Settings, Topic, Turn, View};
 use isthmus_kvdb::{Kvdb, to_beat};
+use isthmusd_admin::access::{ClusterAccess, SHOWN_WITHIN};
 use isthmusd_data_path::clock;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;

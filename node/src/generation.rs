@@ -9,12 +9,12 @@
 
 use crate::store::{self, Store};
 use anyhow::Context;
-use isthmus_admin::access::Change;
 use isthmus_catalog::{
     Answer, Catalog, ClusterCommand, Command, Lineage, Refusal, Request, RequestId,
 };
 use isthmus_engine::NodeId;
 use isthmus_kvdb::KvdbError;
+use isthmusd_admin::access::Change;
 use isthmusd_data_path::random;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! `isthmusd`: one node of an Isthmus cluster, and `quickstart`, a whole one on this machine.
 //!
 //! Reading order: `run` (a node's life), [`parts`], [`limits`], [`store`], [`founding`], [`membership`], [`neighbours`], [`switchboard`], [`own_state`], [`cluster`],
-//! [`isthmusd_data_path`] (a crate of its own), [`listeners`] (of [`isthmus_admin`]), [`control`] (what a leader does by itself),
+//! [`isthmusd_data_path`] (a crate of its own), [`listeners`] (of [`isthmusd_admin`]), [`control`] (what a leader does by itself),
 //! [`generation`], [`links`], [`metrics`], [`quickstart`], [`attach`], [`diagnosis`], [`config_check`], [`setup`], [`new_node`], [`renewal`].
 
 #![allow(rustdoc::private_intra_doc_links)]

@@ -3,13 +3,13 @@
 
 use crate::visitors::reached_at;
 use anyhow::Context;
-use isthmus_admin::access::ClusterAccess;
-use isthmus_admin::guard::local_users::LocalUsers;
-use isthmus_admin::guard::{Audience, Entrance};
-use isthmus_admin::routes::router;
-use isthmus_admin::server::{self, Reception};
-use isthmus_admin::visitors::reception::Visitors;
 use isthmus_config::Config;
+use isthmusd_admin::access::ClusterAccess;
+use isthmusd_admin::guard::local_users::LocalUsers;
+use isthmusd_admin::guard::{Audience, Entrance};
+use isthmusd_admin::routes::router;
+use isthmusd_admin::server::{self, Reception};
+use isthmusd_admin::visitors::reception::Visitors;
 use isthmusd_data_path::random;
 use std::sync::Arc;
 use tokio::net::TcpListener;

@@ -148,10 +148,22 @@ async fn live(
 }
 
 fn again(data_dir: &Path, name: &str) -> String {
-    format!(
-        "cargo run --release --bin isthmusd -- run --config {}",
-        data_dir.join(format!("{name}.toml")).display()
-    )
+    let config = data_dir.join(format!("{name}.toml"));
+    format!("{} run --config {}", command("isthmusd"), config.display())
+}
+
+/// How to run one of our programs in the way that this one was started.
+fn command(program: &str) -> String {
+    let exe = std::env::var_os("CARGO").and(std::env::current_exe().ok());
+    let folder = exe
+        .as_deref()
+        .and_then(|it| it.parent()?.file_name()?.to_str());
+    match folder {
+        None => program.to_owned(),
+        Some("debug") => format!("cargo run --bin {program} --"),
+        Some("release") => format!("cargo run --release --bin {program} --"),
+        Some(profile) => format!("cargo run --profile {profile} --bin {program} --"),
+    }
 }
 
 fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: Duration) -> String {
@@ -190,7 +202,7 @@ fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: D
     } else {
         format!("--api {} ", addresses.join(","))
     };
-    let control = format!("cargo run --release --bin domain-ctl -- {api}");
+    let control = format!("{} {api}", command("domain-ctl"));
     let kubeconfig = options.data_dir.join(kubeconfig::FILE);
     text.push_str(&format!(
         "Try next, in another terminal:\n  {control}status\n  {control}describe volume {first}\n  \

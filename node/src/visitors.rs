@@ -1,16 +1,16 @@
 //! Those who reach a node over TLS and are not nodes: callers of the admin API, and NBD clients.
 //!
-//! [`isthmus_admin::visitors`] judges them, [`nbd`] serves NBD over TLS, and [`recording`] keeps the refusals.
+//! [`isthmusd_admin::visitors`] judges them, [`nbd`] serves NBD over TLS, and [`recording`] keeps the refusals.
 
 pub mod nbd;
 mod recording;
 
 use crate::prerequisites;
-use isthmus_admin::visitors::denials::Denials;
-use isthmus_admin::visitors::reception::Visitors;
 use isthmus_config::Config;
 use isthmus_kvdb::Kvdb;
 use isthmus_transport::visitors::VisitorTls;
+use isthmusd_admin::visitors::denials::Denials;
+use isthmusd_admin::visitors::reception::Visitors;
 use std::io;
 use std::net::SocketAddr;
 

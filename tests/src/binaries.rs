@@ -17,7 +17,6 @@ fn folder() -> &'static Path {
             .args([
                 "build",
                 "--quiet",
-                "--release",
                 "--bin",
                 "isthmusd",
                 "--bin",
@@ -33,7 +32,7 @@ fn folder() -> &'static Path {
         assert!(status.success(), "the programs under test can't be built");
         let target = std::env::var_os("CARGO_TARGET_DIR")
             .map_or_else(|| workspace().join("target"), PathBuf::from);
-        target.join("release")
+        target.join("debug")
     })
 }
 

@@ -66,7 +66,7 @@ const ARROWS: [(&str, &[&str]); 27] = [
         ],
     ),
     (
-        "isthmus-admin",
+        "isthmusd-admin",
         &[
             "isthmus-advice",
             "isthmus-api",

@@ -1,7 +1,7 @@
 //! Sends a call about certificates to a peer.
 
-use isthmus_admin::certificates::call::{Call, Reply};
 use isthmus_engine::NodeId;
+use isthmusd_admin::certificates::call::{Call, Reply};
 use isthmusd_data_path::peers::{Outlet, SERVICE_CERTIFICATES};
 use std::time::Duration;
 

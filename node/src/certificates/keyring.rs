@@ -1,9 +1,9 @@
 //! The authorities' keys that a node has: `ca-key.pem`, and during a rotation `ca-key.next-KEY.pem`, beside the authority's file.
 
 use super::files;
-use isthmus_admin::certificates::key_id::{id_of, key_id};
 use isthmus_transport::Certificate;
 use isthmus_transport::certificates::public_key_of;
+use isthmusd_admin::certificates::key_id::{id_of, key_id};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -3,12 +3,12 @@
 use super::keeper::{Keeper, State};
 use super::term::Term;
 use crate::diagnosis;
-use isthmus_admin::certificates::key_id::key_id;
-use isthmus_admin::certificates::warnings;
 use isthmus_advice::problems;
 use isthmus_api::expiry::{CertificateKind, CertificateRuntime, CertificateStatus};
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind};
 use isthmus_transport::certificates::is_host;
+use isthmusd_admin::certificates::key_id::key_id;
+use isthmusd_admin::certificates::warnings;
 
 /// A node reports so many client certificates: those that expire first.
 const CLIENTS_MAX: usize = 8;

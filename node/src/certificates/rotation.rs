@@ -11,12 +11,12 @@ use super::keeper::{InForce, Keeper};
 use super::keyring::{HeldKey, present_path};
 use super::{files, signing};
 use anyhow::bail;
-use isthmus_admin::certificates::call::Call;
-use isthmus_admin::certificates::key_id::key_id;
 use isthmus_api::expiry::RotationRuntime;
 use isthmus_catalog::{Catalog, Rotation, RotationStep};
 use isthmus_control::rotation::{Plan, under_way};
 use isthmus_transport::{Certificate, Identity};
+use isthmusd_admin::certificates::call::Call;
+use isthmusd_admin::certificates::key_id::key_id;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! A certificate's life, and what its successor looks like: pure.
 
-use isthmus_admin::certificates::warnings::EXPIRING_SECONDS;
 use isthmus_config::Config;
 use isthmus_transport::certificates::{LIFETIME_MAX, is_host};
 use isthmus_transport::{Certificate, NODE_LIFETIME};
+use isthmusd_admin::certificates::warnings::EXPIRING_SECONDS;
 use std::time::Duration;
 
 /// 1976. The first release's certificates begin earlier, whenever they were issued, and last ten years.

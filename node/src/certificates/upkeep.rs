@@ -3,11 +3,11 @@
 use super::keeper::{InForce, Keeper};
 use super::term::Term;
 use super::{report, rotation, signing};
-use isthmus_admin::certificates::call::{Call, Renewal};
 use isthmus_api::SeenKind;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::to_beat;
 use isthmus_transport::Certificate;
+use isthmusd_admin::certificates::call::{Call, Renewal};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;

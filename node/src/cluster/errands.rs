@@ -2,10 +2,10 @@
 
 use crate::own_state::OwnState;
 use bytes::Bytes;
-use isthmus_admin::visitors::errand::{Errand, Outcome};
 use isthmus_api::{CreateCredential, NbdClient, SignCertificate};
 use isthmus_engine::NodeId;
 use isthmus_transport::Authority;
+use isthmusd_admin::visitors::errand::{Errand, Outcome};
 use isthmusd_data_path::peers::SERVICE_VISITORS;
 use isthmusd_data_path::{is_shared, snapshot_of, volume_of};
 use rustls::pki_types::SubjectPublicKeyInfoDer;

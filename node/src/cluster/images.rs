@@ -3,11 +3,11 @@
 
 use crate::own_state::OwnState;
 use bytes::Bytes;
-use isthmus_admin::access::{ImageAnswer, ImageQuestion};
 use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_api::ChangedRange;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ImageRequest, Outcome};
+use isthmusd_admin::access::{ImageAnswer, ImageQuestion};
 use isthmusd_data_path::peers::SERVICE_IMAGES;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;

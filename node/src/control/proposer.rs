@@ -1,8 +1,8 @@
 //! What a node asks of kvdb by itself: each wish once, with its name and reason for the audit trail.
 
-use isthmus_admin::access::ClusterAccess;
 use isthmus_advice::rejection::Unavailable;
 use isthmus_catalog::{Answer, Catalog, Cause, ClusterCommand, Command, DomainCommand, RequestId};
+use isthmusd_admin::access::ClusterAccess;
 use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -10,11 +10,11 @@ mod standing;
 
 use crate::limits::open_files;
 use anyhow::Context;
-use isthmus_admin::visitors::judgement::Denied;
-use isthmus_admin::visitors::reception::Visitors;
 use isthmus_catalog::Catalog;
 use isthmus_config::Config;
 use isthmus_nbd::{Admitted, BoxFuture, Gate, Visitor};
+use isthmusd_admin::visitors::judgement::Denied;
+use isthmusd_admin::visitors::reception::Visitors;
 use isthmusd_data_path::peers::Outlet;
 use isthmusd_data_path::serve::Front;
 use parking_lot::Mutex;

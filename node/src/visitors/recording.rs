@@ -1,9 +1,9 @@
 //! Puts refusals into the audit trail, at a rate at which strangers can't keep kvdb busy.
 
-use isthmus_admin::visitors::denials::Attempt;
-use isthmus_admin::visitors::judgement::Denied;
 use isthmus_catalog::{AccessCommand, Cause, Command, Level};
 use isthmus_kvdb::Kvdb;
+use isthmusd_admin::visitors::denials::Attempt;
+use isthmusd_admin::visitors::judgement::Denied;
 use isthmusd_data_path::clock::now_ms;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

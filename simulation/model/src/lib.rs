@@ -16,7 +16,7 @@
 //! that (the lease is counted from the question, the promise from the answer plus drift). `mutation` turns that order round.
 //! *Reads* have no step: wherever a replica would answer one, the properties look at what it would say.
 //!
-//! # Where it differs from DESIGN, section 3: it follows the shipped rules
+//! # The shipped rules that it follows
 //! * Extents hold committed records only; logs are named by their histories, and reconciling cuts and fills logs
 //!   (`docs/decisions/0001-extents-hold-committed-records-only.md`).
 //! * The right to serve gates acknowledgements, too, not only reads.

@@ -20,7 +20,7 @@ fn block(readme: &str) -> Option<String> {
     Some(block.to_owned())
 }
 
-/// A `cargo` that understands `cargo run [-q] --release --bin PROGRAM -- ARGUMENTS`, and notes each process that it becomes.
+/// A `cargo` that understands `cargo run [-q] --profile try --bin PROGRAM -- ARGUMENTS`, and notes each process that it becomes.
 fn write_cargo(folder: &Path) {
     let binaries = binaries::isthmusd();
     let binaries = binaries
@@ -96,7 +96,7 @@ fn the_readmes_walk_through_works_as_written() {
     let mut quickstart = shell(
         folder.path(),
         Duration::from_secs(300),
-        "exec cargo run --release --bin isthmusd -- quickstart",
+        "exec cargo run --profile try --bin isthmusd -- quickstart",
     );
     quickstart
         .stdout(file.try_clone().expect("a file can be opened twice"))

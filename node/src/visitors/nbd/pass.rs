@@ -2,11 +2,11 @@
 
 use super::signpost::Signpost;
 use super::standing::{Judge, Shown, Standing};
-use isthmus_admin::visitors::judgement::Denied;
 use isthmus_api::text::visible;
 use isthmus_nbd::{
     BoxFuture, Connection, Export, ExportEntry, ExportInfo, Exports, Refusal, RefusalKind,
 };
+use isthmusd_admin::visitors::judgement::Denied;
 use isthmusd_data_path::{is_attachment, snapshot_of, volume_of};
 use std::sync::Arc;
 

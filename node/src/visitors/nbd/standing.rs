@@ -1,10 +1,10 @@
 //! What a certificate allows at the NBD port: a client's its volumes, a member's all.
 
-use isthmus_admin::visitors::judgement::{Denied, Presented};
-use isthmus_admin::visitors::reception::Visitors;
 use isthmus_catalog::{Catalog, CredentialKind, Fingerprint};
 use isthmus_engine::NodeId;
 use isthmus_transport::visitors::names_node;
+use isthmusd_admin::visitors::judgement::{Denied, Presented};
+use isthmusd_admin::visitors::reception::Visitors;
 use rustls::pki_types::CertificateDer;
 use std::net::IpAddr;
 use std::sync::Arc;
