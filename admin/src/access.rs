@@ -5,8 +5,9 @@ use crate::visitors::errand::{Errand, Outcome};
 use isthmus_advice::observation::Observations;
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::snapshots::held::HeldImage;
+use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_api::{ChangedRange, Diagnostics, LatencySeries, NodeProblem};
-use isthmus_api::{KvdbView, LinkAction, NodeRuntime};
+use isthmus_api::{KvdbView, LinkAction};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmusd_data_path::pages::Span;
@@ -98,7 +99,7 @@ pub trait ClusterAccess: Send + Sync + 'static {
     fn metrics(&self) -> impl Future<Output = Arc<str>> + Send;
 
     /// What this node says about itself.
-    fn own_runtime(&self) -> impl Future<Output = NodeRuntime> + Send;
+    fn own_runtime(&self) -> impl Future<Output = NodeTelemetry> + Send;
 
     /// A node's part of a support bundle, or why it gives none.
     fn diagnostics(&self, node: NodeId)

@@ -131,7 +131,7 @@ pub async fn link_list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json
 
 /// GET /v1/node
 pub async fn node<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<NodeRuntime> {
-    Json(api.cluster.own_runtime().await)
+    Json(api.cluster.own_runtime().await.into())
 }
 
 /// GET /metrics

@@ -26,10 +26,11 @@ use axum::http::{Method, Request, StatusCode};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::snapshots::held::HeldImage;
+use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_api::description::Description;
 use isthmus_api::{
-    KeptOut, KvdbView, LinkAction, LinkChange, LinkRuntime, LinkState, NodeRuntime,
-    ReplicaProgress, SlowReplica, VolumeRole, VolumeRuntime,
+    KeptOut, KvdbView, LinkAction, LinkChange, LinkRuntime, LinkState, ReplicaProgress,
+    SlowReplica, VolumeRole, VolumeRuntime,
 };
 use isthmus_catalog::{
     Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level,
@@ -65,8 +66,8 @@ pub const NODES: [(u32, &str, &str); 3] = [
     (3, "w1", "witness"),
 ];
 
-pub fn runtime(node: u32) -> NodeRuntime {
-    NodeRuntime {
+pub fn runtime(node: u32) -> NodeTelemetry {
+    NodeTelemetry {
         node,
         name: NODES[node as usize - 1].1.to_owned(),
         version: "0".to_owned(),
@@ -94,7 +95,7 @@ pub fn runtime(node: u32) -> NodeRuntime {
     }
 }
 
-pub fn heard(runtime: NodeRuntime) -> Observation {
+pub fn heard(runtime: NodeTelemetry) -> Observation {
     Observation {
         runtime: Some(runtime),
         heard_at_ms: Some(1),
@@ -245,7 +246,7 @@ impl ClusterAccess for Memory {
         "isthmus_node_info 1\n".into()
     }
 
-    async fn own_runtime(&self) -> NodeRuntime {
+    async fn own_runtime(&self) -> NodeTelemetry {
         runtime(1)
     }
 

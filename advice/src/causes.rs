@@ -2,7 +2,8 @@
 
 use crate::facts::Facts;
 use crate::problems;
-use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind, NodeRuntime};
+use crate::telemetry::NodeTelemetry;
+use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
 
@@ -149,7 +150,7 @@ fn first_of(facts: &Facts, node: NodeId, kinds: &[Kind]) -> Option<NodeProblem> 
     problems.find(|problem| kinds.contains(&problem.kind))
 }
 
-fn said(facts: &Facts, node: NodeId) -> Option<&NodeRuntime> {
+fn said(facts: &Facts, node: NodeId) -> Option<&NodeTelemetry> {
     let seen = facts.observations.get(&node).filter(|seen| seen.answers)?;
     seen.runtime.as_ref()
 }

@@ -2,7 +2,7 @@
 //!
 //! Reading order:
 //!
-//! * Input: [`observation`] (what the nodes said), [`reports`] (the same for the controllers), [`facts`].
+//! * Input: [`telemetry`] (the peer message), [`observation`] (what the nodes said), [`reports`] (the same for the controllers), [`facts`].
 //! * State: [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`snapshots`], [`failovers`], [`timeline`], [`versions`].
 //! * Diagnosis: [`causes`], [`majority`], then [`verdict`] and [`explain`].
 //! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`].
@@ -36,6 +36,7 @@ pub mod rollbacks;
 pub mod schedules;
 pub mod seen;
 pub mod snapshots;
+pub mod telemetry;
 pub mod timeline;
 pub mod verdict;
 pub mod versions;

@@ -1,7 +1,8 @@
 //! What the nodes said when they were last asked.
 
 use crate::reports::{process, report};
-use isthmus_api::{NodeProblem, NodeRuntime, VolumeRuntime};
+use crate::telemetry::NodeTelemetry;
+use isthmus_api::{NodeProblem, VolumeRuntime};
 use isthmus_catalog::Catalog;
 use isthmus_control::Reports;
 use isthmus_engine::{NodeId, VolumeId};
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
     /// What it said last, however long ago; its replicas only if it answered just now, and only those that were asked for.
-    pub runtime: Option<NodeRuntime>,
+    pub runtime: Option<NodeTelemetry>,
     /// When it said so, in ms since 1970 by this node's clock.
     pub heard_at_ms: Option<u64>,
     /// Whether it answered just now.
@@ -33,13 +34,13 @@ impl Observation {
     }
 
     /// What the node says, if it answered just now and its process is the one that the catalog counts on.
-    pub fn registered(&self, catalog: &Catalog, node: NodeId) -> Option<&NodeRuntime> {
+    pub fn registered(&self, catalog: &Catalog, node: NodeId) -> Option<&NodeTelemetry> {
         self.said()
             .filter(|said| process(catalog, node, said).is_registered(catalog, node))
     }
 
     /// What the node says, if it answered just now.
-    pub fn said(&self) -> Option<&NodeRuntime> {
+    pub fn said(&self) -> Option<&NodeTelemetry> {
         self.runtime.as_ref().filter(|_| self.answers)
     }
 }

@@ -1,13 +1,14 @@
 //! What a node says in the API's types, as the controllers take it.
 
-use isthmus_api::{NodeProblemKind, NodeRuntime, VolumeRole, VolumeRuntime};
+use crate::telemetry::NodeTelemetry;
+use isthmus_api::{NodeProblemKind, VolumeRole, VolumeRuntime};
 use isthmus_catalog::{Catalog, Level, NodeTerms};
 use isthmus_control::{Process, ReplicaReport, Report, RotationReport};
 use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
 use std::time::Duration;
 
 /// All that a node has said.
-pub fn report(catalog: &Catalog, node: NodeId, said: &NodeRuntime, heard_at_ms: u64) -> Report {
+pub fn report(catalog: &Catalog, node: NodeId, said: &NodeTelemetry, heard_at_ms: u64) -> Report {
     let (sessions, replicas) = (said.sessions.as_ref(), said.volumes.iter());
     let rotation = said
         .certificates
@@ -41,7 +42,7 @@ pub fn report(catalog: &Catalog, node: NodeId, said: &NodeRuntime, heard_at_ms: 
 }
 
 /// Who has said it.
-pub fn process(catalog: &Catalog, node: NodeId, said: &NodeRuntime) -> Process {
+pub fn process(catalog: &Catalog, node: NodeId, said: &NodeTelemetry) -> Process {
     let known = catalog.nodes.get(&node).and_then(|node| node.incarnation);
     let mut problems = said.problems.iter();
     Process {

@@ -440,30 +440,3 @@ pub struct NodeFenced {
     /// Volumes with which nobody else was in sync: an operator names the replica that counts.
     pub unproven: Vec<String>,
 }
-
-impl NodeRuntime {
-    /// A disk is nearly full with less than this share of it free, as for the alert.
-    const FREE_PERCENT_MIN: u64 = 10;
-    /// Unless so much is free all the same.
-    const FREE_BYTES_AMPLE: u64 = 10 << 30;
-
-    /// How full its disk is in percent, as `df` counts it, but rounded down.
-    #[must_use]
-    pub fn disk_percent(&self) -> Option<u128> {
-        let used = u128::from(self.store_bytes_used?);
-        (used * 100).checked_div(used + u128::from(self.store_bytes_free?))
-    }
-
-    /// Whether its disk is nearly full.
-    #[must_use]
-    pub fn is_disk_nearly_full(&self) -> bool {
-        let room = self.store_bytes_total.zip(self.store_bytes_free);
-        room.is_some_and(|(total, free)| Self::is_nearly_full(total, free))
-    }
-
-    /// Whether a disk of this size with so many free bytes is nearly full.
-    #[must_use]
-    pub fn is_nearly_full(total: u64, free: u64) -> bool {
-        free < (total / 100 * Self::FREE_PERCENT_MIN).min(Self::FREE_BYTES_AMPLE)
-    }
-}

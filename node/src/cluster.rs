@@ -2,6 +2,7 @@
 
 pub mod errands;
 pub mod images;
+mod pages;
 pub mod placing;
 
 use crate::certificates::signing;
@@ -11,7 +12,8 @@ use crate::own_state::OwnState;
 use crate::{diagnosis, sampling};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
-use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction, NodeRuntime};
+use isthmus_advice::telemetry::NodeTelemetry;
+use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_admin::access::{
@@ -21,7 +23,7 @@ use isthmusd_admin::certificates::call::{Call, Reply};
 use isthmusd_admin::visitors::errand::{Errand, Outcome};
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
-use isthmusd_data_path::pages::{self, Span};
+use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::{Outlet, SERVICE_RUNTIME};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +74,7 @@ async fn ask(
     peer: NodeId,
     span: Span,
     within: Duration,
-) -> Result<(NodeRuntime, u64), String> {
+) -> Result<(NodeTelemetry, u64), String> {
     let (begun, took, outlet) = (Instant::now(), &OnceLock::new(), &outlet);
     let runtime = pages::gather(span, |page| async move {
         let answer = ask_page(outlet, peer, page, within).await;
@@ -89,12 +91,12 @@ async fn ask_page(
     peer: NodeId,
     page: Span,
     within: Duration,
-) -> Result<NodeRuntime, String> {
+) -> Result<NodeTelemetry, String> {
     let answer = outlet
         .call(peer, SERVICE_RUNTIME, page.encode(), within)
         .await;
     let answer = answer.map_err(|error| error.to_string())?;
-    let runtime: NodeRuntime =
+    let runtime: NodeTelemetry =
         serde_json::from_slice(&answer).map_err(|error| format!("invalid response: {error}"))?;
     if runtime.node != peer.0 {
         return Err(format!("it identifies itself as node n{}", runtime.node));
@@ -216,7 +218,7 @@ impl ClusterAccess for Cluster {
         observations
     }
 
-    async fn own_runtime(&self) -> NodeRuntime {
+    async fn own_runtime(&self) -> NodeTelemetry {
         self.own.runtime(Span::ALL).await
     }
 

@@ -2,6 +2,7 @@
 
 use crate::memory::Memory;
 use isthmus_advice::problems::problem;
+use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_api::{NodeProblem, NodeProblemKind as Kind, timestamp};
 use isthmus_transport::{Obstacle, Validity};
 use std::net::SocketAddr;
@@ -117,7 +118,7 @@ pub fn space(node: &str, free_bytes: u64) -> Option<NodeProblem> {
 
 /// The room that is left on a file system is kept for writes.
 pub fn nearly_full(node: &str, total_bytes: u64, free_bytes: u64) -> Option<NodeProblem> {
-    isthmus_api::NodeRuntime::is_nearly_full(total_bytes, free_bytes).then(|| {
+    NodeTelemetry::is_nearly_full(total_bytes, free_bytes).then(|| {
         let free = isthmus_api::size::format(free_bytes);
         let reason =
             format!("its disk is nearly full ({free} free), and the rest is kept for writes");

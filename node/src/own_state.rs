@@ -13,14 +13,16 @@ use crate::neighbours::Neighbours;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
 use crate::updates_waiting::UpdatesWaiting;
-use isthmus_api::{KvdbView, NodeProblem, NodeRuntime};
+use isthmus_advice::telemetry::NodeTelemetry;
+use isthmus_advice::telemetry::replica::{self, Moment};
+use isthmus_api::{KvdbView, NodeProblem, VolumeRuntime};
 use isthmus_catalog::{NodeTerms, starts_counted};
 use isthmus_kvdb::{Admission, Kvdb};
 use isthmusd_data_path::alarm::Alarms;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::Outlet;
-use isthmusd_data_path::serve::DataPath;
+use isthmusd_data_path::serve::{DataPath, DataPathState};
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -78,12 +80,13 @@ pub struct OwnState {
 
 impl OwnState {
     /// What this node says about itself now.
-    pub async fn runtime(&self, span: Span) -> NodeRuntime {
+    pub async fn runtime(&self, span: Span) -> NodeTelemetry {
         let state = self.data_path.state(span).await;
+        let volumes = self.replicas(&state, span);
         let space = self.space.now();
         let front = self.data_path.front();
         let clients = front.map_or(0, |it| it.entrance.attendance().count());
-        NodeRuntime {
+        NodeTelemetry {
             node: self.store.node.0,
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -97,7 +100,7 @@ impl OwnState {
             https_aliases: self.https_aliases.clone(),
             nbds_address: self.nbds_address.clone(),
             clients: u32::try_from(clients).ok(),
-            volumes: state.volumes,
+            volumes,
             freezes: state.freezes,
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
@@ -112,6 +115,22 @@ impl OwnState {
                 lease_ms: self.terms.lease_ms,
             }),
         }
+    }
+
+    /// The first replicas of the span, open or not, in the order of their volumes' ids.
+    fn replicas(&self, state: &DataPathState, span: Span) -> Vec<VolumeRuntime> {
+        let (catalog, time, wall_ms) = (self.kvdb.catalog(), state.at, now_ms());
+        let open = |it| replica::runtime(it, self.store.node, &catalog, Moment { time, wall_ms });
+        let mut volumes = Vec::from_iter(state.open.iter().map(open));
+        volumes.extend(
+            state
+                .closed
+                .iter()
+                .map(|(id, why)| replica::closed(*id, why)),
+        );
+        volumes.sort_by_key(|it| it.volume);
+        volumes.truncate(span.count);
+        volumes
     }
 
     fn problems(&self, disk_hangs_for: Option<Duration>) -> Vec<NodeProblem> {

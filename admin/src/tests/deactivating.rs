@@ -135,7 +135,7 @@ async fn the_verdict_says_no_when_a_site_holds_the_only_replica_that_answers() {
 
 #[tokio::test]
 async fn a_survivor_that_is_busy_or_has_just_started_is_waited_for() {
-    let started = heard(NodeRuntime {
+    let started = heard(NodeTelemetry {
         starts: 2,
         ..runtime(2)
     });
@@ -162,7 +162,7 @@ async fn a_node_whose_kvdb_has_stopped_is_no_survivor() {
     }];
     memory.observations.lock().insert(
         NodeId(2),
-        heard(NodeRuntime {
+        heard(NodeTelemetry {
             problems,
             ..runtime(2)
         }),

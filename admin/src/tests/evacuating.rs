@@ -17,7 +17,7 @@ async fn with_room(room: [u64; 2]) -> Arc<Memory> {
         let mut catalog = memory.catalog.lock();
         let mut record = catalog.nodes[&NodeId(1)].clone();
         (record.name, record.incarnation) = (format!("a{}", node - 2), Some(incarnation));
-        let said = NodeRuntime {
+        let said = NodeTelemetry {
             node,
             incarnation: incarnation.to_string(),
             store_bytes_free: Some(room + 32 * MIB),
@@ -104,7 +104,7 @@ async fn evacuate(memory: &Arc<Memory>, fail_first_target: bool) -> Vec<String> 
 async fn with_deleted_origin() -> Arc<Memory> {
     let memory = with_room([2000 * MIB, 2000 * MIB]).await;
     let volumes = Vec::from_iter((1..=11).map(|id| idle(VolumeId(id))));
-    let said = heard(NodeRuntime {
+    let said = heard(NodeTelemetry {
         volumes,
         ..runtime(1)
     });

@@ -26,7 +26,7 @@ async fn healthy() -> Arc<Memory> {
     memory
 }
 
-fn says(memory: &Memory, node: u32, change: impl FnOnce(&mut NodeRuntime)) {
+fn says(memory: &Memory, node: u32, change: impl FnOnce(&mut NodeTelemetry)) {
     let mut observations = memory.observations.lock();
     let seen = observations.get_mut(&NodeId(node)).unwrap();
     change(seen.runtime.as_mut().unwrap());

@@ -1,8 +1,9 @@
 //! Nodes that do not answer: since when, whether others still hear them, and the one step that helps.
 
 use crate::facts::Facts;
+use crate::telemetry::NodeTelemetry;
 use crate::{causes, majority};
-use isthmus_api::{LinkRuntime, LinkState, NodeRuntime};
+use isthmus_api::{LinkRuntime, LinkState};
 use isthmus_catalog::DomainRole;
 use isthmus_engine::{DomainId, NodeId};
 use std::collections::BTreeMap;
@@ -104,11 +105,11 @@ fn step(facts: &Facts, node: NodeId, domain: DomainId, is_whole_site: bool) -> S
     }
 }
 
-fn answering(facts: &Facts) -> impl Iterator<Item = &NodeRuntime> {
+fn answering(facts: &Facts) -> impl Iterator<Item = &NodeTelemetry> {
     facts.observations.values().filter_map(|seen| seen.said())
 }
 
-fn link(said: &NodeRuntime, node: NodeId) -> Option<&LinkRuntime> {
+fn link(said: &NodeTelemetry, node: NodeId) -> Option<&LinkRuntime> {
     said.links.iter().find(|link| link.peer == node.0)
 }
 
@@ -116,7 +117,7 @@ fn is_up(link: &LinkRuntime) -> bool {
     matches!(link.state, LinkState::Good | LinkState::LatencyExceeded)
 }
 
-fn is_heard_by(said: &NodeRuntime, node: NodeId) -> bool {
+fn is_heard_by(said: &NodeTelemetry, node: NodeId) -> bool {
     let has_session = (said.sessions.as_ref()).is_none_or(|peers| peers.contains(&node.0));
     has_session && link(said, node).is_some_and(is_up)
 }

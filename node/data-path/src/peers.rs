@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// kvdb's messages.
 pub const SERVICE_KVDB: u8 = 1;
-/// What the node says about itself and a [`crate::pages::Span`] of its replicas: JSON of [`isthmus_api::NodeRuntime`].
+/// What the node says about itself and a [`crate::pages::Span`] of its replicas: JSON of `NodeTelemetry`.
 pub const SERVICE_RUNTIME: u8 = 2;
 /// What a node has timed in the last hours.
 pub const SERVICE_LATENCIES: u8 = 21;

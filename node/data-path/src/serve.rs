@@ -2,7 +2,6 @@
 
 use crate::pages::Span;
 use bytes::Bytes;
-use isthmus_api::VolumeRuntime;
 use isthmus_catalog::{BootId, Catalog};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientError, ImageRequest, ImageStatus, Outcome, VolumeFigures};
@@ -23,8 +22,12 @@ pub struct DataPathState {
     /// It has acted on the catalog up to this revision: no volume serves by an older one, and no grant is renewed to a primary
     /// that was replaced by then.
     pub acted_on_revision: u64,
-    /// The replicas that were asked for, in the order of their volumes' ids.
-    pub volumes: Vec<VolumeRuntime>,
+    /// When the replicas were read.
+    pub at: isthmus_engine::Time,
+    /// The open replicas that were asked for, in the order of their volumes' ids.
+    pub open: Vec<isthmus_host::VolumeStatus>,
+    /// The same for replicas that could not be opened, with the reasons.
+    pub closed: Vec<(VolumeId, String)>,
     /// The last times that I/O froze and thawed here.
     pub freezes: Vec<isthmus_api::SeenEvent>,
     /// For how long its disk has hung, while it does.

@@ -108,12 +108,7 @@ async fn unmade(own: &OwnState, volume: VolumeId) -> Option<NodeProblem> {
             sleep(LOOK_PAUSE).await;
         }
         if closed > 0 {
-            let mut all = own
-                .data_path
-                .state(Span::of(volume))
-                .await
-                .volumes
-                .into_iter();
+            let mut all = own.runtime(Span::of(volume)).await.volumes.into_iter();
             if let Some(failed) = all.find(|it| it.volume == volume.0 && !can_serve(it)) {
                 return Some(diagnosis::unmade(&own.name, failed.reason));
             }

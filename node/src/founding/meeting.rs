@@ -7,7 +7,7 @@ use crate::founding::question::{Question, Said, Wish};
 use crate::founding::record::{Record, Stands};
 use anyhow::Context;
 use bytes::Bytes;
-use isthmus_api::NodeRuntime;
+use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_catalog::Lineage;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::Kvdb;
@@ -296,7 +296,7 @@ async fn ask(outlet: &Outlet, peer: NodeId, question: Bytes) -> Heard {
     }
     let runtime = outlet.call(peer, SERVICE_RUNTIME, Bytes::new(), ANSWER_WITHIN);
     let runtime = runtime.await.context("no answer").and_then(|answer| {
-        serde_json::from_slice::<NodeRuntime>(&answer).context("invalid response")
+        serde_json::from_slice::<NodeTelemetry>(&answer).context("invalid response")
     });
     match runtime {
         Ok(runtime) if runtime.kvdb.revision > 0 || !runtime.kvdb.voters.is_empty() => {

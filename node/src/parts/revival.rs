@@ -52,7 +52,7 @@ pub async fn due(own: Arc<OwnState>) {
 }
 
 async fn has_failing_replica(own: &OwnState) -> bool {
-    let replicas = own.data_path.state(Span::ALL).await.volumes.into_iter();
+    let replicas = own.runtime(Span::ALL).await.volumes.into_iter();
     replicas
         .filter_map(|it| it.disk.fault)
         .any(|fault| fault.kind == FaultKind::Failing)

@@ -1,6 +1,6 @@
 //! Tells a refused client the address of the node that has its volume. The catalog holds only plain addresses, so that node is asked.
 
-use isthmus_api::NodeRuntime;
+use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
 use isthmusd_data_path::pages::Span;
@@ -30,7 +30,7 @@ impl Signpost {
         let node = node.filter(|node| *node != self.me)?;
         let question = Span::NONE.encode();
         let answer = (self.outlet).call(node, SERVICE_RUNTIME, question, ANSWER_WITHIN);
-        let said: NodeRuntime = serde_json::from_slice(&answer.await.ok()?).ok()?;
+        let said: NodeTelemetry = serde_json::from_slice(&answer.await.ok()?).ok()?;
         let (name, address) = (catalog.node_name(node), said.nbds_address?);
         Some(format!(" ({name} is at nbds://{address}/{volume})"))
     }
