@@ -17,7 +17,7 @@ mod tests;
 
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use drill::Drill;
-pub use labels::{Label, Requirement};
+pub use labels::Label;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
 pub use schedules::{CreateSchedule, NamedSchedule};
@@ -570,20 +570,10 @@ pub enum Report {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.chars().take_while(char::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let scale = match unit {
-        "" | "s" => 1,
-        "m" => 60,
-        "h" => 3600,
-        _ => return Err(format!("'{text}' is not a duration: use e.g. 60s or 5m")),
-    };
-    let seconds = number
-        .parse::<u64>()
-        .ok()
-        .and_then(|count| count.checked_mul(scale))
-        .filter(|seconds| (1..=86_400).contains(seconds));
-    seconds
+    let seconds = isthmus_notation::duration::timeout_seconds(text)
+        .ok_or_else(|| format!("'{text}' is not a duration: use e.g. 60s or 5m"))?;
+    Some(seconds)
+        .filter(|seconds| (1..=86_400).contains(seconds))
         .map(Duration::from_secs)
         .ok_or_else(|| format!("'{text}' is not a duration between 1s and 24h"))
 }

@@ -52,9 +52,9 @@ pub struct Options {
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
+    let seconds = isthmus_notation::duration::timeout_seconds(text);
     let seconds = seconds.filter(|seconds| (1..=86_400).contains(seconds));
     seconds
         .map(Duration::from_secs)
-        .ok_or("use a number of seconds from 1 to 86400")
+        .ok_or("use a number of seconds from 1 to 86400, or a duration such as 5m")
 }

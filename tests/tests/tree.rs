@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 27] = [
+const ARROWS: [(&str, &[&str]); 28] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -36,6 +36,7 @@ const ARROWS: [(&str, &[&str]); 27] = [
         ],
     ),
     ("isthmus-api", &[]),
+    ("isthmus-notation", &[]),
     ("isthmus-config", &["isthmus-engine", "isthmus-catalog"]),
     ("isthmus-disk", &["isthmus-journal"]),
     ("isthmus-transport", &["isthmus-engine"]),
@@ -52,11 +53,17 @@ const ARROWS: [(&str, &[&str]); 27] = [
     ),
     (
         "isthmus-control",
-        &["isthmus-engine", "isthmus-catalog", "isthmus-mutation"],
+        &[
+            "isthmus-notation",
+            "isthmus-engine",
+            "isthmus-catalog",
+            "isthmus-mutation",
+        ],
     ),
     (
         "isthmus-advice",
         &[
+            "isthmus-notation",
             "isthmus-api",
             "isthmus-catalog",
             "isthmus-control",
@@ -68,6 +75,7 @@ const ARROWS: [(&str, &[&str]); 27] = [
     (
         "isthmusd-admin",
         &[
+            "isthmus-notation",
             "isthmus-advice",
             "isthmus-api",
             "isthmus-catalog",
@@ -82,11 +90,17 @@ const ARROWS: [(&str, &[&str]); 27] = [
     ("isthmus-applications", &["isthmus-resources"]),
     (
         "isthmus-operator",
-        &["isthmus-api", "isthmus-resources", "isthmus-applications"],
+        &[
+            "isthmus-notation",
+            "isthmus-api",
+            "isthmus-resources",
+            "isthmus-applications",
+        ],
     ),
     (
         "domain-ctl",
         &[
+            "isthmus-notation",
             "isthmus-api",
             "isthmus-attach",
             "isthmus-manual",

@@ -8,9 +8,11 @@ use axum::extract::{FromRequestParts, Query};
 use axum::http::header;
 use axum::http::request::Parts;
 use isthmus_api::timestamp;
+use isthmus_notation::Selector;
 use isthmusd_data_path::clock::now_ms;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 const META_VERSION: &str = "meta.k8s.io/v1";
 
@@ -180,7 +182,6 @@ fn watch(asked: &Parameters) -> Result<Option<Watch>, Failure> {
 
 /// Whether a label selector has a term that an object without labels fails: any but `!a`, `a!=b` and `a notin (b,c)`.
 fn needs_a_label(selector: &str) -> bool {
-    let without_sets = selector.split(')').map(|it| it.split('(').next());
-    let mut terms = without_sets.flatten().flat_map(|it| it.split(','));
-    terms.any(|term| !(term.trim().is_empty() || term.contains('!') || term.contains(" notin")))
+    let takes_none = |it: Selector| it.selects(&BTreeMap::new());
+    !selector.trim().is_empty() && !selector.parse().is_ok_and(takes_none)
 }

@@ -1,9 +1,10 @@
 //! A plan as it is asked for becomes one that the leader can carry out. The catalog checks its bounds.
 
 use crate::rejection::Rejection;
-use isthmus_api::schedules as api;
-use isthmus_catalog::{Catalog, Keep, Pace, ScheduleAction, SchedulePlan, Subjects};
+use isthmus_api::{ApiError, schedules as api};
+use isthmus_catalog::{Catalog, Keep, Level, Pace, ScheduleAction, SchedulePlan, Subjects};
 use isthmus_control::schedules::{Calendar, subjects};
+use isthmus_notation::Selector;
 
 /// A year.
 const EVERY_SECONDS_MAX: u32 = 366 * 86_400;
@@ -40,6 +41,15 @@ pub fn checked(
         _ => return Err(wrong("give either volumes or a selector".to_owned())),
     };
     subjects::find(catalog, &subjects).map_err(wrong)?;
+    if let Subjects::Selected(selector) = &subjects
+        && catalog.level < Level::THIRD
+        && selector.parse().is_ok_and(|it: Selector| it.has_sets())
+    {
+        let error = ApiError::new("a schedule can't select with in or notin yet")
+            .because("the cluster is below level 3, and a leader of version 0.2 could not run it")
+            .next("install this version on all nodes, then run domain-ctl upgrade finish");
+        return Err(Rejection::conflict(error));
+    }
     let api::Keep {
         last,
         hourly,

@@ -128,21 +128,7 @@ pub enum ContextAction {
 
 /// How long a credential lasts.
 pub(super) fn lifetime_seconds(text: &str) -> Result<u64, String> {
-    let mut units = [
-        ('s', 1),
-        ('m', 60),
-        ('h', 3600),
-        ('d', 86_400),
-        ('y', 365 * 86_400),
-    ]
-    .into_iter();
-    units
-        .find_map(|(unit, scale)| {
-            text.strip_suffix(unit)?
-                .parse::<u64>()
-                .ok()?
-                .checked_mul(scale)
-        })
+    isthmus_notation::duration::seconds(text)
         .filter(|it| (1..=CreateCredential::LIFETIME_SECONDS_MAX).contains(it))
         .ok_or_else(|| "use a duration from 1s to 3650d, e.g. 12h or 90d".to_owned())
 }

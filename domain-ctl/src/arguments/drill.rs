@@ -1,8 +1,8 @@
 //! The grammar of a drill.
 
 use super::duration;
-use super::labels::{Requirement, requirement};
 use clap::Args;
+use isthmus_notation::Selector;
 use std::time::Duration;
 
 /// What to try, and where.
@@ -21,9 +21,9 @@ pub struct Drill {
     /// A volume; repeat it for several [default: those of --snapshot, or else all]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub volume: Vec<String>,
-    /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY
-    #[arg(short = 'l', long, value_delimiter = ',', value_parser = requirement, conflicts_with = "volume")]
-    pub selector: Vec<Requirement>,
+    /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
+    #[arg(short = 'l', long, conflicts_with = "volume")]
+    pub selector: Vec<Selector>,
     /// Use this snapshot instead of the newest
     #[arg(long, value_name = "NAME")]
     pub snapshot: Option<String>,

@@ -1,4 +1,4 @@
-//! Labels and selectors, written as kubectl takes them.
+//! Labels, written as kubectl takes them.
 
 use clap::Subcommand;
 
@@ -20,44 +20,6 @@ pub enum Label {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
-}
-
-/// One part of a selector.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Requirement {
-    /// `KEY=VALUE`.
-    Is(String, String),
-    /// `KEY!=VALUE`; also met without that label.
-    IsNot(String, String),
-    /// `KEY`.
-    Has(String),
-    /// `!KEY`.
-    Lacks(String),
-}
-
-/// Reads one part of a selector.
-pub(super) fn requirement(text: &str) -> Result<Requirement, &'static str> {
-    // Text that no label can hold would select nothing, or everything, without a word.
-    let word = |text: &str| {
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-/".contains(letter);
-        text.trim()
-            .chars()
-            .all(is_plain)
-            .then(|| text.trim().to_owned())
-    };
-    let key = |text: &str| word(text).filter(|key| !key.is_empty());
-    let read = || {
-        Some(if let Some((name, value)) = text.split_once("!=") {
-            Requirement::IsNot(key(name)?, word(value)?)
-        } else if let Some((name, value)) = text.split_once("==").or(text.split_once('=')) {
-            Requirement::Is(key(name)?, word(value)?)
-        } else if let Some(name) = text.trim().strip_prefix('!') {
-            Requirement::Lacks(key(name)?)
-        } else {
-            Requirement::Has(key(text)?)
-        })
-    };
-    read().ok_or("use KEY=VALUE, KEY!=VALUE, KEY or !KEY, with commas between them")
 }
 
 fn change(text: &str) -> Result<(String, Option<String>), &'static str> {

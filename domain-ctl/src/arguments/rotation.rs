@@ -1,6 +1,5 @@
 //! The grammar of rotating the certificate authority.
 
-use super::access::lifetime_seconds;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -52,8 +51,6 @@ pub struct RotateAuthority {
 }
 
 fn pause_seconds(text: &str) -> Result<u64, String> {
-    match text {
-        "0" | "0s" => Ok(0),
-        _ => lifetime_seconds(text).map_err(|_| "use a duration such as 0s, 30m or 7d".to_owned()),
-    }
+    isthmus_notation::duration::seconds(text)
+        .ok_or_else(|| "use a duration such as 0s, 30m or 7d".to_owned())
 }

@@ -29,7 +29,7 @@ pub struct CreateSchedule {
         group = "which"
     )]
     pub volumes: Vec<String>,
-    /// Cover the volumes that have these labels at each run: KEY=VALUE, KEY!=VALUE, KEY or !KEY
+    /// Cover the volumes that have these labels at each run: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
     #[arg(short = 'l', long, value_name = "LABELS", group = "which")]
     pub selector: Vec<String>,
     /// Keep the last N snapshots

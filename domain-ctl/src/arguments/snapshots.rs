@@ -1,8 +1,8 @@
 //! What may be done with snapshots.
 
-use super::labels::{Requirement, requirement};
 use super::{Wanted, duration};
 use clap::{Args, Subcommand};
+use isthmus_notation::Selector;
 use std::time::Duration;
 
 /// A new snapshot.
@@ -18,9 +18,9 @@ pub struct CreateSnapshot {
         required_unless_present = "selector"
     )]
     pub volume: Vec<String>,
-    /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY
-    #[arg(short = 'l', long, value_delimiter = ',', value_parser = requirement, conflicts_with = "volume")]
-    pub selector: Vec<Requirement>,
+    /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
+    #[arg(short = 'l', long, conflicts_with = "volume")]
+    pub selector: Vec<Selector>,
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,

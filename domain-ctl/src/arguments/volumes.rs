@@ -1,10 +1,10 @@
 //! What may be done with volumes, their replicas, and the nodes that hold them.
 
 use super::access::lifetime_seconds;
-use super::labels::{Requirement, requirement};
 use super::{Wanted, duration};
 use clap::{Args, Subcommand, ValueEnum};
 use isthmus_api::size;
+use isthmus_notation::Selector;
 use std::time::Duration;
 
 /// What to create.
@@ -242,9 +242,9 @@ pub struct Volumes {
     /// By name.
     #[command(flatten)]
     pub wanted: Wanted,
-    /// Show only those with these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY
-    #[arg(short = 'l', long, value_delimiter = ',', value_parser = requirement)]
-    pub selector: Vec<Requirement>,
+    /// Show only those with these labels: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
+    #[arg(short = 'l', long)]
+    pub selector: Vec<Selector>,
     /// Show the deleted volumes that can still be undeleted
     #[arg(long, conflicts_with = "watch")]
     pub deleted: bool,

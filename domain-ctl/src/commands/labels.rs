@@ -1,11 +1,12 @@
 //! Volumes' labels: changing them, and choosing by them.
 
-use crate::arguments::{Label, Requirement};
+use crate::arguments::Label;
 use crate::client::{Client, segment};
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::LabelVolume;
 use isthmus_api::client::Method;
+use isthmus_notation::Selector;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -28,13 +29,8 @@ pub fn change(
 }
 
 /// Whether labels meet all requirements.
-pub fn selects(selector: &[Requirement], labels: &BTreeMap<String, String>) -> bool {
-    selector.iter().all(|requirement| match requirement {
-        Requirement::Is(key, value) => labels.get(key) == Some(value),
-        Requirement::IsNot(key, value) => labels.get(key) != Some(value),
-        Requirement::Has(key) => labels.contains_key(key),
-        Requirement::Lacks(key) => !labels.contains_key(key),
-    })
+pub fn selects(selectors: &[Selector], labels: &BTreeMap<String, String>) -> bool {
+    selectors.iter().all(|it| it.selects(labels))
 }
 
 /// `app=db, tier=gold`.

@@ -43,7 +43,10 @@ pub fn create(client: &Client, wanted: arguments::CreateSnapshot) -> Result<(), 
     })
 }
 
-fn selected(client: &Client, selector: &[arguments::Requirement]) -> Result<Vec<String>, Failure> {
+fn selected(
+    client: &Client,
+    selector: &[isthmus_notation::Selector],
+) -> Result<Vec<String>, Failure> {
     let mut list: VolumeList = client.get("/v1/volumes")?;
     // An old list may lack a volume of the group.
     if !list.observed.confirmed {
