@@ -23,7 +23,7 @@ use crate::lives::{Lives, owner_of};
 use crate::output::{ClientError, ClientRequest, Lane, Outcome, Outputs};
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
-use crate::replica::{Replica, Streaming};
+use crate::replica::{Inflow, Replica, Streaming};
 use crate::status::VolumeStatus;
 use crate::turns::Turns;
 use crate::wire::Malformed;
@@ -102,6 +102,7 @@ pub struct Host<D: Disk, R> {
     slow: BTreeSet<NodeId>,
     completions: Vec<(OpId, io::Result<isthmus_journal::Done>)>,
     pace: Pace,
+    inflow: Inflow,
     questions: QuestionNumbers,
     turns: Turns,
     marking: Marking,
@@ -131,6 +132,7 @@ macro_rules! context {
             keeps_older_copies: $host.keeps_older_copies,
             streaming: &$host.streaming,
             pace: &mut $host.pace,
+            inflow: &mut $host.inflow,
             questions: &mut $host.questions,
             turns: &mut $host.turns,
         }

@@ -49,6 +49,7 @@ use maps::Maps;
 use measuring::Measures;
 pub(crate) use records::Streaming;
 use records::{Inbox, Outbox, Streams, Window};
+pub(crate) use resync::Inflow;
 use resync::Resync;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -78,6 +79,7 @@ pub struct Context<'a, R> {
     pub(crate) streaming: &'a Streaming,
     /// How fast questions of resyncs are answered.
     pub(crate) pace: &'a mut Pace,
+    pub(crate) inflow: &'a mut Inflow,
     /// The numbers of questions to other nodes.
     pub(crate) questions: &'a mut QuestionNumbers,
     /// Who may begin to bring a replica back.

@@ -11,6 +11,7 @@ use crate::lives::{Lives, owner_of, stream_of};
 use crate::pace::Pace;
 use crate::paths::{DAMAGED_JOURNAL_FOLDER, JOURNAL_FOLDER, folder, mark_of};
 use crate::questions::QuestionNumbers;
+use crate::replica::Inflow;
 use crate::replica::{Recovering, Replica, ReplicaError, Streaming};
 use crate::rescue::rescue;
 use crate::turns::Turns;
@@ -106,6 +107,7 @@ impl<D: Disk, R> Host<D, R> {
             slow: BTreeSet::new(),
             completions: Vec::new(),
             pace: Pace::default(),
+            inflow: Inflow::default(),
             questions: QuestionNumbers::default(),
             turns: Turns::default(),
             marking: Marking::default(),

@@ -10,13 +10,15 @@
 //! * An answer leaves only when the target holds the records that it shows.
 //! * Only a checkpoint that was begun after everything was copied makes the target whole.
 //!
-//! Modules in reading order: `divergence` (what the target had alone), `survey` (of empty space), `target`, `source`.
+//! Modules in reading order: `divergence` (what the target had alone), `survey` (of empty space), `target`, `inflow` (when it asks again), `source`.
 
 mod divergence;
+mod inflow;
 mod source;
 mod survey;
 mod target;
 
+pub(crate) use inflow::Inflow;
 pub(super) use source::{Asker, Question, SourceRead};
 pub(super) use target::Answer;
 

@@ -108,3 +108,16 @@ fn a_checkpoint_makes_nothing_whole_that_comes_with_an_epoch_which_the_joiner_he
         assert_eq!(left_alone(&mut world, seed % 2 == 0), [7, 7], "seed {seed}");
     }
 }
+
+/// A link that carries one answer every 250 ms: the last of 16 waits for twice the target's patience.
+#[test]
+fn answers_that_queue_on_a_narrow_link_are_not_asked_for_again() {
+    let mut world = World::new(72, &[8]);
+    world.attach(0, 1);
+    world.crash(1);
+    fill(&mut world, 0..8, 1);
+    world.answer_bytes_per_second = Some(MIB);
+    world.start(1);
+    world.run_until("it is back", |world| world.is_in_set(1, 1));
+    assert_eq!(world.status(0, 1).moved_bytes, 8 * MIB);
+}

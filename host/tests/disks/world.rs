@@ -68,6 +68,9 @@ pub struct World {
     pub records_take: Duration,
     /// These records and what follows them in order, each with when it was sent.
     records: VecDeque<(Duration, VolumeId, Bytes)>,
+    /// The speed of the resync lane to the second node, if it is narrow, and when it is free again.
+    pub answer_bytes_per_second: Option<u64>,
+    answers_wait_until: u64,
     /// The node whose process is stopped, if any. Its disk goes on.
     pub stopped: Option<usize>,
     /// The node that hears nothing of kvdb, if any.
@@ -125,6 +128,8 @@ impl World {
             questions_stand_still: false,
             records_take: Duration::ZERO,
             records: VecDeque::new(),
+            answer_bytes_per_second: None,
+            answers_wait_until: 0,
             stopped: None,
             deaf: None,
             asked: Vec::new(),
@@ -443,6 +448,15 @@ impl World {
             if self.stopped == Some(to) || (self.questions_stand_still && lane == Lane::Resync) {
                 self.frames.push_back((to, volume, lane, bytes));
                 continue;
+            }
+            if let Some(rate) = self.answer_bytes_per_second
+                && (to, lane) == (1, Lane::Resync)
+            {
+                if self.now < self.answers_wait_until {
+                    self.frames.push_back((to, volume, lane, bytes));
+                    continue;
+                }
+                self.answers_wait_until = self.now + bytes.len() as u64 * 1_000_000_000 / rate;
             }
             let is_altered = self.alter_next_record && wire::is_record(&bytes);
             let bytes = if is_altered {

@@ -76,6 +76,8 @@ struct Question {
     /// The newest record that touched each block since its hash was taken.
     newer: Vec<Seq>,
     asked: Time,
+    /// What this node had received from the source by then.
+    inflow_bytes: u64,
     /// Writes of its answer that aren't applied yet.
     writes: usize,
     answered: bool,
@@ -252,6 +254,7 @@ impl<R> Replica<R> {
             checksums: Vec::new(),
             newer: vec![Seq::ZERO; range.count as usize],
             asked: Time(u64::MAX),
+            inflow_bytes: 0,
             writes: 0,
             answered: false,
         };
@@ -312,6 +315,7 @@ impl<R> Replica<R> {
             return;
         };
         question.asked = context.now;
+        question.inflow_bytes = context.inflow.bytes(target.from);
         let want = Copying::Want {
             id,
             range: question.range,
@@ -342,7 +346,10 @@ impl<R> Replica<R> {
         let overdue = target
             .questions
             .iter()
-            .filter(|(_, question)| !question.answered && now.since(question.asked) >= PATIENCE);
+            .filter(|(_, question)| !question.answered && now.since(question.asked) >= PATIENCE)
+            .filter(|(_, it)| {
+                !(context.inflow).is_busy(now, target.from, it.inflow_bytes, PATIENCE)
+            });
         let overdue: Vec<u64> = overdue.map(|(id, _)| *id).collect();
         for id in overdue {
             self.send_question(context, id);
@@ -365,6 +372,7 @@ impl<R> Replica<R> {
             ref checksums,
             sequel,
         } = *answer;
+        context.inflow.note(context.now, from, body.len() as u64);
         // It is asked for again.
         if sequel.is_some_and(|sequel| sequel.dropped_at > context.catalog.revision) {
             return Ok(());
