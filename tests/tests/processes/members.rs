@@ -4,6 +4,11 @@ use crate::rounds::{
     DEMO, SOON, check_at, check_volume_at, history, load_at, load_volume_at, steady,
 };
 use isthmus_api::{NodeList, ReplicaState, ServiceState, Volume};
+use isthmus_engine::NodeId;
+use isthmus_transport::{Answer, CertificateFiles, Config, Handler, Lane, SessionId, Transport};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use tests::cluster::config::CLUSTER_ID;
 use tests::cluster::{Cluster, Options};
 use tests::load::Shared;
 use tests::patience::wait_until;
@@ -239,4 +244,50 @@ fn a_new_node_with_a_used_id_is_refused_while_the_owner_is_down() {
     cluster.start_worker(store);
     until_registered(&cluster, "store-1");
     cluster.until_in_sync(SOON);
+}
+
+/// A peer whose catalog is so old that it refuses every new node. Counts the refusals.
+#[derive(Default)]
+struct StalePeer(AtomicU32);
+
+impl Handler for StalePeer {
+    fn session_up(&self, _: NodeId, _: SessionId) {}
+    fn session_down(&self, _: NodeId, _: SessionId) {}
+    fn frame(&self, _: NodeId, _: SessionId, _: Lane, _: bytes::Bytes) {}
+    fn call(&self, _: NodeId, _: u8, _: bytes::Bytes) -> Answer {
+        Box::pin(std::future::pending())
+    }
+    fn check_claim(&self, _: &[u8]) -> Result<(), String> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Err("the name belongs to another node".to_owned())
+    }
+}
+
+#[test]
+fn a_new_node_that_has_registered_outlives_the_refusal_of_a_stale_peer() {
+    let mut cluster = Cluster::start(&Options::with_volume(8 << 20));
+    cluster.kill(Node::W1);
+    let store = cluster.add_store(Node::A1);
+    until_registered(&cluster, "store-1");
+    // kvdb gives replicas only to a node that it has registered.
+    cluster.done(&[
+        "add", "replica", "volume", DEMO, "--node", "store-1", "--wait",
+    ]);
+
+    // This test is the witness from here on.
+    let tls = CertificateFiles::in_folder(&cluster.folder().join("tls"), "w1");
+    let address = cluster.addresses(Node::W1).peer();
+    let config = Config::new(NodeId(3), CLUSTER_ID, address, tls);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .unwrap();
+    let peer = Arc::new(StalePeer::default());
+    let transport = Transport::start_on(config, peer.clone(), runtime.handle()).unwrap();
+    wait_until("the new node asks again and again", SOON, || {
+        (peer.0.load(Ordering::Relaxed) >= 3).then_some(())
+    });
+    transport.stop();
+    verify::open(&cluster.worker_nbd(store), DEMO, SOON).close();
 }
