@@ -9,11 +9,9 @@ use std::time::Duration;
 pub const RBD: &str = "rbd:";
 
 /// The pool that the image is in.
-/// Ceph's pool.
 pub const POOL: &str = "rbd";
 
 /// The image.
-/// The image in it.
 pub const IMAGE: &str = "demo";
 
 /// What clients do.
