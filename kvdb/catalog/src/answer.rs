@@ -1,5 +1,6 @@
 //! How the catalog answers.
 
+use crate::record::JobId;
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 
@@ -218,6 +219,22 @@ pub enum Refusal {
     /// A schedule's name is taken.
     #[error("schedule {0} already exists: choose another name, or change it with --replace")]
     ScheduleExists(String),
+    /// No such job.
+    #[error("job {0} does not exist, or ended long ago: see domain-ctl get jobs")]
+    UnknownJob(JobId),
+    /// The job has ended, in this way.
+    #[error("job {0} is not running: it {1}")]
+    JobEnded(JobId, String),
+    /// The job was cancelled or got another worker since the command was made.
+    #[error("job {job} has fencing number {ours}, but the request was for {theirs}")]
+    StaleFence {
+        /// The job.
+        job: JobId,
+        /// Its number.
+        ours: u64,
+        /// The request's.
+        theirs: u64,
+    },
 }
 
 impl Refusal {

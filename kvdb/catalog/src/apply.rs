@@ -5,7 +5,7 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `losses` (members that lost their caches), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, `snapshots`, `clones`, `restores`, `schedules`, `access` (credentials, the authority), and `audit`.
+//! volume's sets, `snapshots`, `clones`, `restores`, `schedules`, `jobs`, `access` (credentials, the authority), and `audit`.
 
 mod access;
 mod adoption;
@@ -20,6 +20,7 @@ mod domains;
 mod failovers;
 mod fencing;
 mod generations;
+mod jobs;
 mod labels;
 mod levels;
 mod lives;
@@ -80,6 +81,7 @@ impl Catalog {
             Ok(Outcome::Audited(answer, what)) => (answer, Some(what)),
         };
         self.end_moves_without_goal();
+        let audit = self.follow_jobs(request, audit);
         self.revision += 1;
         if let Some(what) = audit {
             self.record_audit(&request.cause, &what);
@@ -121,6 +123,7 @@ impl Catalog {
             Command::Snapshot(command) => self.on_snapshot(command, at_ms),
             Command::Schedule(command) => self.on_schedule(command, at_ms),
             Command::Access(command) => self.on_access(command, &request.cause),
+            Command::Job(command) => self.on_job(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

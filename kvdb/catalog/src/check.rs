@@ -1,5 +1,6 @@
 //! What holds of every catalog that came about by [`Catalog::apply`]: for tests and for the simulator's checkers.
 
+mod jobs;
 mod snapshots;
 
 use crate::record::{Catalog, Durability, VolumeRecord};
@@ -16,6 +17,7 @@ impl Catalog {
         for (id, snapshot) in &self.snapshots {
             self.check_snapshot_rules(*id, snapshot, &mut broken);
         }
+        self.check_job_rules(&mut broken);
         if !self.snapshots.is_indexed() {
             broken.push("the snapshots' indexes differ from their records".to_owned());
         }

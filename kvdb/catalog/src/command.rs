@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod domain;
+mod job;
 mod node;
 mod replica;
 mod schedule;
@@ -12,6 +13,7 @@ mod volume;
 pub use access::AccessCommand;
 pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
+pub use job::{JobCommand, MoveStep};
 pub use node::{NodeCommand, Start};
 pub use replica::{ReplicaCommand, Sighting};
 pub use schedule::{DueRun, ScheduleCommand};
@@ -63,6 +65,8 @@ pub enum Command {
     Schedule(ScheduleCommand),
     /// About who may reach the cluster.
     Access(AccessCommand),
+    /// About a job.
+    Job(JobCommand),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }

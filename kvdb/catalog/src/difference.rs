@@ -32,6 +32,7 @@ impl Catalog {
             next_snapshot: _,
             unheard_images: _,
             schedules: _,
+            jobs: _,
             cluster_name: _,
             revision: _,
             next_volume: _,

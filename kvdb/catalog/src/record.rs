@@ -1,5 +1,5 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `schedule`,
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `schedule`, `job` (found through `jobs`),
 //! `access` (who may reach the cluster), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
@@ -9,6 +9,8 @@ mod attachment;
 mod audit;
 mod cluster;
 mod domain;
+mod job;
+mod jobs;
 mod node;
 mod replica;
 mod schedule;
@@ -28,6 +30,10 @@ pub use domain::{
     DomainRecord, DomainRole, DomainState, DomainUpdate, FailoverReport, FailoverVolume,
     UpdateAction, UpdateStatus,
 };
+pub use job::{
+    EvacuationJob, JobEnd, JobId, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
+};
+pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
 pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
 pub use schedule::{

@@ -12,6 +12,7 @@ mod evidence;
 mod fencing;
 mod generations;
 mod growth;
+mod jobs;
 mod levels;
 mod losses;
 mod nodes;

@@ -2,6 +2,7 @@
 
 use super::{Outcome, cut};
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Catalog, Restore, RestoreEnd, VolumeRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
 
@@ -21,7 +22,8 @@ impl Catalog {
             volume.name, snapshot.name
         );
         if let Some(running) = volume.restore {
-            if running.to == to {
+            let job = self.running_restore(id);
+            if running.to == to && job.is_none_or(|(_, it)| it.cancelled_by.is_none()) {
                 return Ok(Outcome::done(false));
             }
             what.push_str(&format!(" instead of {}", self.snapshot_name(running.to)));
@@ -38,6 +40,7 @@ impl Catalog {
                 other.name, volume.name
             )));
         }
+        self.check_room_for_job()?;
         if !force {
             self.check_unattached(volume, |_, _| true)?;
             self.check_unpublished(volume)?;
@@ -73,6 +76,9 @@ impl Catalog {
         else {
             return Ok(Outcome::done(false));
         };
+        if let Some(why) = failure.filter(|_| to == restore.before && self.level >= Level::THIRD) {
+            return Ok(self.note_failed_revert(id, why));
+        }
         let (name, before) = (&volume.name, self.snapshot_name(restore.before));
         let to = self.snapshot_name(to);
         let has_begun = (self.snapshots.get(&restore.before)).is_some_and(|it| it.is_ready());

@@ -52,6 +52,8 @@ impl Catalog {
 
     fn keep_data_of(&mut self, held: &Catalog, differences: &mut Differences) {
         self.level = self.level.max(held.level);
+        // Jobs describe work on that data. Forcing the generation ends those that are running.
+        self.jobs = held.jobs.clone();
         self.keep_nodes_of(held, differences);
         let volumes = std::mem::take(&mut self.volumes);
         let snapshots = std::mem::take(&mut self.snapshots);

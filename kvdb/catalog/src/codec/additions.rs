@@ -3,8 +3,8 @@
 use super::released::column;
 use crate::level::Level;
 use crate::record::{
-    Access, Attachment, Catalog, Deletion, Holdings, LockId, Loss, Mark, Origin, Restore,
-    RestoreEnd, Rollback, ScheduleRecord, SnapshotRecord,
+    Access, Attachment, Catalog, Deletion, Holdings, JobId, JobRecord, Jobs, LockId, Loss, Mark,
+    Origin, Restore, RestoreEnd, Rollback, ScheduleRecord, SnapshotRecord,
 };
 use isthmus_engine::{Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,8 @@ struct ThirdLevel {
     heard_images: BTreeSet<(SnapshotId, VolumeId)>,
     log_ends: BTreeMap<VolumeId, Holdings>,
     losses: BTreeMap<VolumeId, Loss>,
+    jobs: Vec<(JobId, JobRecord)>,
+    last_job: u64,
 }
 
 impl Additions {
@@ -97,6 +99,12 @@ impl Additions {
                     (!it.log_ends.is_empty()).then(|| it.log_ends.clone())
                 }),
                 losses: column(volumes, |it| it.loss.clone()),
+                jobs: catalog
+                    .jobs
+                    .iter()
+                    .map(|(id, job)| (id, job.clone()))
+                    .collect(),
+                last_job: catalog.jobs.last_id,
             },
         }
     }
@@ -108,6 +116,7 @@ impl Additions {
         catalog.next_snapshot = self.next_snapshot;
         catalog.unheard_images.ids = self.third.unheard_snapshots;
         catalog.unheard_images.heard = self.third.heard_images;
+        catalog.jobs = Jobs::of(self.third.jobs, self.third.last_job);
         catalog.schedules = self.schedules.into_iter().collect();
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);

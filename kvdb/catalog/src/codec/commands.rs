@@ -4,17 +4,17 @@
 //! it. So whatever the released version knows is written as it reads it, and the form tells the level that a command needs.
 
 use crate::command::Command::{
-    self, Access, Cluster, Domain, Node, Replica, Schedule, Snapshot, Volume,
+    self, Access, Cluster, Domain, Job, Node, Replica, Schedule, Snapshot, Volume,
 };
 use crate::command::{
-    AccessCommand as A, ClusterCommand as C, DomainCommand as D, DueRun, Newest, NodeCommand as N,
-    ReplicaCommand as R, ScheduleCommand as Sc, Sighting, SnapshotCommand as S, Start, UpdateEnd,
-    VolumeCommand as V,
+    AccessCommand as A, ClusterCommand as C, DomainCommand as D, DueRun, JobCommand as J, MoveStep,
+    Newest, NodeCommand as N, ReplicaCommand as R, ScheduleCommand as Sc, Sighting,
+    SnapshotCommand as S, Start, UpdateEnd, VolumeCommand as V,
 };
 use crate::level::{Level, NodeReport, NodeTerms};
 use crate::record::{
-    AttachmentId, BootId, Committed, Credential, Cut, DomainRecord, Durability, Fingerprint,
-    NodeEntry, OnPeerLoss, RotationStep, SchedulePlan, VolumePolicy,
+    AttachmentId, BootId, Committed, Credential, Cut, DomainRecord, Durability, Fingerprint, JobId,
+    JobStage, NodeEntry, OnPeerLoss, RotationStep, SchedulePlan, VolumePolicy,
 };
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -252,6 +252,16 @@ forms! {
             = [Replica(R::AcceptLoss { volume, replica, epoch })];
         Adopt(volume: VolumeId, replica: ReplicaId, found: Box<crate::Inventory>)
             = [Replica(R::Adopt { volume, replica, found })];
+        Evacuate(node: NodeId)
+            = [Job(J::Evacuate { node })];
+        AdvanceJob(job: JobId, fence: u64, stage: JobStage, worker: Option<NodeId>, is_blocked: bool)
+            = [Job(J::Advance { job, fence, stage, worker, is_blocked })];
+        MoveReplica(job: JobId, fence: u64, volume: VolumeId, bytes: u64, step: MoveStep)
+            = [Job(J::Move { job, fence, volume, bytes, step })];
+        EndJob(job: JobId, fence: u64, failure: Option<String>)
+            = [Job(J::End { job, fence, failure })];
+        CancelJob(job: JobId)
+            = [Job(J::Cancel { job })];
     }
 }
 

@@ -50,6 +50,8 @@ pub struct Catalog {
     pub unheard_images: super::UnheardImages,
     /// Schedules by name.
     pub schedules: OrdMap<String, ScheduleRecord>,
+    /// Running jobs, and the last ones that ended.
+    pub jobs: super::Jobs,
     /// Who may reach the cluster.
     pub access: Access,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].

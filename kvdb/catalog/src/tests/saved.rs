@@ -23,7 +23,7 @@ impl Cluster {
         id
     }
 
-    fn force_generation(&mut self) {
+    pub(super) fn force_generation(&mut self) {
         let id = self.requests;
         self.done(Command::Cluster(ClusterCommand::ForceGeneration { id }));
         assert_eq!(self.catalog.broken_rules(), Vec::<String>::new());
@@ -31,7 +31,7 @@ impl Cluster {
         assert_eq!(Catalog::decode(&bytes).unwrap(), self.catalog);
     }
 
-    fn restore_kvdb(&mut self, saved: &Catalog) -> Differences {
+    pub(super) fn restore_kvdb(&mut self, saved: &Catalog) -> Differences {
         let held = self.catalog.clone();
         let restored = saved.clone().restored_over(&held, 7, &held.lineage);
         let (catalog, differences) = restored.unwrap();

@@ -79,7 +79,7 @@ impl Cluster {
         cluster
     }
 
-    fn lead(&mut self, volume: VolumeId) {
+    pub(super) fn lead(&mut self, volume: VolumeId) {
         let (expected, primary) = (self.catalog.volumes[&volume].epoch, replica(1));
         let promote = ReplicaCommand::Promote {
             volume,
@@ -103,7 +103,7 @@ impl Cluster {
         self.catalog.snapshots[&self.id(name)].state.clone()
     }
 
-    fn say(&mut self, said: Word, name: &str, volume: VolumeId) -> Answer {
+    pub(super) fn say(&mut self, said: Word, name: &str, volume: VolumeId) -> Answer {
         self.apply(word(&self.catalog, said, self.id(name), volume))
     }
 
@@ -128,7 +128,7 @@ impl Cluster {
         self.id(name)
     }
 
-    fn restore(&self, name: &str, force: bool) -> Command {
+    pub(super) fn restore(&self, name: &str, force: bool) -> Command {
         Command::Snapshot(SnapshotCommand::Restore {
             volume: DEMO,
             snapshot: self.id(name),

@@ -1,0 +1,276 @@
+//! The life of a job (decision 62).
+//!
+//! ```text
+//!   begin ──▶ running ──────────────── End ──▶ succeeded or failed
+//!              │  ▲ Advance
+//!              └─ Cancel ──▶ undoing ── End ──▶ cancelled or failed
+//! ```
+//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations` and `restores`.
+
+mod evacuations;
+mod restores;
+
+use super::{Outcome, cut};
+use crate::answer::{Answer, Refusal};
+use crate::command::{
+    Cause, ClusterCommand, Command, JobCommand, Request, SnapshotCommand, VolumeCommand,
+};
+use crate::level::Level;
+use crate::record::{Catalog, JobEnd, JobId, JobKind, JobOutcome, JobRecord, JobStage, Jobs};
+use isthmus_engine::NodeId;
+use std::sync::Arc;
+
+impl Catalog {
+    /// The running job with this fencing number.
+    ///
+    /// # Errors
+    /// If the job is unknown or has ended, or the number is stale.
+    pub fn fenced_job(&self, id: JobId, fence: u64) -> Result<&JobRecord, Refusal> {
+        let job = self.running_job(id)?;
+        if job.fence != fence {
+            let (job, ours, theirs) = (id, job.fence, fence);
+            return Err(Refusal::StaleFence { job, ours, theirs });
+        }
+        Ok(job)
+    }
+
+    pub(super) fn on_job(
+        &mut self,
+        command: &JobCommand,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        let at_ms = cause.at_ms;
+        match *command {
+            JobCommand::Evacuate { node } => self.begin_evacuation(node, cause),
+            JobCommand::Advance {
+                job,
+                fence,
+                stage,
+                worker,
+                is_blocked,
+            } => self.advance_job((job, fence), stage, worker, is_blocked, at_ms),
+            JobCommand::Move {
+                job,
+                fence,
+                volume,
+                bytes,
+                step,
+            } => self.move_replica((job, fence), volume, bytes, step, at_ms),
+            JobCommand::End {
+                job,
+                fence,
+                ref failure,
+            } => self.finish_job((job, fence), failure.as_deref(), at_ms),
+            JobCommand::Cancel { job } => self.cancel_job(job, cause),
+        }
+    }
+
+    /// Begins and ends the jobs that a change has affected. Returns the change's text for the audit trail, with these added.
+    pub(super) fn follow_jobs(
+        &mut self,
+        request: &Request,
+        what: Option<String>,
+    ) -> Option<String> {
+        if self.level < Level::THIRD {
+            return what;
+        }
+        let is_forced = matches!(
+            request.command,
+            Command::Cluster(ClusterCommand::ForceGeneration { .. })
+        );
+        if is_forced {
+            self.jobs.last_id = self.jobs.last_id.saturating_add(Catalog::IDS_PASSED_OVER);
+        }
+        let mut news = Vec::new();
+        for (id, job) in self.jobs.running.clone() {
+            let outcome = match &job.kind {
+                JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
+                JobKind::Restore { volume, since_ms } => {
+                    self.restore_outcome(&job, *volume, *since_ms)
+                }
+            };
+            news.extend(outcome.map(|it| self.end_job(id, it, request.cause.at_ms)));
+        }
+        let restored = match request.command {
+            Command::Snapshot(SnapshotCommand::Restore { volume, .. })
+            | Command::Volume(VolumeCommand::Undelete { volume, .. }) => vec![volume],
+            Command::Cluster(ClusterCommand::RaiseLevel { .. }) => {
+                self.volumes.keys().copied().collect()
+            }
+            _ => Vec::new(),
+        };
+        for volume in restored {
+            news.extend(self.begin_restore_job(volume, &request.cause));
+        }
+        if news.is_empty() {
+            return what;
+        }
+        let news = news.join("; ");
+        let Some(what) = what else {
+            return Some(news);
+        };
+        // A long text must not push the jobs out of the record.
+        let room = Catalog::TEXT_BYTES_MAX - news.len().min(Catalog::TEXT_BYTES_MAX / 4) - 2;
+        let kept = what.char_indices().take_while(|(at, _)| *at < room);
+        Some(format!(
+            "{}; {news}",
+            String::from_iter(kept.map(|it| it.1))
+        ))
+    }
+
+    pub(super) fn check_room_for_job(&self) -> Result<(), Refusal> {
+        if self.jobs.running.len() < Jobs::RUNNING_MAX {
+            return Ok(());
+        }
+        Err(Refusal::Invalid(format!(
+            "{} jobs are running, which is the limit: wait for one or cancel one, see domain-ctl get jobs",
+            Jobs::RUNNING_MAX
+        )))
+    }
+
+    fn running_job(&self, id: JobId) -> Result<&JobRecord, Refusal> {
+        let job = self.jobs.get(id).ok_or(Refusal::UnknownJob(id))?;
+        match &job.end {
+            None => Ok(job),
+            Some(end) => Err(Refusal::JobEnded(id, end.outcome.to_string())),
+        }
+    }
+
+    /// Returns the text for the audit trail.
+    fn begin_job(
+        &mut self,
+        kind: JobKind,
+        title: String,
+        stage: JobStage,
+        cause: &Cause,
+    ) -> String {
+        self.jobs.last_id = self.jobs.last_id.saturating_add(1);
+        let id = JobId(self.jobs.last_id);
+        let what = format!("job {id} ({title}) began");
+        let job = JobRecord {
+            kind,
+            title,
+            stage,
+            worker: None,
+            fence: 1,
+            who: cut(&cause.who),
+            why: cut(&cause.why),
+            begun_ms: cause.at_ms,
+            cancelled_by: None,
+            blocked_since_ms: None,
+            fault: None,
+            end: None,
+        };
+        self.jobs.running.insert(id, Arc::new(job));
+        what
+    }
+
+    fn advance_job(
+        &mut self,
+        (id, fence): (JobId, u64),
+        stage: JobStage,
+        worker: Option<NodeId>,
+        is_blocked: bool,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let job = self.fenced_job(id, fence)?;
+        if !job.stages().contains(&stage) {
+            return Err(Refusal::Invalid(format!(
+                "job {id} has no stage {stage:?} now"
+            )));
+        }
+        if let Some(node) = worker.filter(|node| !self.nodes.contains_key(node)) {
+            return Err(Refusal::UnknownNode(node));
+        }
+        let news = match (job.blocked_since_ms.is_some(), is_blocked) {
+            (false, true) => Some("is blocked".to_owned()),
+            (true, false) => Some(format!("continues: {stage}")),
+            _ => (job.stage != stage).then(|| format!("is now {stage}")),
+        };
+        let what = news.map(|news| format!("job {id} ({}) {news}", job.title));
+        let has_new_worker = job.worker != worker;
+        self.jobs.edit(id, |job| {
+            (job.stage, job.worker) = (stage, worker);
+            job.fence = job.fence.saturating_add(u64::from(has_new_worker));
+            job.blocked_since_ms = is_blocked.then(|| job.blocked_since_ms.unwrap_or(at_ms));
+        });
+        Ok(match what {
+            Some(what) => Outcome::Audited(Answer::Done, what),
+            None => Outcome::done(has_new_worker),
+        })
+    }
+
+    fn finish_job(
+        &mut self,
+        (id, fence): (JobId, u64),
+        failure: Option<&str>,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let job = self.fenced_job(id, fence)?;
+        let outcome = match (&job.kind, failure) {
+            (JobKind::Restore { .. }, _) => {
+                let why = format!("job {id} ends only with its volume's restore");
+                return Err(Refusal::Invalid(why));
+            }
+            (JobKind::Evacuation(_), Some(why)) => JobOutcome::Failed(why.to_owned()),
+            (JobKind::Evacuation(it), None) => self.finish_evacuation(it.node, completed(job))?,
+        };
+        let what = self.end_job(id, outcome, at_ms);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    fn cancel_job(&mut self, id: JobId, cause: &Cause) -> Result<Outcome, Refusal> {
+        let job = self.jobs.get(id).ok_or(Refusal::UnknownJob(id))?;
+        let is_repeat = match &job.end {
+            None => job.cancelled_by.is_some() && job.fault.is_none(),
+            Some(end) => end.outcome == JobOutcome::Cancelled,
+        };
+        if is_repeat {
+            return Ok(Outcome::done(false));
+        }
+        let job = self.running_job(id)?;
+        let mut what = format!("cancels job {id} ({})", job.title);
+        let undone = match job.kind {
+            JobKind::Evacuation(_) => false,
+            JobKind::Restore { volume, .. } => self.revert_restore(id, volume, cause.at_ms),
+        };
+        self.jobs.edit(id, |job| {
+            job.cancelled_by = Some(cut(&cause.who));
+            job.stage = job.stages()[0];
+            job.fence = job.fence.saturating_add(1);
+            (job.blocked_since_ms, job.fault) = (None, None);
+            if !undone {
+                what.push_str(&format!("; it is now {}", job.stage));
+            }
+        });
+        if undone {
+            let end = self.end_job(id, JobOutcome::Cancelled, cause.at_ms);
+            what.push_str(&format!("; {end}"));
+        }
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    /// Returns the text for the audit trail.
+    fn end_job(&mut self, id: JobId, outcome: JobOutcome, at_ms: u64) -> String {
+        let outcome = match outcome {
+            JobOutcome::Failed(why) => JobOutcome::Failed(cut(&why)),
+            outcome => outcome,
+        };
+        let mut what = String::new();
+        self.jobs.edit(id, |job| {
+            what = format!("job {id} ({}) {outcome}", job.title);
+            (job.blocked_since_ms, job.fault) = (None, None);
+            job.end = Some(JobEnd { at_ms, outcome });
+        });
+        self.jobs.retire(id);
+        what
+    }
+}
+
+/// The outcome of a job that has no work left.
+fn completed(job: &JobRecord) -> JobOutcome {
+    match job.cancelled_by {
+        None => JobOutcome::Succeeded,
+        Some(_) => JobOutcome::Cancelled,
+    }
+}

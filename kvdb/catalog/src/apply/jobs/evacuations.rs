@@ -1,0 +1,167 @@
+//! An evacuation's job. Its steps are the ordinary changes of replicas, made under its fencing number.
+
+use super::completed;
+use crate::answer::{Answer, Refusal};
+use crate::apply::Outcome;
+use crate::command::{Cause, MoveStep};
+use crate::record::{
+    Catalog, EvacuationJob, JobId, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
+};
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeMap;
+
+impl Catalog {
+    /// Whether an evacuation moves the volume. A deleted one moves only if a live volume is of its family; the others are erased when
+    /// their node is removed.
+    #[must_use]
+    pub fn is_worth_moving(&self, id: VolumeId) -> bool {
+        !self.is_deleted(id) || !self.is_dispensable(self.root_of(id))
+    }
+
+    /// The volume that a clone descends from. Any other volume is its own root.
+    #[must_use]
+    pub fn root_of(&self, id: VolumeId) -> VolumeId {
+        self.origins_of(id).last().map_or(id, |it| it.volume)
+    }
+
+    pub(super) fn begin_evacuation(
+        &mut self,
+        node: NodeId,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        let record = self.nodes.get(&node).ok_or(Refusal::UnknownNode(node))?;
+        if (self.jobs.evacuation_of(node)).is_some_and(|(_, job)| job.end.is_none()) {
+            return Ok(Outcome::done(false));
+        }
+        self.check_room_for_job()?;
+        let title = format!("evacuate node {}", record.name);
+        let kind = JobKind::Evacuation(EvacuationJob {
+            node,
+            switching: BTreeMap::new(),
+            moved: Vec::new(),
+            kept: Vec::new(),
+        });
+        let what = self.begin_job(kind, title, JobStage::Moving, cause);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn move_replica(
+        &mut self,
+        (id, fence): (JobId, u64),
+        volume: VolumeId,
+        bytes: u64,
+        step: MoveStep,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let job = self.fenced_job(id, fence)?;
+        let refusal = || Refusal::Invalid(format!("job {id} can't take step {step:?} now"));
+        let evacuation = job.evacuation().ok_or_else(refusal)?;
+        let (old, switch) = (evacuation.node, evacuation.switching.get(&volume).copied());
+        let (record, is_cancelled) = (self.volume(volume)?, job.cancelled_by.is_some());
+        let successor = record.successors.get(&old).copied();
+        match step {
+            MoveStep::Begin(new) if !is_cancelled => self.replace_replica(volume, old, new, at_ms),
+            MoveStep::Withdraw { target, stays } if successor == Some(target) => {
+                self.remove_replica(volume, target, &stays.into_iter().collect(), at_ms)
+            }
+            MoveStep::HandOver { to, has_clients } if successor == Some(to) && !is_cancelled => {
+                let outcome = self.relocate(volume, to, at_ms)?;
+                if !matches!(outcome, Outcome::Unchanged(_)) {
+                    let switch = Switch {
+                        to,
+                        bytes,
+                        has_clients,
+                    };
+                    self.edit_evacuation(id, |it| _ = it.switching.insert(volume, switch));
+                }
+                Ok(outcome)
+            }
+            MoveStep::Finish(to) if successor == Some(to) => {
+                // Refused unless the successor is in the set.
+                let outcome = self.remove_replica(volume, old, &[to].into(), at_ms)?;
+                if switch.is_some_and(|it| !it.has_clients) {
+                    self.volumes.set_relocation(volume, None);
+                }
+                self.edit_evacuation(id, |it| {
+                    it.switching.remove(&volume);
+                    it.moved.push(MovedReplica { volume, to, bytes });
+                    it.moved.truncate(Catalog::VOLUMES_MAX);
+                });
+                Ok(outcome)
+            }
+            // Two controllers finish moves, and may decide so at the same time.
+            MoveStep::Finish(_) if !record.replicas.contains(&old) => Ok(Outcome::done(false)),
+            MoveStep::Keep if is_cancelled => {
+                let new = self.node_name(successor.ok_or_else(refusal)?);
+                let (name, on) = (&record.name, self.node_name(old));
+                let what = format!("volume {name} keeps its replicas on both {on} and {new}");
+                self.volume_mut(volume)?.successors.remove(&old);
+                self.edit_evacuation(id, |it| {
+                    it.kept.push(volume);
+                    it.kept.truncate(Catalog::VOLUMES_MAX);
+                });
+                Ok(Outcome::Audited(Answer::Done, what))
+            }
+            _ => Err(refusal()),
+        }
+    }
+
+    /// Refuses the end while work is left: a volume may have been created or cloned since the controller looked.
+    pub(super) fn finish_evacuation(
+        &mut self,
+        node: NodeId,
+        outcome: JobOutcome,
+    ) -> Result<JobOutcome, Refusal> {
+        let is_cancelled = outcome == JobOutcome::Cancelled;
+        let left = self.volumes.iter().find(|(id, volume)| match is_cancelled {
+            true => volume.successors.contains_key(&node),
+            false => volume.replicas.contains(&node) && self.is_worth_moving(**id),
+        });
+        if let Some((_, volume)) = left {
+            let (name, node) = (&volume.name, self.node_name(node));
+            let why = format!("the evacuation of {node} has yet to deal with volume {name}");
+            return Err(Refusal::Invalid(why));
+        }
+        if is_cancelled {
+            self.node_mut(node)?.is_evacuated = false;
+        }
+        Ok(outcome)
+    }
+
+    /// Forgets hand-overs whose relocation is over. Returns the outcome if the job has to end.
+    pub(super) fn follow_evacuation(
+        &mut self,
+        id: JobId,
+        job: &JobRecord,
+        evacuation: &EvacuationJob,
+        is_forced: bool,
+    ) -> Option<JobOutcome> {
+        for (volume, switch) in &evacuation.switching {
+            let successor =
+                (self.volumes.get(volume)).and_then(|it| it.successors.get(&evacuation.node));
+            let goal = self.relocation(*volume).map(|it| it.to);
+            if successor != Some(&switch.to) || goal != Some(switch.to) {
+                self.edit_evacuation(id, |it| _ = it.switching.remove(volume));
+            }
+        }
+        if !self.nodes.contains_key(&evacuation.node) {
+            // Only an empty node can be removed.
+            return Some(completed(job));
+        }
+        // The forced catalog may have missed that the job was cancelled.
+        is_forced.then(|| {
+            JobOutcome::Failed(format!(
+                "a generation was forced; to continue, recover the volumes and run domain-ctl evacuate node {}",
+                self.node_name(evacuation.node)
+            ))
+        })
+    }
+
+    fn edit_evacuation(&mut self, id: JobId, change: impl FnOnce(&mut EvacuationJob)) {
+        self.jobs.edit(id, |job| {
+            if let JobKind::Evacuation(evacuation) = &mut job.kind {
+                change(evacuation);
+            }
+        });
+    }
+}

@@ -1,0 +1,39 @@
+//! What holds of jobs.
+
+use crate::record::{Catalog, JobKind, Jobs};
+
+impl Catalog {
+    pub(super) fn check_job_rules(&self, broken: &mut Vec<String>) {
+        if self.jobs.running.len() > Jobs::RUNNING_MAX || self.jobs.ended.len() > Jobs::ENDED_MAX {
+            broken.push("there are too many jobs".to_owned());
+        }
+        for (id, job) in self.jobs.running() {
+            let mut rule = |holds: bool, text: &str| {
+                if !holds {
+                    broken.push(format!("job {id}: {text}: {job:?}"));
+                }
+            };
+            rule(id.0 <= self.jobs.last_id, "job ids are never reused");
+            rule(job.end.is_none(), "a running job has no end");
+            rule(job.stages().contains(&job.stage), "its stage fits its kind");
+            match &job.kind {
+                JobKind::Evacuation(it) => rule(
+                    self.nodes.contains_key(&it.node)
+                        && self.jobs.evacuation_of(it.node).map(|it| it.0) == Some(id),
+                    "an evacuation is the only one of a member",
+                ),
+                JobKind::Restore { volume, since_ms } => {
+                    let restore = self.volumes.get(volume).and_then(|it| it.restore);
+                    rule(
+                        restore.is_some_and(|it| it.since_ms == *since_ms),
+                        "a restore's job runs only while the restore does",
+                    );
+                    rule(
+                        job.cancelled_by.is_none() || restore.is_some_and(|it| it.to == it.before),
+                        "a cancelled restore goes back to its first snapshot",
+                    );
+                }
+            }
+        }
+    }
+}

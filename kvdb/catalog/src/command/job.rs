@@ -1,0 +1,80 @@
+//! Commands about jobs. A restore's job begins with [`super::SnapshotCommand::Restore`].
+
+use crate::record::{JobId, JobStage};
+use isthmus_engine::{NodeId, VolumeId};
+use serde::{Deserialize, Serialize};
+
+/// About a job. A command with a `fence` is refused unless the job is running and has that fencing number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobCommand {
+    /// Begins a node's evacuation, unless one is running.
+    Evacuate {
+        /// The node to empty.
+        node: NodeId,
+    },
+    /// Records a job's stage and worker, and whether it is blocked. Another worker gets a new fencing number.
+    Advance {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// One of its [stages](crate::JobRecord::stages).
+        stage: JobStage,
+        /// The node that moves its bytes.
+        worker: Option<NodeId>,
+        /// Whether it is blocked or makes no progress.
+        is_blocked: bool,
+    },
+    /// Takes one step of an evacuation.
+    Move {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// The volume whose replica moves.
+        volume: VolumeId,
+        /// The space that the replica takes.
+        bytes: u64,
+        /// The step.
+        step: MoveStep,
+    },
+    /// Ends a job. Without a failure, this is refused while the job has work left.
+    End {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// Why it gives up.
+        failure: Option<String>,
+    },
+    /// Makes a running job undo its unfinished work. A repeat retries after a [fault](crate::JobRecord::fault).
+    Cancel {
+        /// The job.
+        job: JobId,
+    },
+}
+
+/// One step in moving a replica from its old node to a successor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MoveStep {
+    /// Adds the successor on this node.
+    Begin(NodeId),
+    /// Removes the successor.
+    Withdraw {
+        /// Its node.
+        target: NodeId,
+        /// An in-sync replica of the same site, if one can serve.
+        stays: Option<NodeId>,
+    },
+    /// Relocates the primary to the successor.
+    HandOver {
+        /// Its node.
+        to: NodeId,
+        /// Whether clients will follow.
+        has_clients: bool,
+    },
+    /// Removes the old replica, which the successor on this node replaces.
+    Finish(NodeId),
+    /// Ends the move and keeps both replicas. Only a cancelled job does this.
+    Keep,
+}

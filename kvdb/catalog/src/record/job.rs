@@ -1,0 +1,182 @@
+//! A job: an operation of several steps that the cluster finishes by itself (decision 62).
+
+use isthmus_engine::{NodeId, VolumeId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// A job's number. Numbers begin at 1 and are never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct JobId(pub u64);
+
+/// One job, running or ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobRecord {
+    /// What it does, and to what.
+    pub kind: JobKind,
+    /// The same for people, with the names at its start: `evacuate node a1`.
+    pub title: String,
+    /// Its current stage; the last one if it has ended.
+    pub stage: JobStage,
+    /// The node that moves its bytes, if a single node does.
+    pub worker: Option<NodeId>,
+    /// Rises when the worker changes and when the job is cancelled. Commands that carry another number are refused.
+    pub fence: u64,
+    /// Who began it.
+    pub who: String,
+    /// Their reason; may be empty.
+    pub why: String,
+    /// When it began, in ms of wall-clock time since 1970.
+    pub begun_ms: u64,
+    /// Who cancelled it. A cancelled job keeps running until it has undone its work.
+    pub cancelled_by: Option<String>,
+    /// Since when its controller has seen it blocked or without progress.
+    pub blocked_since_ms: Option<u64>,
+    /// An error of its worker that the job can neither pass nor end with.
+    pub fault: Option<String>,
+    /// Set once it has ended.
+    pub end: Option<JobEnd>,
+}
+
+/// The kinds of jobs, each with its arguments and its own state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobKind {
+    /// Moves all replicas off a node.
+    Evacuation(EvacuationJob),
+    /// Mirrors a volume's [`crate::Restore`], and ends in the commit that ends it.
+    Restore {
+        /// The volume.
+        volume: VolumeId,
+        /// Identifies the restore: see [`crate::Restore::since_ms`].
+        since_ms: u64,
+    },
+}
+
+/// The state of an evacuation. The moves under way are in [`crate::VolumeRecord::successors`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EvacuationJob {
+    /// The node to empty.
+    pub node: NodeId,
+    /// Volumes whose primary is being relocated to the successor, for as long as that relocation lasts.
+    pub switching: BTreeMap<VolumeId, Switch>,
+    /// The finished moves, oldest first; at most [`crate::Catalog::VOLUMES_MAX`].
+    pub moved: Vec<MovedReplica>,
+    /// Volumes that kept both replicas when the job was cancelled.
+    pub kept: Vec<VolumeId>,
+}
+
+/// A hand-over of the primary role that an evacuation has begun.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Switch {
+    /// The successor's node.
+    pub to: NodeId,
+    /// The space that the replica takes.
+    pub bytes: u64,
+    /// Whether clients will follow. If not, the relocation ends with the move.
+    pub has_clients: bool,
+}
+
+/// A replica that an evacuation has moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MovedReplica {
+    /// Its volume.
+    pub volume: VolumeId,
+    /// Its new node.
+    pub to: NodeId,
+    /// The space that it took.
+    pub bytes: u64,
+}
+
+/// The stages of all kinds of jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobStage {
+    /// An evacuation moves replicas.
+    Moving,
+    /// A cancelled evacuation removes its unfinished copies.
+    Withdrawing,
+    /// A restore takes a snapshot of the volume's present content.
+    Snapshotting,
+    /// A restore writes the blocks that differ.
+    Writing,
+    /// A cancelled restore goes back to the snapshot that it took first.
+    Reverting,
+}
+
+/// How and when a job ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobEnd {
+    /// In ms of wall-clock time since 1970.
+    pub at_ms: u64,
+    /// How.
+    pub outcome: JobOutcome,
+}
+
+/// How a job ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobOutcome {
+    /// It did all its work.
+    Succeeded,
+    /// It was cancelled, and has undone its unfinished work.
+    Cancelled,
+    /// It gave up, for this reason.
+    Failed(String),
+}
+
+impl JobRecord {
+    /// The stages that the job may be in now.
+    #[must_use]
+    pub fn stages(&self) -> &'static [JobStage] {
+        match (&self.kind, self.cancelled_by.is_some()) {
+            (JobKind::Evacuation(_), false) => &[JobStage::Moving],
+            (JobKind::Evacuation(_), true) => &[JobStage::Withdrawing],
+            (JobKind::Restore { .. }, false) => &[JobStage::Snapshotting, JobStage::Writing],
+            (JobKind::Restore { .. }, true) => &[JobStage::Reverting],
+        }
+    }
+
+    /// The reason that the audit trail gives for its steps.
+    #[must_use]
+    pub fn reason(&self, id: JobId) -> String {
+        match self.why.as_str() {
+            "" => format!("job {id}"),
+            why => format!("job {id}: {why}"),
+        }
+    }
+
+    /// Its state, if it is an evacuation.
+    #[must_use]
+    pub fn evacuation(&self) -> Option<&EvacuationJob> {
+        match &self.kind {
+            JobKind::Evacuation(evacuation) => Some(evacuation),
+            JobKind::Restore { .. } => None,
+        }
+    }
+}
+
+impl fmt::Display for JobId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(out)
+    }
+}
+
+impl fmt::Display for JobStage {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            JobStage::Moving => "moving replicas",
+            JobStage::Withdrawing => "removing unfinished copies",
+            JobStage::Snapshotting => "saving the present content",
+            JobStage::Writing => "writing",
+            JobStage::Reverting => "going back to the content before",
+        })
+    }
+}
+
+impl fmt::Display for JobOutcome {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            JobOutcome::Succeeded => out.write_str("succeeded"),
+            JobOutcome::Cancelled => out.write_str("was cancelled"),
+            JobOutcome::Failed(why) => write!(out, "failed: {why}"),
+        }
+    }
+}

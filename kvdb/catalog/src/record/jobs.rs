@@ -1,0 +1,86 @@
+//! The running jobs, and a bounded history of ended ones.
+
+use super::job::{JobId, JobKind, JobRecord};
+use imbl::{OrdMap, Vector};
+use isthmus_engine::{NodeId, VolumeId};
+use std::sync::Arc;
+
+/// All jobs. Empty below level 3. Records are shared between catalogs, because an evacuation's can be large.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Jobs {
+    pub(crate) running: OrdMap<JobId, Arc<JobRecord>>,
+    /// In the order in which they ended.
+    pub(crate) ended: Vector<(JobId, Arc<JobRecord>)>,
+    /// No later job gets this number or a lower one.
+    pub(crate) last_id: u64,
+}
+
+impl Jobs {
+    /// Jobs that may run at once: enough to restore several of the largest groups.
+    pub const RUNNING_MAX: usize = 1024;
+    /// Ended jobs that are kept.
+    pub const ENDED_MAX: usize = 256;
+    /// Moved replicas that the ended jobs may list together. Beyond this, the oldest jobs are dropped.
+    pub const MOVES_KEPT_MAX: usize = 20_000;
+
+    /// The job with this number.
+    #[must_use]
+    pub fn get(&self, id: JobId) -> Option<&JobRecord> {
+        let ended = || self.ended.iter().find(|it| it.0 == id).map(|it| &it.1);
+        self.running.get(&id).or_else(ended).map(Arc::as_ref)
+    }
+
+    /// The running jobs, oldest first.
+    pub fn running(&self) -> impl DoubleEndedIterator<Item = (JobId, &JobRecord)> {
+        self.running.iter().map(|(id, job)| (*id, job.as_ref()))
+    }
+
+    /// The ended jobs in the order in which they ended, then the running ones.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (JobId, &JobRecord)> {
+        let ended = self.ended.iter().map(|(id, job)| (*id, job.as_ref()));
+        ended.chain(self.running())
+    }
+
+    /// The node's newest evacuation.
+    #[must_use]
+    pub fn evacuation_of(&self, node: NodeId) -> Option<(JobId, &JobRecord)> {
+        (self.iter()).rfind(|(_, job)| job.evacuation().is_some_and(|it| it.node == node))
+    }
+
+    /// The volume's newest restore.
+    #[must_use]
+    pub fn restore_of(&self, id: VolumeId) -> Option<(JobId, &JobRecord)> {
+        (self.iter())
+            .rfind(|(_, job)| matches!(job.kind, JobKind::Restore { volume, .. } if volume == id))
+    }
+
+    pub(crate) fn edit(&mut self, id: JobId, change: impl FnOnce(&mut JobRecord)) {
+        if let Some(job) = self.running.get_mut(&id) {
+            change(Arc::make_mut(job));
+        }
+    }
+
+    /// Moves a job whose `end` is set to the history.
+    pub(crate) fn retire(&mut self, id: JobId) {
+        self.ended
+            .extend(self.running.remove(&id).map(|it| (id, it)));
+        let moves = |job: &JobRecord| job.evacuation().map_or(0, |it| it.moved.len());
+        let mut kept: usize = self.ended.iter().map(|(_, job)| moves(job)).sum();
+        while (self.ended.len() > Jobs::ENDED_MAX || kept > Jobs::MOVES_KEPT_MAX)
+            && let Some((_, oldest)) = self.ended.pop_front()
+        {
+            kept -= moves(&oldest);
+        }
+    }
+
+    /// The jobs that [`Jobs::iter`] has listed.
+    pub(crate) fn of(jobs: Vec<(JobId, JobRecord)>, last_id: u64) -> Jobs {
+        let jobs = jobs.into_iter().map(|(id, job)| (id, Arc::new(job)));
+        let (ended, running): (Vec<_>, Vec<_>) = jobs.partition(|(_, job)| job.end.is_some());
+        Jobs {
+            running: running.into_iter().collect(),
+            ended: ended.into_iter().collect(),
+            last_id,
+        }
+    }
+}
