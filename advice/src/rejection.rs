@@ -71,6 +71,7 @@ impl From<Refusal> for Rejection {
             Refusal::UnknownNode(_)
             | Refusal::UnknownDomain(_)
             | Refusal::UnknownVolume(_)
+            | Refusal::UnknownJob(_)
             | Refusal::UnknownSnapshot(_) => RejectionKind::NotFound,
             Refusal::Invalid(_) => RejectionKind::Invalid,
             Refusal::NotFormed => RejectionKind::Unavailable,

@@ -1,11 +1,22 @@
 //! What a node says in the API's types, as the controllers take it.
 
 use crate::telemetry::NodeTelemetry;
-use isthmus_api::{NodeProblemKind, VolumeRole, VolumeRuntime};
+use isthmus_api::{FaultKind, NodeProblemKind, VolumeRole, VolumeRuntime};
 use isthmus_catalog::{Catalog, Level, NodeTerms};
-use isthmus_control::{Process, ReplicaReport, Report, RotationReport};
+use isthmus_control::{Process, ReplicaReport, Report, RotationReport, Space};
 use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
 use std::time::Duration;
+
+/// The problems for which a node gets no further replica.
+pub const LIMITS: [NodeProblemKind; 7] = [
+    NodeProblemKind::Space,
+    NodeProblemKind::Inodes,
+    NodeProblemKind::OpenFiles,
+    NodeProblemKind::Threads,
+    NodeProblemKind::Memory,
+    NodeProblemKind::FileSize,
+    NodeProblemKind::KvdbStopped,
+];
 
 /// All that a node has said.
 pub fn report(catalog: &Catalog, node: NodeId, said: &NodeTelemetry, heard_at_ms: u64) -> Report {
@@ -22,6 +33,13 @@ pub fn report(catalog: &Catalog, node: NodeId, said: &NodeTelemetry, heard_at_ms
         is_short_of_room: said.is_disk_nearly_full()
             || (said.problems.iter())
                 .any(|it| matches!(it.kind, NodeProblemKind::Space | NodeProblemKind::Inodes)),
+        is_at_limit: said.problems.iter().any(|it| LIMITS.contains(&it.kind)),
+        space: (said.store_bytes_total.zip(said.store_bytes_free)).map(
+            |(total_bytes, free_bytes)| Space {
+                total_bytes,
+                free_bytes,
+            },
+        ),
         rotation: rotation.map(|it| RotationReport {
             number: it.number,
             trusts: it.trusts,
@@ -73,5 +91,14 @@ fn replica(said: &VolumeRuntime) -> ReplicaReport {
         is_whole: said.whole,
         is_broken: matches!(said.role, VolumeRole::Unable | VolumeRole::Stopped),
         has_fault: said.disk.fault.is_some(),
+        lacks_origin: (said.disk.fault.as_ref()).is_some_and(|it| it.kind == FaultKind::Origin),
+        is_short_of_space: said.disk.short_of_space_since_ms.is_some(),
+        has_bad_blocks: said.disk.bad_blocks > 0,
+        differs: (said.disk.comparison.as_ref()).is_some_and(|it| it.differing_bytes > 0),
+        has_clients: said.clients > 0,
+        has_absent: !said.absent.is_empty(),
+        used_bytes: said.used_bytes,
+        resynced_bytes: (said.absent.iter()).fold(0, |sum, it| it.done_bytes.saturating_add(sum)),
+        restored_bytes: (said.images.as_ref()).and_then(|it| Some(it.restoring?.done_bytes)),
     }
 }

@@ -12,15 +12,18 @@ use crate::controller::{Controller, Detail, Findings, View};
 use crate::cuts::Cuts;
 use crate::deletions::Purger;
 use crate::domains::Domains;
+use crate::jobs::Runner;
+use crate::jobs::evacuation::switches::Switches;
 use crate::level::Rise;
 use crate::members::Members;
 use crate::moves::Moves;
 use crate::policy::{Policy, Sites};
 use crate::positions::Positions;
+use crate::report::Progress;
 use crate::rotation::Rotator;
 use crate::schedules::Scheduler;
 use crate::time::Agreement;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::Time;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -64,11 +67,15 @@ pub enum Topic {
     Cuts,
     /// [`Scheduler`].
     Schedules,
+    /// [`Runner`].
+    Jobs,
+    /// [`Switches`].
+    Switches,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 11] = [
+    pub const ALL: [Topic; 13] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -80,6 +87,8 @@ impl Topic {
         Topic::Deletions,
         Topic::Cuts,
         Topic::Schedules,
+        Topic::Jobs,
+        Topic::Switches,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -95,6 +104,8 @@ impl Topic {
             Topic::Deletions => Box::new(Purger::default()),
             Topic::Cuts => Box::new(Cuts::default()),
             Topic::Schedules => Box::new(Scheduler::default()),
+            Topic::Jobs => Box::new(Runner::default()),
+            Topic::Switches => Box::new(Switches),
         }
     }
 }
@@ -125,6 +136,7 @@ struct Item {
     has_news: bool,
     turn: Option<Turn>,
     waits: BTreeMap<String, String>,
+    progress: BTreeMap<JobId, Progress>,
 }
 
 impl Item {
@@ -150,6 +162,7 @@ impl Agenda {
             has_news: false,
             turn: None,
             waits: BTreeMap::new(),
+            progress: BTreeMap::new(),
         });
         Agenda { settings, items }
     }
@@ -172,6 +185,7 @@ impl Agenda {
             let Some(detail) = item.controller.needs(catalog) else {
                 item.controller = topic.controller(&self.settings);
                 item.waits.clear();
+                item.progress.clear();
                 continue;
             };
             item.turn = Some(Turn {
@@ -194,6 +208,7 @@ impl Agenda {
         let findings = item.controller.look(view);
         item.due = turn.begun + findings.again_after;
         item.waits.clone_from(&findings.waits);
+        item.progress.clone_from(&findings.progress);
         findings
     }
 
@@ -221,5 +236,10 @@ impl Agenda {
     /// What a controller waited for at its last look.
     pub fn waits(&self, topic: Topic) -> &BTreeMap<String, String> {
         &self.items[topic as usize].waits
+    }
+
+    /// How far the running jobs were at the last look.
+    pub fn job_progress(&self) -> &BTreeMap<JobId, Progress> {
+        &self.items[Topic::Jobs as usize].progress
     }
 }

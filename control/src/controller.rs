@@ -1,8 +1,8 @@
 //! The shape of everything that a leader does by itself.
 
-use crate::report::{ReplicaReport, Report, Reports};
+use crate::report::{Progress, ReplicaReport, Report, Reports};
 use isthmus_catalog::members::{Roster, Step};
-use isthmus_catalog::{Catalog, Command};
+use isthmus_catalog::{Catalog, Command, JobId};
 use isthmus_engine::{NodeId, Time, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -32,6 +32,8 @@ pub trait Controller: Debug + Send {
 pub enum Detail {
     /// Not at all, and the catalog is not confirmed: the leader only reads how kvdb's group stands.
     Roster,
+    /// Not at all, but the catalog is confirmed.
+    Catalog,
     /// What they say of themselves.
     Nodes,
     /// Their replicas, too: that takes time in the number of volumes.
@@ -81,7 +83,7 @@ impl<'a> View<'a> {
 
     /// What a node says of its replica of a volume.
     pub fn replica(&self, node: NodeId, volume: VolumeId) -> Option<&ReplicaReport> {
-        self.reports.get(&node)?.replicas.get(&volume)
+        crate::report::replica(self.reports, node, volume)
     }
 }
 
@@ -96,6 +98,8 @@ pub struct Findings {
     pub notes: Vec<String>,
     /// What things in progress wait for, by their names.
     pub waits: BTreeMap<String, String>,
+    /// How far the running jobs are.
+    pub progress: BTreeMap<JobId, Progress>,
     /// When to look again, counted from the beginning of this turn.
     pub again_after: Duration,
 }

@@ -4,7 +4,7 @@
 //! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
 //! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
 //! [`time`] (by which certificates expire), [`rotation`] (of their authority), [`deletions`] (of volumes that are kept), [`cuts`] (snapshots that take too long),
-//! [`schedules`].
+//! [`schedules`], [`jobs`].
 //! [`bare`] runs [`members`] without a node. [`places`] makes an operator's command from the reports.
 
 pub mod agenda;
@@ -13,6 +13,7 @@ pub mod controller;
 pub mod cuts;
 pub mod deletions;
 pub mod domains;
+pub mod jobs;
 pub mod level;
 pub mod members;
 pub mod moves;
@@ -28,4 +29,4 @@ pub use agenda::{Agenda, Settings, Topic, Turn};
 pub use bare::BareAgenda;
 pub use controller::{Controller, Detail, Findings, View};
 pub use policy::Policy;
-pub use report::{Process, ReplicaReport, Report, Reports, RotationReport};
+pub use report::{Process, Progress, ReplicaReport, Report, Reports, RotationReport, Space};

@@ -21,6 +21,10 @@ pub struct Report {
     pub clock_ms: Option<u64>,
     /// Whether its disk is nearly full, or out of inodes.
     pub is_short_of_room: bool,
+    /// Whether it has reached a limit of its machine, and so should get no further replica.
+    pub is_at_limit: bool,
+    /// The size of its disk, if that answers.
+    pub space: Option<Space>,
     /// Its part in a rotation of the authority.
     pub rotation: Option<RotationReport>,
     /// What its version can do. The first release does not say.
@@ -29,6 +33,24 @@ pub struct Report {
     pub sessions: Option<BTreeSet<NodeId>>,
     /// Its replicas, if they were asked for.
     pub replicas: BTreeMap<VolumeId, ReplicaReport>,
+}
+
+/// The file system that holds a node's data.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// Its size.
+    pub total_bytes: u64,
+    /// The part that the node may still fill.
+    pub free_bytes: u64,
+}
+
+/// How much of a job's data is done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Bytes that need no more work.
+    pub done_bytes: u64,
+    /// Bytes in all.
+    pub total_bytes: u64,
 }
 
 /// The process that answers for a node.
@@ -99,6 +121,24 @@ pub struct ReplicaReport {
     pub is_broken: bool,
     /// Whether its disk is full or fails.
     pub has_fault: bool,
+    /// Whether that fault is only that a clone's origin has not arrived on the node.
+    pub lacks_origin: bool,
+    /// Whether it refuses writes that need space.
+    pub is_short_of_space: bool,
+    /// Whether it has bad blocks that are not repaired yet.
+    pub has_bad_blocks: bool,
+    /// Whether it was found to differ from another member.
+    pub differs: bool,
+    /// Whether it serves a client.
+    pub has_clients: bool,
+    /// Whether it is primary, and knows of replicas outside the set.
+    pub has_absent: bool,
+    /// The space that its data takes, if known.
+    pub used_bytes: Option<u64>,
+    /// On a primary: the bytes that its running resyncs have covered.
+    pub resynced_bytes: u64,
+    /// On a primary: how far a restore has come through the volume.
+    pub restored_bytes: Option<u64>,
 }
 
 impl ReplicaReport {
@@ -106,6 +146,17 @@ impl ReplicaReport {
     pub fn can_serve(&self) -> bool {
         !self.is_broken && !self.has_fault
     }
+}
+
+/// What a node says of its replica of a volume.
+pub fn replica(reports: &Reports, node: NodeId, volume: VolumeId) -> Option<&ReplicaReport> {
+    reports.get(&node)?.replicas.get(&volume)
+}
+
+/// Whether a node answers, and its replica of a volume is not known to be unable to serve.
+pub fn can_serve(reports: &Reports, node: NodeId, volume: VolumeId) -> bool {
+    reports.contains_key(&node)
+        && replica(reports, node, volume).is_none_or(ReplicaReport::can_serve)
 }
 
 /// The nodes that answer and [take part](Process::takes_part).

@@ -120,11 +120,17 @@ fn next_step(agenda: &mut Agenda, turn: Turn, kvdb: &Kvdb) -> Option<Step> {
 
 async fn see<A: ClusterAccess>(cluster: Arc<A>, turn: Turn) -> Progress {
     let span = match turn.detail {
-        Detail::Roster | Detail::Nodes => Span::NONE,
-        Detail::Replicas => Span::ALL,
+        Detail::Roster | Detail::Catalog => None,
+        Detail::Nodes => Some(Span::NONE),
+        Detail::Replicas => Some(Span::ALL),
     };
-    let (catalog, observations) =
-        tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe_some(span));
+    let observed = async {
+        match span {
+            None => BTreeMap::new(),
+            Some(span) => cluster.observe_some(span).await,
+        }
+    };
+    let (catalog, observations) = tokio::join!(cluster.confirmed(SHOWN_WITHIN), observed);
     let Ok(catalog) = catalog else {
         return Progress::Unconfirmed(turn);
     };

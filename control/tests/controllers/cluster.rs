@@ -28,6 +28,8 @@ pub fn report(node: u32) -> Report {
         uptime: Duration::from_secs(1),
         clock_ms: None,
         is_short_of_room: false,
+        is_at_limit: false,
+        space: None,
         rotation: None,
         terms: None,
         sessions: Some(BTreeSet::new()),

@@ -9,6 +9,7 @@ mod cuts;
 mod deletions;
 mod domains;
 mod failover;
+mod jobs;
 mod level;
 mod places;
 mod rotation;

@@ -76,6 +76,8 @@ impl Simulation {
                     uptime: Duration::ZERO,
                     clock_ms: None,
                     is_short_of_room: false,
+                    is_at_limit: false,
+                    space: None,
                     rotation: None,
                     terms: Some(self.kvdb.version(member).terms()),
                     sessions: Some(self.peers_of(member)),
@@ -178,6 +180,8 @@ fn replicas(node: &Node, now: u64) -> BTreeMap<VolumeId, ReplicaReport> {
             is_whole: status.whole,
             is_broken: matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_)),
             has_fault: status.fault.is_some(),
+            restored_bytes: (status.images.restoring).map(|it| it.total_bytes - it.left_bytes),
+            ..ReplicaReport::default()
         };
         (status.volume, report)
     });

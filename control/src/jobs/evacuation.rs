@@ -1,0 +1,75 @@
+//! Moving all replicas off a node (decision 47).
+//!
+//! ```text
+//! Waiting ──Begin──▶ Copying ──in sync──▶ Switching ──HandOver, Finish──▶ moved
+//!                    ▲     │
+//!                    └─────┘ Withdraw, Begin: its target failed, and another node takes it
+//! ```
+//!
+//! The old replica goes only in a commit that finds its successor in the in-sync set. A clone reads its origin on the same node, so it
+//! follows it there once that is in sync, and leaves the old node before it.
+//!
+//! Reading order: [`moves`] (what a plan consists of), `targets`, `case` (one replica), [`plan`], [`withdrawal`] (a cancelled job), [`switches`].
+
+mod case;
+pub mod moves;
+pub mod plan;
+pub mod switches;
+mod targets;
+pub mod withdrawal;
+
+use super::survey::Survey;
+use crate::report::{Progress, Reports, replica};
+use isthmus_catalog::{Catalog, EvacuationJob, JobCommand, JobId, JobRecord};
+use isthmus_engine::NodeId;
+use moves::{Move, State};
+
+/// The moves that a running job has left: forwards, or back if it was cancelled.
+pub fn moves_left(
+    catalog: &Catalog,
+    reports: &Reports,
+    job: &JobRecord,
+    node: NodeId,
+) -> Vec<Move> {
+    match job.cancelled_by {
+        None => plan::moves(catalog, reports, node),
+        Some(_) => withdrawal::moves(catalog, reports, node),
+    }
+}
+
+pub(super) fn survey(
+    catalog: &Catalog,
+    reports: &Reports,
+    (id, job): (JobId, &JobRecord),
+    evacuation: &EvacuationJob,
+) -> Survey {
+    let left = moves_left(catalog, reports, job, evacuation.node);
+    let moved = (evacuation.moved.iter()).fold(0, |sum, it| it.bytes.saturating_add(sum));
+    let sum = |of: &dyn Fn(&Move) -> u64| left.iter().fold(0, |sum, it| of(it).saturating_add(sum));
+    let resynced = |one: &Move| {
+        let primary = catalog.volumes.get(&one.volume)?.primary?;
+        Some(replica(reports, primary.node, one.volume)?.resynced_bytes)
+    };
+    let steps = left.iter().flat_map(|one| {
+        one.steps.iter().map(|step| JobCommand::Move {
+            job: id,
+            fence: job.fence,
+            volume: one.volume,
+            bytes: one.bytes,
+            step: *step,
+        })
+    });
+    Survey {
+        progress: job.cancelled_by.is_none().then(|| Progress {
+            done_bytes: moved.saturating_add(sum(&|it| it.copied_bytes)),
+            total_bytes: moved.saturating_add(sum(&|it| it.bytes)),
+        }),
+        // Empty volumes move without a byte, and a restarted copy first compares.
+        activity: sum(&|it| resynced(it).unwrap_or(0))
+            .saturating_add(Catalog::VOLUMES_MAX.saturating_sub(left.len()) as u64),
+        is_obstructed: left.iter().any(|it| matches!(it.state, State::Blocked(_))),
+        steps: steps.collect(),
+        is_finished: left.is_empty(),
+        ..Survey::unchanged(job)
+    }
+}

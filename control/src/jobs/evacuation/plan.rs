@@ -1,0 +1,221 @@
+//! Where each replica of a node goes, how far it is, and what to commit next.
+
+pub use super::case::is_served_by;
+
+use super::case::Case;
+use super::moves::{Move, Obstacle, State};
+use super::targets::Targets;
+use crate::report::Reports;
+use isthmus_catalog::{Catalog, MoveStep};
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeMap;
+
+/// Moves under way at once. They share the targets' pace of resync, so more would only make each take longer.
+pub const UNDER_WAY_MAX: usize = 8;
+
+/// Where a replica goes, as its clones need to know it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lead {
+    /// It can't go anywhere now.
+    Nowhere,
+    /// To this node, which does not have it yet.
+    Towards(NodeId),
+    /// This node has it in sync.
+    At(NodeId),
+    /// Away from a target that has failed.
+    Back,
+}
+
+type Planned = (Move, Lead);
+
+/// The moves of all replicas on `old`, the largest families first: those are the hardest to place. A clone comes after its origin.
+pub fn moves(catalog: &Catalog, reports: &Reports, old: NodeId) -> Vec<Move> {
+    let cases = Case::all(catalog, reports, old);
+    let mut cases = Vec::from_iter(cases.filter(|case| catalog.is_worth_moving(case.id)));
+    let root = |case: &Case<'_>| catalog.root_of(case.id);
+    let mut family_bytes: BTreeMap<VolumeId, u64> = BTreeMap::new();
+    for case in &cases {
+        let sum = family_bytes.entry(root(case)).or_default();
+        *sum = sum.saturating_add(case.bytes);
+    }
+    cases.sort_by_cached_key(|case| (std::cmp::Reverse(family_bytes[&root(case)]), root(case)));
+    let mut targets = Targets::of(catalog, reports, old);
+    let (mut moves, mut leads) = (Vec::<Move>::new(), BTreeMap::new());
+    for case in &cases {
+        let (planned, lead) = match case.record.origin.and_then(|it| leads.get(&it.volume)) {
+            Some(lead) => case.follow(*lead),
+            None => case.plan(&mut targets, family_bytes[&root(case)]),
+        };
+        leads.insert(case.id, lead);
+        moves.push(planned);
+    }
+
+    // An origin that only waits for its clones must not take their turns.
+    let under_way = cases.iter().filter(|case| {
+        let is_waiting = matches!(leads[&case.id], Lead::At(_)) && case.has_clones_on(old);
+        case.successor().is_some() && !is_waiting
+    });
+    let may_begin = match moves.iter().any(|it| matches!(it.state, State::Blocked(_))) {
+        true => 0,
+        false => UNDER_WAY_MAX.saturating_sub(under_way.count()),
+    };
+    let beginning = (moves.iter_mut()).filter(|it| matches!(it.steps[..], [MoveStep::Begin(_)]));
+    beginning
+        .skip(may_begin)
+        .for_each(|later| later.steps.clear());
+    moves
+}
+
+impl Case<'_> {
+    /// For a volume that is no clone. Its target must have room for `family_bytes`.
+    fn plan(&self, targets: &mut Targets, family_bytes: u64) -> Planned {
+        if let Some(obstacle) = self.obstacle() {
+            return self.blocked(obstacle);
+        }
+        let Some(new) = self.successor() else {
+            return match targets.take(self.record, family_bytes) {
+                Ok(new) => self.waiting(Some(new), Some(MoveStep::Begin(new))),
+                Err(unfit) => {
+                    let has_mate = self.mate(self.old).is_some();
+                    self.blocked(Obstacle::NoTarget { unfit, has_mate })
+                }
+            };
+        };
+        if !self.can_serve(new) {
+            return self.failing(new, targets, family_bytes);
+        }
+        self.under_way(new)
+    }
+
+    /// For a clone, which goes where its origin does.
+    fn follow(&self, lead: Lead) -> Planned {
+        if let Some(obstacle) = self.obstacle() {
+            return self.blocked(obstacle);
+        }
+        match (self.successor(), lead) {
+            (None, Lead::Nowhere | Lead::Back) => self.waiting(None, None),
+            (None, Lead::Towards(target) | Lead::At(target))
+                if self.record.replicas.contains(&target) =>
+            {
+                let has_mate = self.mate(self.old).is_some();
+                self.blocked(Obstacle::TargetHasClone { target, has_mate })
+            }
+            (None, Lead::Towards(new)) => self.waiting(Some(new), None),
+            (None, Lead::At(new)) => self.waiting(Some(new), Some(MoveStep::Begin(new))),
+            (Some(target), Lead::Back) => self.retreat(target, None),
+            (Some(new), Lead::Nowhere | Lead::Towards(_)) => self.copying(new),
+            (Some(new), Lead::At(_)) => match self.said(new).filter(|it| !it.can_serve()) {
+                // That passes as soon as the clone finds its origin.
+                Some(said) if said.lacks_origin => self.copying(new),
+                Some(_) => self.blocked(Obstacle::FailingTarget(new)),
+                None => self.under_way(new),
+            },
+        }
+    }
+
+    fn under_way(&self, new: NodeId) -> Planned {
+        if !self.is_sound(new) {
+            return self.copying(new);
+        }
+        let waits_for_clones = self.has_clones_on(self.old);
+        let step = match (self.record.primary, self.record.relocation) {
+            _ if waits_for_clones => None,
+            (_, Some(relocation)) if !is_served_by(self.record, relocation.to) => None,
+            (Some(primary), _) if primary.node == self.old => self.handover(new),
+            (Some(_) | None, _) => Some(MoveStep::Finish(new)),
+        };
+        let mut planned = self.at(State::Switching { waits_for_clones }, Some(new), step);
+        planned.copied_bytes = self.bytes;
+        (planned, Lead::At(new))
+    }
+
+    /// What keeps the replica where it is, wherever it would go.
+    fn obstacle(&self) -> Option<Obstacle> {
+        let Case {
+            catalog, record, ..
+        } = self;
+        let domain = catalog.domain_of(self.old)?;
+        let mut others = record.successors.keys().filter(|it| **it != self.old);
+        let silent = record
+            .primary
+            .filter(|it| !self.reports.contains_key(&it.node));
+        let mut members = record.in_sync.iter();
+        Some(if !catalog.in_active_domain(self.old) {
+            Obstacle::InactiveSite
+        } else if catalog.is_unproven(self.id) {
+            Obstacle::Unproven
+        } else if self.do_replicas_differ() {
+            Obstacle::ReplicasDiffer
+        } else if self.is_published_to(self.old) {
+            Obstacle::Published
+        } else if let Some(other) = others.find(|it| catalog.domain_of(**it) == Some(domain)) {
+            Obstacle::OtherMove(*other)
+        } else if let Some(primary) = silent {
+            Obstacle::SilentPrimary(primary.node)
+        } else if !members.any(|it| self.can_serve(it.node)) {
+            Obstacle::NoSource
+        } else {
+            return None;
+        })
+    }
+
+    /// The successor does not answer, or can't use its replica. The old replica stays, whatever comes of it.
+    fn failing(&self, new: NodeId, targets: &mut Targets, family_bytes: u64) -> Planned {
+        // One late answer is no death: a silent target has failed once no node has a session with it.
+        let mut sessions = self.reports.values().map(|it| it.sessions.as_ref());
+        let has_failed = self.reports.contains_key(&new)
+            || sessions.all(|peers| peers.is_some_and(|it| !it.contains(&new)));
+        // A clone that has left the old node needs its origin on this one.
+        if has_failed && (self.clones_on(new)).any(|it| !it.replicas.contains(&self.old)) {
+            return self.blocked(Obstacle::FailingTarget(new));
+        }
+        match targets.take(self.record, family_bytes) {
+            Ok(other) if has_failed => self.retreat(new, Some(other)),
+            Ok(_) => self.copying(new),
+            Err(_) => self.blocked(Obstacle::FailingTarget(new)),
+        }
+    }
+
+    /// Leaves a target that has failed, after its clones. The other target is taken at once: a later plan might choose the failed one again.
+    fn retreat(&self, target: NodeId, other: Option<NodeId>) -> Planned {
+        let mut planned = self.at(State::Waiting, other, None);
+        if !self.has_clones_on(target) {
+            let stays = self.mate(target);
+            planned.steps.push(MoveStep::Withdraw { target, stays });
+            planned.steps.extend(other.map(MoveStep::Begin));
+        }
+        (planned, Lead::Back)
+    }
+
+    fn copying(&self, new: NodeId) -> Planned {
+        let mut planned = self.at(State::Copying, Some(new), None);
+        // Not by the resync's own figures: those count the empty space that it skips, too.
+        let has = self.said(new).and_then(|it| it.used_bytes);
+        planned.copied_bytes = has.unwrap_or(0).min(self.bytes);
+        (planned, Lead::Towards(new))
+    }
+
+    /// None where the old node is primary only because it brought its successor in sync: it steps down unasked.
+    fn handover(&self, to: NodeId) -> Option<MoveStep> {
+        let said = self.said(self.old)?;
+        let has_clients = said.has_clients;
+        // A restore keeps its primary, too.
+        (has_clients || said.has_absent || self.record.restore.is_some())
+            .then_some(MoveStep::HandOver { to, has_clients })
+    }
+
+    fn waiting(&self, to: Option<NodeId>, step: Option<MoveStep>) -> Planned {
+        (
+            self.at(State::Waiting, to, step),
+            to.map_or(Lead::Nowhere, Lead::Towards),
+        )
+    }
+
+    fn blocked(&self, obstacle: Obstacle) -> Planned {
+        let to = self.successor();
+        (
+            self.at(State::Blocked(obstacle), to, None),
+            to.map_or(Lead::Nowhere, Lead::Towards),
+        )
+    }
+}

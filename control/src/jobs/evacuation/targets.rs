@@ -1,0 +1,126 @@
+//! The nodes that can take over a node's replicas, and the room that each has left.
+
+use super::moves::Unfit;
+use crate::report::{Reports, replica};
+use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_engine::{NodeId, VolumeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A target keeps a twentieth of its disk free, within these bounds: its own volumes go on growing.
+const RESERVE_BYTES: (u64, u64) = (32 << 20, 1 << 30);
+/// What a replica weighs beyond its data when targets are compared, so that empty volumes are spread, too.
+const REPLICA_WEIGHT_BYTES: i128 = 256 << 20;
+
+/// The other nodes with a store in the same site.
+pub struct Targets {
+    able: BTreeMap<NodeId, Room>,
+    /// Why the others are not.
+    unable: Vec<(NodeId, Unfit)>,
+}
+
+struct Room {
+    bytes: u64,
+    replicas: usize,
+    /// It was evacuated itself: it is the last choice.
+    is_avoided: bool,
+}
+
+/// The space that a volume's replica takes: the most that any says, or the volume's size if none does.
+pub fn bytes_of(reports: &Reports, id: VolumeId, record: &VolumeRecord) -> u64 {
+    let members = record.in_sync.iter();
+    let used = members.filter_map(|member| replica(reports, member.node, id)?.used_bytes);
+    used.max().unwrap_or(record.bytes)
+}
+
+impl Targets {
+    /// Those for the replicas of `old`, less the room that copies under way will still take.
+    pub fn of(catalog: &Catalog, reports: &Reports, old: NodeId) -> Targets {
+        let mut owed: BTreeMap<NodeId, u64> = BTreeMap::new();
+        let jobs = catalog.jobs.running().map(|(_, job)| job);
+        let jobs = jobs.filter(|job| job.cancelled_by.is_none());
+        let mut leaving = BTreeSet::from_iter(jobs.filter_map(|it| Some(it.evacuation()?.node)));
+        for (id, record) in (catalog.volumes.iter()).filter(|it| catalog.is_worth_moving(*it.0)) {
+            leaving.extend(record.successors.keys());
+            let is_member = |node: &NodeId| record.in_sync.iter().any(|it| it.node == *node);
+            for node in record.replicas.iter().filter(|node| !is_member(node)) {
+                let has = replica(reports, *node, *id).and_then(|said| said.used_bytes);
+                let lacks = bytes_of(reports, *id, record).saturating_sub(has.unwrap_or(0));
+                let sum = owed.entry(*node).or_default();
+                *sum = sum.saturating_add(lacks);
+            }
+        }
+        let (mut able, mut unable) = (BTreeMap::new(), Vec::new());
+        let site = catalog.domain_of(old).into_iter();
+        let mates = site.flat_map(|domain| catalog.nodes_with_store(domain));
+        for (node, record) in mates.filter(|(node, _)| *node != old) {
+            let free = match leaving.contains(&node) {
+                true => Err(Unfit::Evacuating),
+                false => free_bytes(catalog, reports, node),
+            };
+            match free {
+                Err(why) => unable.push((node, why)),
+                Ok(free) => {
+                    let room = Room {
+                        bytes: free.saturating_sub(owed.get(&node).copied().unwrap_or(0)),
+                        replicas: catalog.volumes.replicas_on(node),
+                        is_avoided: record.is_evacuated,
+                    };
+                    able.insert(node, room);
+                }
+            }
+        }
+        Targets { able, unable }
+    }
+
+    /// Takes room for a replica where there is most.
+    ///
+    /// # Errors
+    /// Why each node can't have it.
+    pub fn take(
+        &mut self,
+        volume: &VolumeRecord,
+        bytes: u64,
+    ) -> Result<NodeId, Vec<(NodeId, Unfit)>> {
+        let is_free = |node: &NodeId| {
+            !volume.replicas.contains(node) && volume.published.is_none_or(|it| it.node != *node)
+        };
+        let fitting =
+            (self.able.iter_mut()).filter(|(node, room)| is_free(node) && room.bytes >= bytes);
+        let best = fitting.max_by_key(|(node, room)| {
+            let weight = REPLICA_WEIGHT_BYTES * room.replicas as i128;
+            (
+                !room.is_avoided,
+                i128::from(room.bytes) - weight,
+                std::cmp::Reverse(**node),
+            )
+        });
+        if let Some((node, room)) = best {
+            room.bytes -= bytes;
+            room.replicas += 1;
+            return Ok(*node);
+        }
+        let refusing = self.able.iter().map(|(node, room)| {
+            let why = match (volume.replicas.contains(node), is_free(node)) {
+                (true, _) => Unfit::HasReplica,
+                (false, false) => Unfit::Published,
+                (false, true) => Unfit::Room(room.bytes),
+            };
+            (*node, why)
+        });
+        Err(refusing.chain(self.unable.iter().copied()).collect())
+    }
+}
+
+/// What a node may fill, or why it takes no replica.
+fn free_bytes(catalog: &Catalog, reports: &Reports, node: NodeId) -> Result<u64, Unfit> {
+    let said = reports.get(&node);
+    let said = said.filter(|it| it.process.is_registered(catalog, node));
+    let said = said.filter(|_| !catalog.is_declared_off(node));
+    let said = said.ok_or(Unfit::Silent)?;
+    if said.is_at_limit {
+        return Err(Unfit::AtLimit);
+    }
+    let space = said.space.ok_or(Unfit::SilentDisk)?;
+    let reserve = (space.total_bytes / 20).clamp(RESERVE_BYTES.0, RESERVE_BYTES.1);
+    Ok(space.free_bytes.saturating_sub(reserve))
+}
