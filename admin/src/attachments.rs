@@ -3,17 +3,14 @@
 //! The catalog keeps attachments apart. What is checked here is a courtesy to clients that it does not know.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::context::{Api, Asked, asked, operator, propose};
+use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::gather;
+use crate::handler::{Call, Handler, Reply};
 use crate::modify::shown;
-use crate::reads::ObservedVolume;
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use isthmus_advice::facts::{Facts, node_named};
-use isthmus_api::{ApiError, AttachVolume, DetachVolume};
+use isthmus_api::{ApiError, endpoints};
 use isthmus_catalog::{
     Answer, Attachment, AttachmentId, Command, Level, Refusal, VolumeCommand, VolumeRecord,
 };
@@ -21,100 +18,86 @@ use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// POST /v1/volumes/{name}/attach
-pub async fn attach<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<ObservedVolume>, HttpError> {
-    let Asked {
-        id,
-        wanted,
-        catalog,
-        ..
-    } = asked::<A, AttachVolume>(&api, &name, &headers, &bytes).await?;
-    if catalog.level == Level::FIRST {
-        let error =
-            ApiError::new("volumes can't be attached until the cluster's upgrade is finished");
-        return Err(conflict(error.next("see domain-ctl upgrade status")));
-    }
-    let node = node_named(&catalog, &wanted.node)?;
-    let named = wanted.replaces.iter().map(|text| parse("replaces", text));
-    let named: BTreeSet<AttachmentId> = named.collect::<Result<_, _>>()?;
-    let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-    let (volume, record) = facts.volume_named(&name)?;
-    let goes_along = |old: &Attachment| old.shared && wanted.shared;
-    let in_the_way = record
-        .attachments
-        .iter()
-        .filter(|(holder, old)| **holder != node && !goes_along(old));
-    let (ending, staying): (Vec<AttachmentId>, Vec<AttachmentId>) = in_the_way
-        .map(|(_, old)| old.id)
-        .partition(|id| wanted.force || named.contains(id));
-    // Otherwise the catalog has the better words.
-    let is_free = staying.is_empty() && record.published.is_none();
-    let expects_others = wanted.shared && record.attachments.values().all(goes_along);
-    if is_free
-        && !wanted.force
-        && !expects_others
-        && let Some(error) = in_use(&facts, volume, record)
-    {
-        return Err(conflict(error.next(
+impl Handler for endpoints::attach_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let Self { name, body: wanted } = self;
+        let (catalog, _) = api.confirmed_volume(&name).await?;
+        if catalog.level == Level::FIRST {
+            let error =
+                ApiError::new("volumes can't be attached until the cluster's upgrade is finished");
+            return Err(conflict(error.next("see domain-ctl upgrade status")));
+        }
+        let node = node_named(&catalog, &wanted.node)?;
+        let named = wanted.replaces.iter().map(|text| parse("replaces", text));
+        let named: BTreeSet<AttachmentId> = named.collect::<Result<_, _>>()?;
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
+        let (volume, record) = facts.volume_named(&name)?;
+        let goes_along = |old: &Attachment| old.shared && wanted.shared;
+        let in_the_way = record
+            .attachments
+            .iter()
+            .filter(|(holder, old)| **holder != node && !goes_along(old));
+        let (ending, staying): (Vec<AttachmentId>, Vec<AttachmentId>) = in_the_way
+            .map(|(_, old)| old.id)
+            .partition(|id| wanted.force || named.contains(id));
+        // Otherwise the catalog has the better words.
+        let is_free = staying.is_empty() && record.published.is_none();
+        let expects_others = wanted.shared && record.attachments.values().all(goes_along);
+        if is_free
+            && !wanted.force
+            && !expects_others
+            && let Some(error) = in_use(&facts, volume, record)
+        {
+            return Err(conflict(error.next(
             "disconnect them first; if all are designed to share a disk, attach it with --shared",
         )));
-    }
-    let command = Command::Volume(VolumeCommand::Attach {
-        volume,
-        node,
-        shared: wanted.shared,
-        read_only: wanted.read_only,
-        replaces: ending.into_iter().collect(),
-    });
-    let cause = operator(&headers, String::new());
-    match api.cluster.propose(id, cause, command).await? {
-        Answer::Refused(Refusal::Attached { volume, nodes }) => Err(taken(&volume, &nodes)),
-        Answer::Refused(Refusal::Published { volume, node }) => {
-            let error = ApiError::new(format!("volume {volume} is published to {node}"));
-            Err(conflict(error.next(format!(
+        }
+        let command = Command::Volume(VolumeCommand::Attach {
+            volume,
+            node,
+            shared: wanted.shared,
+            read_only: wanted.read_only,
+            replaces: ending.into_iter().collect(),
+        });
+        let cause = call.cause("")?;
+        match api.cluster.propose(call.id, cause, command).await? {
+            Answer::Refused(Refusal::Attached { volume, nodes }) => Err(taken(&volume, &nodes)),
+            Answer::Refused(Refusal::Published { volume, node }) => {
+                let error = ApiError::new(format!("volume {volume} is published to {node}"));
+                Err(conflict(error.next(format!(
                 "stop what uses it there, then run domain-ctl unpublish volume {volume} --node {node}"
             ))))
-        }
-        Answer::Refused(refusal) => Err(refusal.into()),
-        _ => {
-            // The caller takes its id from the answer, so that must not come from an older catalog.
-            api.cluster.confirmed(DECIDED_WITHIN).await?;
-            shown(&api, &name).await
+            }
+            Answer::Refused(refusal) => Err(refusal.into()),
+            _ => {
+                // The caller takes its id from the answer, so that must not come from an older catalog.
+                api.cluster.confirmed(DECIDED_WITHIN).await?;
+                shown(&api, &name).await
+            }
         }
     }
 }
 
-/// POST /v1/volumes/{name}/detach
-pub async fn detach<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<ObservedVolume>, HttpError> {
-    let Asked {
-        id, wanted, volume, ..
-    } = asked::<A, DetachVolume>(&api, &name, &headers, &bytes).await?;
-    let attachment = parse("id", &wanted.id)?;
-    if !wanted.force {
-        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-        let (_, record) = facts.volume_named(&name)?;
-        if let Some(holder) = holder(record, attachment)
-            && let Some(error) = in_use(&facts, volume, record)
-        {
-            return Err(conflict(error.next(format!(
+impl Handler for endpoints::detach_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (_, volume) = api.confirmed_volume(&self.name).await?;
+        let attachment = parse("id", &self.body.id)?;
+        if !self.body.force {
+            let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
+            let (_, record) = facts.volume_named(&self.name)?;
+            if let Some(holder) = holder(record, attachment)
+                && let Some(error) = in_use(&facts, volume, record)
+            {
+                return Err(conflict(error.next(format!(
                 "unmount and detach it at {}; if that machine is lost or does not use it, add --force",
                 facts.node_name(holder)
             ))));
+            }
         }
+        let command = Command::Volume(VolumeCommand::Detach { volume, attachment });
+        propose(&api, call.id, call.cause("")?, command).await?;
+        shown(&api, &self.name).await
     }
-    let command = Command::Volume(VolumeCommand::Detach { volume, attachment });
-    propose(&api, id, operator(&headers, String::new()), command).await?;
-    shown(&api, &name).await
 }
 
 fn holder(record: &VolumeRecord, id: AttachmentId) -> Option<NodeId> {

@@ -1,17 +1,17 @@
 //! Handlers that change something: each makes one command for kvdb, which applies it once per request id.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::context::{Api, earlier, operator, propose};
+use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
+use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::{gather, input, room, survivors};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use isthmus_advice::domain_changes::{self, Decision};
 use isthmus_advice::domains::find;
 use isthmus_advice::links;
-use isthmus_api::{CreateVolume, DomainChange, DomainChanged, LinkAction, VolumeCreated};
+use isthmus_api::{
+    CreateVolume, DomainChange, DomainChanged, LinkAction, VolumeCreated, endpoints,
+};
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, DomainRole, Durability, OnPeerLoss, RequestId, VolumeCommand,
     VolumePolicy,
@@ -19,24 +19,21 @@ use isthmus_catalog::{
 use isthmus_engine::DomainId;
 use std::sync::Arc;
 
-/// POST /v1/clusterdomains/{name}/activate
-pub async fn activate<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
-    begin_activation(&api, name, &headers, input::body(&headers, &bytes)?).await
+impl Handler for endpoints::activate_domain {
+    const ID: IdCheck = IdCheck::Last;
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        begin_activation(&api, self.name, &call, self.body).await
+    }
 }
 
 /// 202 if an update was recorded, 200 if none was needed.
 pub(super) async fn begin_activation<A: ClusterAccess>(
     api: &Api<A>,
     name: String,
-    headers: &HeaderMap,
+    call: &Call,
     change: DomainChange,
-) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
-    let id = api.request_id(headers)?;
+) -> Result<(StatusCode, DomainChanged), HttpError> {
     for (field, set) in [
         ("accept_data_loss", change.accept_data_loss),
         ("dry_run", change.dry_run),
@@ -45,32 +42,29 @@ pub(super) async fn begin_activation<A: ClusterAccess>(
             return Err(HttpError::field(field, "it applies only to deactivations"));
         }
     }
-    let cause = operator(headers, input::reason(&change.reason)?);
+    let cause = call.cause(&change.reason)?;
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let is_retry = earlier(&catalog, id).is_some();
+    let is_retry = earlier(&catalog, call.id).is_some();
     let decision = domain_changes::activation(&catalog, name, change, is_retry)?;
-    carry_out(api, id, cause, decision).await
+    carry_out(api, call.id, cause, decision).await
 }
 
-/// POST /v1/clusterdomains/{name}/deactivate
-pub async fn deactivate<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
-    begin_deactivation(&api, name, &headers, input::body(&headers, &bytes)?).await
+impl Handler for endpoints::deactivate_domain {
+    const ID: IdCheck = IdCheck::Last;
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        begin_deactivation(&api, self.name, &call, self.body).await
+    }
 }
 
 /// 202 if an update was recorded, 200 for a dry run or if none was needed.
 pub(super) async fn begin_deactivation<A: ClusterAccess>(
     api: &Api<A>,
     name: String,
-    headers: &HeaderMap,
+    call: &Call,
     change: DomainChange,
-) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
-    let id = api.request_id(headers)?;
-    let cause = operator(headers, input::reason(&change.reason)?);
+) -> Result<(StatusCode, DomainChanged), HttpError> {
+    let cause = call.cause(&change.reason)?;
     let mut facts = gather::facts(api.cluster.as_ref()).await;
     if !facts.confirmed {
         api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -78,9 +72,9 @@ pub(super) async fn begin_deactivation<A: ClusterAccess>(
     }
     let domain = find(&facts.catalog, &name)?;
     let facts = survivors::awaited(api.cluster.as_ref(), facts, domain).await;
-    let is_retry = earlier(&facts.catalog, id).is_some();
+    let is_retry = earlier(&facts.catalog, call.id).is_some();
     let decision = domain_changes::deactivation(&facts, name, change, is_retry)?;
-    carry_out(api, id, cause, decision).await
+    carry_out(api, call.id, cause, decision).await
 }
 
 async fn carry_out<A: ClusterAccess>(
@@ -91,25 +85,23 @@ async fn carry_out<A: ClusterAccess>(
         mut answer,
         command,
     }: Decision,
-) -> Result<(StatusCode, Json<DomainChanged>), HttpError> {
+) -> Result<(StatusCode, DomainChanged), HttpError> {
     let Some(command) = command else {
-        return Ok((StatusCode::OK, Json(answer)));
+        return Ok((StatusCode::OK, answer));
     };
     if let Answer::Update(update) = propose(api, id, cause, command).await? {
         answer.update = Some(update);
     }
-    Ok((StatusCode::ACCEPTED, Json(answer)))
+    Ok((StatusCode::ACCEPTED, answer))
 }
 
 /// Creates an empty volume.
 pub(super) async fn create_volume<A: ClusterAccess>(
     api: &Api<A>,
-    headers: &HeaderMap,
-    bytes: &[u8],
-) -> Result<(StatusCode, Json<VolumeCreated>), HttpError> {
-    let id = api.request_id(headers)?;
-    let wanted: CreateVolume = input::body(headers, bytes)?;
-    let cause = operator(headers, input::reason(&wanted.reason)?);
+    call: &Call,
+    wanted: CreateVolume,
+) -> Result<VolumeCreated, HttpError> {
+    let (id, cause) = (call.id, call.cause(&wanted.reason)?);
     check(&wanted)?;
     let preferred_domain = match &wanted.preferred_domain {
         None => None,
@@ -136,13 +128,10 @@ pub(super) async fn create_volume<A: ClusterAccess>(
         return Err(id_used(&wanted.name));
     };
     room::until_made(api.cluster.as_ref(), &wanted.name, volume, answering).await?;
-    Ok((
-        StatusCode::CREATED,
-        Json(VolumeCreated {
-            name: wanted.name,
-            id: volume.0,
-        }),
-    ))
+    Ok(VolumeCreated {
+        name: wanted.name,
+        id: volume.0,
+    })
 }
 
 /// The command for a new volume was answered as an earlier request with its id.

@@ -3,13 +3,11 @@
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::errors::HttpError;
 use crate::input;
-use axum::body::Bytes;
 use axum::http::HeaderMap;
 use isthmus_advice::facts::volume_named;
 use isthmus_catalog::{Answer, Catalog, Cause, Command, RequestId};
 use isthmus_engine::VolumeId;
 use isthmusd_data_path::clock::now_ms;
-use serde::de::DeserializeOwned;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -94,33 +92,14 @@ pub fn earlier(catalog: &Catalog, id: RequestId) -> Option<&Answer> {
         .map(|(_, answer)| answer)
 }
 
-/// A change of one volume, read and found.
-pub struct Asked<T> {
-    /// Names it.
-    pub id: RequestId,
-    /// What is wanted.
-    pub wanted: T,
-    /// The confirmed catalog.
-    pub catalog: Arc<Catalog>,
-    /// Of which volume.
-    pub volume: VolumeId,
-}
-
-/// Reads what is asked for the volume of this name.
-pub async fn asked<A: ClusterAccess, T: DeserializeOwned>(
-    api: &Api<A>,
-    name: &str,
-    headers: &HeaderMap,
-    bytes: &Bytes,
-) -> Result<Asked<T>, HttpError> {
-    let id = api.request_id(headers)?;
-    let wanted = input::body(headers, bytes)?;
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let (volume, _) = volume_named(&catalog, name)?;
-    Ok(Asked {
-        id,
-        wanted,
-        catalog,
-        volume,
-    })
+impl<A: ClusterAccess> Api<A> {
+    /// The confirmed catalog, and the volume of this name in it.
+    pub async fn confirmed_volume(
+        &self,
+        name: &str,
+    ) -> Result<(Arc<Catalog>, VolumeId), HttpError> {
+        let catalog = self.cluster.confirmed(DECIDED_WITHIN).await?;
+        let (volume, _) = volume_named(&catalog, name)?;
+        Ok((catalog, volume))
+    }
 }

@@ -1,98 +1,77 @@
 //! Handlers that register, list and revoke tokens and client certificates.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::context::{Api, operator, propose};
+use crate::context::{Api, propose};
 use crate::errors::HttpError;
-use crate::{gather, input};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Path, Query, State};
-use axum::http::{HeaderMap, StatusCode};
+use crate::gather;
+use crate::handler::{Call, Handler, Reply};
+use axum::http::StatusCode;
 use ipnet::IpNet;
 use isthmus_advice::facts::Facts;
 use isthmus_api::{
     AccessRole, ApiError, CreateCredential, Credential, CredentialKind, CredentialList,
-    CredentialState,
+    CredentialState, endpoints,
 };
 use isthmus_catalog::{self as stored, AccessCommand, Command, Fingerprint, Level};
-use serde::Deserialize;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// GET /v1/credentials
-pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<CredentialList> {
-    Json(listed(&gather::facts_of_nodes(api.cluster.as_ref()).await))
-}
-
-/// POST /v1/credentials
-pub async fn create<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<Credential>), HttpError> {
-    let id = api.request_id(&headers)?;
-    let wanted: CreateCredential = input::body(&headers, &bytes)?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
-    let fingerprint = fingerprint(&wanted.sha256)
-        .ok_or_else(|| HttpError::field("sha256", "use 64 hex digits"))?;
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    if catalog.level == Level::FIRST {
-        return Err(HttpError {
-            status: StatusCode::CONFLICT,
-            error: ApiError::new("this cluster can't keep credentials yet")
-                .because("it is still at level 1")
-                .next("install this version on all nodes, then run domain-ctl upgrade finish"),
-        });
+impl Handler for endpoints::list_credentials {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        Ok(listed(&gather::facts_of_nodes(api.cluster.as_ref()).await))
     }
-    let now_ms = cause.at_ms.max(catalog.access.agreed_ms);
-    let credential = Box::new(record(wanted, now_ms)?);
-    let created = shown(fingerprint, &credential, now_ms);
-    let command = AccessCommand::Admit {
-        fingerprint,
-        credential,
-    };
-    propose(&api, id, cause, Command::Access(command)).await?;
-    Ok((StatusCode::CREATED, Json(created)))
 }
 
-/// Which of a holder's credentials to revoke, and why.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Revocation {
-    id: Option<String>,
-    reason: String,
+impl Handler for endpoints::create_credential {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        let fingerprint = fingerprint(&self.body.sha256)
+            .ok_or_else(|| HttpError::field("sha256", "use 64 hex digits"))?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        if catalog.level == Level::FIRST {
+            return Err(HttpError {
+                status: StatusCode::CONFLICT,
+                error: ApiError::new("this cluster can't keep credentials yet")
+                    .because("it is still at level 1")
+                    .next("install this version on all nodes, then run domain-ctl upgrade finish"),
+            });
+        }
+        let now_ms = cause.at_ms.max(catalog.access.agreed_ms);
+        let credential = Box::new(record(self.body, now_ms)?);
+        let created = shown(fingerprint, &credential, now_ms);
+        let command = AccessCommand::Admit {
+            fingerprint,
+            credential,
+        };
+        propose(&api, call.id, cause, Command::Access(command)).await?;
+        Ok(created)
+    }
 }
 
-/// DELETE /v1/credentials/{name}
-pub async fn revoke<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    wanted: Result<Query<Revocation>, QueryRejection>,
-    headers: HeaderMap,
-) -> Result<Json<CredentialList>, HttpError> {
-    let request = api.request_id(&headers)?;
-    let Query(wanted) = wanted.map_err(|error| HttpError::field("query", error.body_text()))?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
-    let is_meant =
-        |holder: &str, id: &str| holder == name && wanted.id.as_ref().is_none_or(|it| it == id);
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    // At the first level there are none, so nothing is proposed.
-    let first = (catalog.access.credentials.iter())
-        .find_map(|(id, it)| is_meant(&it.holder, &id.to_string()).then_some(*id))
-        .ok_or_else(|| HttpError {
-            status: StatusCode::NOT_FOUND,
-            error: ApiError::new(format!("{name} has no such credential"))
-                .next("see domain-ctl get credentials"),
-        })?;
-    let command = AccessCommand::Revoke {
-        holder: name.clone(),
-        only: wanted.id.is_some().then_some(first),
-    };
-    propose(&api, request, cause, Command::Access(command)).await?;
-    let mut list = listed(&gather::facts_of_nodes(api.cluster.as_ref()).await);
-    list.items.retain(|it| is_meant(&it.name, &it.id));
-    Ok(Json(list))
+impl Handler for endpoints::revoke_credentials {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let Self { name, query } = self;
+        let cause = call.cause(&query.reason)?;
+        let is_meant =
+            |holder: &str, id: &str| holder == name && query.id.as_ref().is_none_or(|it| it == id);
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        // At the first level there are none, so nothing is proposed.
+        let first = (catalog.access.credentials.iter())
+            .find_map(|(id, it)| is_meant(&it.holder, &id.to_string()).then_some(*id))
+            .ok_or_else(|| HttpError {
+                status: StatusCode::NOT_FOUND,
+                error: ApiError::new(format!("{name} has no such credential"))
+                    .next("see domain-ctl get credentials"),
+            })?;
+        let command = AccessCommand::Revoke {
+            holder: name.clone(),
+            only: query.id.is_some().then_some(first),
+        };
+        propose(&api, call.id, cause, Command::Access(command)).await?;
+        let mut list = listed(&gather::facts_of_nodes(api.cluster.as_ref()).await);
+        list.items.retain(|it| is_meant(&it.name, &it.id));
+        Ok(list)
+    }
 }
 
 /// A role as the API says it.

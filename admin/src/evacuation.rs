@@ -12,16 +12,14 @@
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, operator, propose};
 use crate::errors::HttpError;
+use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::{gather, input};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use isthmus_advice::evacuation::families;
 use isthmus_advice::evacuation::plan::{self, Step};
 use isthmus_advice::facts::{Facts, node_named};
 use isthmus_advice::rejection::Unavailable;
-use isthmus_api::{ApiError, EvacuateNode, Evacuation, MoveState};
+use isthmus_api::{ApiError, Evacuation, MoveState, endpoints};
 use isthmus_catalog::{Cause, Command, Level, ReplicaCommand, VolumeCommand};
 use isthmus_engine::{NodeId, VolumeId};
 use std::sync::Arc;
@@ -35,51 +33,50 @@ const LOOK_PERIOD: Duration = Duration::from_millis(5);
 const STARTED_WITHIN: Duration = Duration::from_secs(3);
 const START_LOOK_PERIOD: Duration = Duration::from_millis(100);
 
-/// POST /v1/nodes/{name}/evacuate
-pub async fn evacuate<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<Evacuation>, HttpError> {
-    let wanted: EvacuateNode = input::body(&headers, &bytes)?;
-    let why = match input::reason(&wanted.reason)? {
-        reason if reason.is_empty() => format!("evacuate node {name}"),
-        reason => reason,
-    };
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let node = node_named(&catalog, &name)?;
-    if catalog.level == Level::FIRST && catalog.volumes.replicas_on(node) > 0 {
-        let error = ApiError::new(format!("node {name} can't be evacuated yet"))
-            .because("the cluster is still at level 1")
-            .next("run domain-ctl upgrade finish, or use add replica and remove replica");
-        let status = StatusCode::CONFLICT;
-        return Err(HttpError { status, error });
-    }
-    let facts = families::facts(settled(api.cluster.as_ref()).await);
-    if !facts.confirmed {
-        return Err(Unavailable("it has just lost its leader".to_owned()).into());
-    }
-    let (mut moves, mut steps) = (Vec::new(), JoinSet::new());
-    for (place, planned) in plan::moves(&facts, node).into_iter().enumerate() {
-        if let Some(step) = planned.step.filter(|_| !wanted.dry_run) {
-            let (api, cause) = (Arc::clone(&api), operator(&headers, why.clone()));
-            steps
-                .spawn(async move { (place, take(&api, cause, planned.volume, node, step).await) });
+impl Handler for endpoints::evacuate_node {
+    const ID: IdCheck = IdCheck::Never;
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let Self { name, body: wanted } = self;
+        let why = match input::reason(&wanted.reason)? {
+            reason if reason.is_empty() => format!("evacuate node {name}"),
+            reason => reason,
+        };
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let node = node_named(&catalog, &name)?;
+        if catalog.level == Level::FIRST && catalog.volumes.replicas_on(node) > 0 {
+            let error = ApiError::new(format!("node {name} can't be evacuated yet"))
+                .because("the cluster is still at level 1")
+                .next("run domain-ctl upgrade finish, or use add replica and remove replica");
+            let status = StatusCode::CONFLICT;
+            return Err(HttpError { status, error });
         }
-        moves.push(planned.shown);
-    }
-    for (place, outcome) in steps.join_all().await {
-        match outcome {
-            Ok(state) => moves[place].state = state,
-            Err(refused) => moves[place].reason = refused.error.to_string(),
+        let facts = families::facts(settled(api.cluster.as_ref()).await);
+        if !facts.confirmed {
+            return Err(Unavailable("it has just lost its leader".to_owned()).into());
         }
+        let (mut moves, mut steps) = (Vec::new(), JoinSet::new());
+        for (place, planned) in plan::moves(&facts, node).into_iter().enumerate() {
+            if let Some(step) = planned.step.filter(|_| !wanted.dry_run) {
+                let (api, cause) = (Arc::clone(&api), operator(&call.headers, why.clone()));
+                steps.spawn(
+                    async move { (place, take(&api, cause, planned.volume, node, step).await) },
+                );
+            }
+            moves.push(planned.shown);
+        }
+        for (place, outcome) in steps.join_all().await {
+            match outcome {
+                Ok(state) => moves[place].state = state,
+                Err(refused) => moves[place].reason = refused.error.to_string(),
+            }
+        }
+        Ok(Evacuation {
+            node: name,
+            moves,
+            observed: facts.observed(),
+        })
     }
-    Ok(Json(Evacuation {
-        node: name,
-        moves,
-        observed: facts.observed(),
-    }))
 }
 
 /// The facts, once kvdb has noted the start of each node that answers: a target has often been started just before.

@@ -4,36 +4,23 @@ pub mod stream;
 
 use crate::access::ClusterAccess;
 use crate::context::Api;
-use crate::errors::HttpError;
 use crate::gather;
-use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
-use axum::http::HeaderMap;
+use crate::handler::{Call, Handler, Reply};
 use axum::response::{IntoResponse, Response};
 use isthmus_advice::timeline;
-use serde::Deserialize;
+use isthmus_api::endpoints;
 use std::sync::Arc;
 
-/// Which events.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Events {
-    /// Only those after this revision.
-    #[serde(default)]
-    after: u64,
-}
+impl Handler for endpoints::list_events {
+    const QUERY: &str = "after";
 
-/// GET /v1/events
-pub async fn events<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    wanted: Result<Query<Events>, QueryRejection>,
-    headers: HeaderMap,
-) -> Result<Response, HttpError> {
-    let Query(wanted) = wanted.map_err(|error| HttpError::field("after", error.body_text()))?;
-    if stream::is_wanted(&headers) {
-        return stream::follow(&api, &headers, wanted.after);
+    fn stream<A: ClusterAccess>(&self, api: &Arc<Api<A>>, call: &Call) -> Option<Response> {
+        let follow = || stream::follow(api, &call.headers, self.query.after.unwrap_or(0));
+        stream::is_wanted(&call.headers).then(|| follow().into_response())
     }
-    let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
-    Ok(Json(timeline::list(&facts, wanted.after)).into_response())
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
+        Ok(timeline::list(&facts, self.query.after.unwrap_or(0)))
+    }
 }

@@ -1,13 +1,10 @@
 //! What clients send: request ids and JSON bodies, checked before anything is done.
 
 use crate::errors::HttpError;
-use axum::extract::Query;
-use axum::extract::rejection::QueryRejection;
 use axum::http::{HeaderMap, StatusCode, header};
 use isthmus_api::caller::cleaned;
 use isthmus_api::{ApiError, CALLER_HEADER, KvdbSnapshot, REQUEST_ID_HEADER};
 use isthmus_catalog::{Catalog, RequestId};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 /// Bytes of a body at most, but of one that holds a saved kvdb: the largest request is a volume with a name of 63 bytes.
@@ -99,22 +96,6 @@ pub fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T,
 pub fn caller(headers: &HeaderMap) -> String {
     let said = headers.get(CALLER_HEADER);
     said.map_or_else(String::new, |said| cleaned(said.as_bytes()))
-}
-
-/// Why something is deleted: a request without a body says it in its address.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Why {
-    reason: String,
-}
-
-/// The reason of a request without a body.
-///
-/// # Errors
-/// 400 when it is too long, or something else is asked.
-pub fn reason_asked(query: Result<Query<Why>, QueryRejection>) -> Result<String, HttpError> {
-    let Query(why) = query.map_err(|error| HttpError::field("reason", error.body_text()))?;
-    reason(&why.reason)
 }
 
 /// Checks the name of a new volume or snapshot.

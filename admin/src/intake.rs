@@ -9,16 +9,17 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
-use isthmus_api::ApiError;
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::{ApiError, endpoints};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The one path that takes a long body.
-const RECOVER_PATH: &str = "/v1/kvdb/recover";
+const RECOVER_PATH: &str = endpoints::recover_kvdb::PATH;
 /// The path that may answer with a stream of events.
-const EVENTS_PATH: &str = "/v1/events";
+const EVENTS_PATH: &str = endpoints::list_events::PATH;
 /// Bytes of all bodies and answers above [`BODY_BYTES_MAX`] together. Shorter ones are bound by the number of connections, and never wait for it.
 const BUDGET_BYTES: usize = 64 << 20;
 /// Answers about the whole cluster that are made at once: each takes memory for every volume.

@@ -5,7 +5,7 @@
 //! request, gathers facts, calls a planner of [`isthmus_advice`], and proposes the command.
 //!
 //! Reading order: [`access`] (all that the API needs of the cluster), [`server`] (connections), [`guard`] (rights), [`intake`] (memory),
-//! [`routes`], `context` and `gather` (what handlers share), then the handlers; `kubernetes` serves `kubectl`, and `console` the web page.
+//! [`routes`], `handler`, `context` and `gather` (what handlers share), then the handlers; `kubernetes` serves `kubectl`, and `console` the web page.
 
 #![allow(rustdoc::private_intra_doc_links)]
 
@@ -23,13 +23,13 @@ mod evacuation;
 mod events;
 mod gather;
 pub mod guard;
+mod handler;
 mod input;
 pub mod intake;
 mod kubernetes;
 mod login;
 mod members;
 mod modify;
-mod openapi;
 mod places;
 pub mod reads;
 mod recovery;

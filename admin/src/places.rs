@@ -1,22 +1,17 @@
 //! Handlers that say where a volume is used: published to a node by an orchestrator, and moved from one site to the other.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::context::{Api, Asked, asked, operator, propose};
+use crate::context::{Api, propose};
 use crate::errors::HttpError;
+use crate::gather;
+use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::modify::shown;
-use crate::reads::ObservedVolume;
-use crate::{gather, input};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
 use isthmus_advice::publications::{check_not_forwarding, way_out};
 use isthmus_advice::relocation::{domain_of, goal, goals, primaries_in};
-use isthmus_api::{
-    ApiError, DomainRelocate, DomainRelocated, PublishVolume, Relocate, UnpublishVolume,
-};
+use isthmus_api::{ApiError, DomainRelocated, endpoints};
 use isthmus_catalog::{Catalog, Cause, Command, Refusal, RequestId, VolumeCommand};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
@@ -27,34 +22,25 @@ use std::sync::Arc;
 const ACTED_LOOKS_MAX: u32 = 40;
 const ACTED_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 
-/// POST /v1/volumes/{name}/publish
-pub async fn publish<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<ObservedVolume>, HttpError> {
-    let Asked {
-        id,
-        wanted,
-        catalog,
-        volume,
-    } = asked::<A, PublishVolume>(&api, &name, &headers, &bytes).await?;
-    let node = node_named(&catalog, &wanted.node)?;
-    let command = Command::Volume(VolumeCommand::Publish {
-        volume,
-        node,
-        read_only: wanted.read_only,
-    });
-    let now = catalog.published(volume).map(|now| now.node);
-    if let Some(holder) = now.filter(|holder| *holder != node) {
-        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-        check_not_forwarding(&facts, volume, holder)?;
+impl Handler for endpoints::publish_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (catalog, volume) = api.confirmed_volume(&self.name).await?;
+        let node = node_named(&catalog, &self.body.node)?;
+        let command = Command::Volume(VolumeCommand::Publish {
+            volume,
+            node,
+            read_only: self.body.read_only,
+        });
+        let now = catalog.published(volume).map(|now| now.node);
+        if let Some(holder) = now.filter(|holder| *holder != node) {
+            let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
+            check_not_forwarding(&facts, volume, holder)?;
+        }
+        let cause = call.cause("")?;
+        place(&api, (call.id, cause), command, &catalog, volume, now).await?;
+        until_primary_has_acted(&api, &self.name).await;
+        shown(&api, &self.name).await
     }
-    let cause = operator(&headers, String::new());
-    place(&api, (id, cause), command, &catalog, volume, now).await?;
-    until_primary_has_acted(&api, &name).await;
-    shown(&api, &name).await
 }
 
 /// Waits until the volume's primary has acted on this node's catalog, and so has closed other machines' connections (I16). A primary that
@@ -74,34 +60,28 @@ async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name: &str) {
     }
 }
 
-/// POST /v1/volumes/{name}/unpublish
-pub async fn unpublish<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<ObservedVolume>, HttpError> {
-    let Asked {
-        id, wanted, volume, ..
-    } = asked::<A, UnpublishVolume>(&api, &name, &headers, &bytes).await?;
-    let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-    let node = node_named(&facts.catalog, &wanted.node)?;
-    check_not_forwarding(&facts, volume, node)?;
-    // What is forwarded is attached at the primary.
-    let served_by = match facts.catalog.volumes.get(&volume) {
-        Some(record) if facts.catalog.forwards(record, node) => {
-            record.primary.map_or(node, |primary| primary.node)
-        }
-        Some(_) | None => node,
-    };
-    let idle = facts
-        .runtime(served_by, volume)
-        .is_some_and(|runtime| runtime.clients == 0);
-    let command = Command::Volume(VolumeCommand::Unpublish { volume, node, idle });
-    let cause = operator(&headers, String::new());
-    let held_by = Some(node);
-    place(&api, (id, cause), command, &facts.catalog, volume, held_by).await?;
-    shown(&api, &name).await
+impl Handler for endpoints::unpublish_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (_, volume) = api.confirmed_volume(&self.name).await?;
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
+        let node = node_named(&facts.catalog, &self.body.node)?;
+        check_not_forwarding(&facts, volume, node)?;
+        // What is forwarded is attached at the primary.
+        let served_by = match facts.catalog.volumes.get(&volume) {
+            Some(record) if facts.catalog.forwards(record, node) => {
+                record.primary.map_or(node, |primary| primary.node)
+            }
+            Some(_) | None => node,
+        };
+        let idle = facts
+            .runtime(served_by, volume)
+            .is_some_and(|runtime| runtime.clients == 0);
+        let command = Command::Volume(VolumeCommand::Unpublish { volume, node, idle });
+        let cause = call.cause("")?;
+        let (request, held_by) = ((call.id, cause), Some(node));
+        place(&api, request, command, &facts.catalog, volume, held_by).await?;
+        shown(&api, &self.name).await
+    }
 }
 
 /// Has the command applied; a refusal because `held_by` may serve the volume says what ends that, and when time does.
@@ -131,78 +111,67 @@ async fn place<A: ClusterAccess>(
     }
 }
 
-/// POST /v1/volumes/{name}/relocate
-pub async fn relocate_volume<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<ObservedVolume>), HttpError> {
-    let Asked { id, wanted, .. } = asked::<A, Relocate>(&api, &name, &headers, &bytes).await?;
-    let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-    let (volume, record) = facts.volume_named(&name)?;
-    let nodes = goals(&facts, &wanted.to)?;
-    let to = goal(&facts, (volume, record), &nodes).map_err(|reason| {
-        refused(
-            &format!("volume {name} can't be moved to {}", wanted.to),
-            reason,
-        )
-    })?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
-    propose(
-        &api,
-        id,
-        cause,
-        Command::Volume(VolumeCommand::Relocate { volume, to }),
-    )
-    .await?;
-    Ok((StatusCode::ACCEPTED, shown(&api, &name).await?))
+impl Handler for endpoints::relocate_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let Self { name, body: wanted } = self;
+        api.confirmed_volume(&name).await?;
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
+        let (volume, record) = facts.volume_named(&name)?;
+        let nodes = goals(&facts, &wanted.to)?;
+        let to = goal(&facts, (volume, record), &nodes).map_err(|reason| {
+            refused(
+                &format!("volume {name} can't be moved to {}", wanted.to),
+                reason,
+            )
+        })?;
+        let cause = call.cause(&wanted.reason)?;
+        let command = Command::Volume(VolumeCommand::Relocate { volume, to });
+        propose(&api, call.id, cause, command).await?;
+        shown(&api, &name).await
+    }
 }
 
-/// POST /v1/clusterdomains/{name}/relocate
-pub async fn relocate_domain<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<DomainRelocated>), HttpError> {
-    let wanted: DomainRelocate = input::body(&headers, &bytes)?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
-    api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let facts = gather::facts(api.cluster.as_ref()).await;
-    let from = find(&facts.catalog, &name)?;
-    let to: BTreeSet<NodeId> = match &wanted.to {
-        Some(to) => goals(&facts, to)?,
-        None => facts.catalog.nodes.keys().copied().collect(),
-    };
-    let to: BTreeSet<NodeId> = to
-        .into_iter()
-        .filter(|node| domain_of(&facts.catalog, *node) != Some(from))
-        .collect();
-    let mut answer = DomainRelocated {
-        cluster_domain: name,
-        moving: Vec::new(),
-        refused: Vec::new(),
-    };
-    for (volume, record) in primaries_in(&facts.catalog, from) {
-        let id = api.request_id(&HeaderMap::new())?;
-        let moved = match goal(&facts, (volume, record), &to) {
-            Err(reason) => Err(reason),
-            Ok(to) => propose(
-                &api,
-                id,
-                cause.clone(),
-                Command::Volume(VolumeCommand::Relocate { volume, to }),
-            )
-            .await
-            .map_err(|error| error.error.to_string()),
+impl Handler for endpoints::relocate_domain {
+    const ID: IdCheck = IdCheck::Never;
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let facts = gather::facts(api.cluster.as_ref()).await;
+        let from = find(&facts.catalog, &self.name)?;
+        let to: BTreeSet<NodeId> = match &self.body.to {
+            Some(to) => goals(&facts, to)?,
+            None => facts.catalog.nodes.keys().copied().collect(),
         };
-        match moved {
-            Ok(_) => answer.moving.push(record.name.clone()),
-            Err(reason) => answer.refused.push((record.name.clone(), reason)),
+        let to: BTreeSet<NodeId> = to
+            .into_iter()
+            .filter(|node| domain_of(&facts.catalog, *node) != Some(from))
+            .collect();
+        let mut answer = DomainRelocated {
+            cluster_domain: self.name,
+            moving: Vec::new(),
+            refused: Vec::new(),
+        };
+        for (volume, record) in primaries_in(&facts.catalog, from) {
+            let id = api.request_id(&HeaderMap::new())?;
+            let moved = match goal(&facts, (volume, record), &to) {
+                Err(reason) => Err(reason),
+                Ok(to) => propose(
+                    &api,
+                    id,
+                    cause.clone(),
+                    Command::Volume(VolumeCommand::Relocate { volume, to }),
+                )
+                .await
+                .map_err(|error| error.error.to_string()),
+            };
+            match moved {
+                Ok(_) => answer.moving.push(record.name.clone()),
+                Err(reason) => answer.refused.push((record.name.clone(), reason)),
+            }
         }
+        Ok(answer)
     }
-    Ok((StatusCode::ACCEPTED, Json(answer)))
 }
 
 fn refused(error: &str, reason: String) -> HttpError {

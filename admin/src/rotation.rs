@@ -1,22 +1,18 @@
 //! Handlers that list the certificates, and that begin, hasten and cancel a rotation of their authority.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::certificates::call::Call;
+use crate::certificates::call;
 use crate::certificates::expiry;
 use crate::certificates::key_id::key_id;
-use crate::context::{Api, earlier, operator, propose};
+use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
-use crate::{gather, input};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use crate::gather;
+use crate::handler::{Call, Handler, Reply};
+use axum::http::StatusCode;
 use isthmus_advice::facts::Facts;
 use isthmus_advice::problems;
-use isthmus_api::ApiError;
-use isthmus_api::expiry::{
-    CertificateList, RotateAuthority, Rotation, RotationStep, SteerRotation,
-};
+use isthmus_api::expiry::{RotateAuthority, Rotation, RotationStep, SteerRotation};
+use isthmus_api::{ApiError, endpoints};
 use isthmus_catalog::{self as stored, Access, AccessCommand, Command, DomainRole, Level};
 use isthmus_control::rotation::{Plan, Wait, under_way};
 use isthmus_engine::NodeId;
@@ -33,118 +29,106 @@ const TRIED_HOSTS_MAX: usize = 128;
 /// Room for the lines before the certificates.
 const PLAN_BYTES: usize = 128;
 
-/// GET /v1/certificates
-pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<CertificateList> {
-    Json(expiry::list(
-        &gather::facts_of_nodes(api.cluster.as_ref()).await,
-    ))
+impl Handler for endpoints::list_certificates {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        Ok(expiry::list(
+            &gather::facts_of_nodes(api.cluster.as_ref()).await,
+        ))
+    }
 }
 
-/// POST /v1/authority/rotate
-pub async fn begin<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<Rotation>, HttpError> {
-    let id = api.request_id(&headers)?;
-    let wanted: RotateAuthority = input::body(&headers, &bytes)?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
-    let facts = confirmed(&api).await?;
-    if earlier(&facts.catalog, id).is_some() {
-        return shown(&facts);
+impl Handler for endpoints::rotate_authority {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        let facts = confirmed(&api).await?;
+        if earlier(&facts.catalog, call.id).is_some() {
+            return shown(&facts);
+        }
+        check_turn(&facts)?;
+        let last = facts.catalog.access.rotation.as_ref();
+        let number = last.map_or(1, |it| it.number.saturating_add(1));
+        let new = NewAuthority::of(&self.body, &facts, number)?;
+        let checked = api
+            .cluster
+            .about_certificates(facts.this_node, new.call(&facts, false))
+            .await;
+        checked.map_err(|why| HttpError::field("authority", why))?;
+        let holders = if new.key.is_some() {
+            holders(&facts)?
+        } else {
+            Vec::new()
+        };
+        let plan = Plan {
+            key: new.key.as_ref().map(|(id, _)| id.as_str()),
+            pause_until_ms: expiry::now_ms(&facts) + pause_seconds(&self.body, &facts)? * 1000,
+            certificates: &new.certificates,
+        };
+        let authority = plan.text();
+        if self.body.dry_run {
+            let (step, since_ms) = (stored::RotationStep::Trusting, facts.now_ms);
+            let silent = facts.catalog.nodes.keys().filter(|it| !facts.answers(**it));
+            return Ok(Rotation {
+                step: RotationStep::Planned,
+                signers: holders.iter().map(|it| facts.node_name(*it)).collect(),
+                waits_for: silent
+                    .map(|it| expiry::wait(&facts, plan, *it, Wait::Silent))
+                    .collect(),
+                ..expiry::rotation(
+                    &facts,
+                    &stored::Rotation {
+                        number,
+                        authority,
+                        step,
+                        since_ms,
+                    },
+                )
+            });
+        }
+        // The key is durable before the catalog names it, so the rotation does not depend on this node.
+        let mut asked = JoinSet::new();
+        for node in holders {
+            let (cluster, call) = (Arc::clone(&api.cluster), new.call(&facts, true));
+            asked.spawn(async move { (node, cluster.about_certificates(node, call).await) });
+        }
+        for (node, reply) in asked.join_all().await {
+            reply.map_err(|why| {
+                let what = format!(
+                    "{} can't take the new authority's key",
+                    facts.node_name(node)
+                );
+                conflict(
+                    ApiError::new(what)
+                        .because(why)
+                        .next("correct that, and try again; nothing has changed"),
+                )
+            })?;
+        }
+        let command = AccessCommand::BeginRotation { authority };
+        propose(&api, call.id, cause, Command::Access(command)).await?;
+        shown(&confirmed(&api).await?)
     }
-    check_turn(&facts)?;
-    let last = facts.catalog.access.rotation.as_ref();
-    let number = last.map_or(1, |it| it.number.saturating_add(1));
-    let new = NewAuthority::of(&wanted, &facts, number)?;
-    let checked = api
-        .cluster
-        .about_certificates(facts.this_node, new.call(&facts, false))
-        .await;
-    checked.map_err(|why| HttpError::field("authority", why))?;
-    let holders = if new.key.is_some() {
-        holders(&facts)?
-    } else {
-        Vec::new()
-    };
-    let plan = Plan {
-        key: new.key.as_ref().map(|(id, _)| id.as_str()),
-        pause_until_ms: expiry::now_ms(&facts) + pause_seconds(&wanted, &facts)? * 1000,
-        certificates: &new.certificates,
-    };
-    let authority = plan.text();
-    if wanted.dry_run {
-        let (step, since_ms) = (stored::RotationStep::Trusting, facts.now_ms);
-        let silent = facts.catalog.nodes.keys().filter(|it| !facts.answers(**it));
-        return Ok(Json(Rotation {
-            step: RotationStep::Planned,
-            signers: holders.iter().map(|it| facts.node_name(*it)).collect(),
-            waits_for: silent
-                .map(|it| expiry::wait(&facts, plan, *it, Wait::Silent))
-                .collect(),
-            ..expiry::rotation(
-                &facts,
-                &stored::Rotation {
-                    number,
-                    authority,
-                    step,
-                    since_ms,
-                },
-            )
-        }));
-    }
-    // The key is durable before the catalog names it, so the rotation does not depend on this node.
-    let mut asked = JoinSet::new();
-    for node in holders {
-        let (cluster, call) = (Arc::clone(&api.cluster), new.call(&facts, true));
-        asked.spawn(async move { (node, cluster.about_certificates(node, call).await) });
-    }
-    for (node, reply) in asked.join_all().await {
-        reply.map_err(|why| {
-            let what = format!(
-                "{} can't take the new authority's key",
-                facts.node_name(node)
-            );
-            conflict(
-                ApiError::new(what)
-                    .because(why)
-                    .next("correct that, and try again; nothing has changed"),
-            )
-        })?;
-    }
-    let command = AccessCommand::BeginRotation { authority };
-    propose(&api, id, cause, Command::Access(command)).await?;
-    shown(&confirmed(&api).await?)
 }
 
-/// POST /v1/authority/continue
-pub async fn hasten<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<Rotation>, HttpError> {
-    steer(&api, &headers, &bytes, stored::RotationStep::Reissuing).await
+impl Handler for endpoints::continue_rotation {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        steer(&api, &call, self.body, stored::RotationStep::Reissuing).await
+    }
 }
 
-/// POST /v1/authority/cancel
-pub async fn cancel<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<Json<Rotation>, HttpError> {
-    steer(&api, &headers, &bytes, stored::RotationStep::Cancelled).await
+impl Handler for endpoints::cancel_rotation {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        steer(&api, &call, self.body, stored::RotationStep::Cancelled).await
+    }
 }
 
 /// Ends the first step.
 async fn steer<A: ClusterAccess>(
     api: &Api<A>,
-    headers: &HeaderMap,
-    bytes: &Bytes,
+    call: &Call,
+    wanted: SteerRotation,
     to: stored::RotationStep,
-) -> Result<Json<Rotation>, HttpError> {
-    let id = api.request_id(headers)?;
-    let wanted: SteerRotation = input::body(headers, bytes)?;
-    let cause = operator(headers, input::reason(&wanted.reason)?);
+) -> Result<Rotation, HttpError> {
+    let (id, cause) = (call.id, call.cause(&wanted.reason)?);
     let facts = confirmed(api).await?;
     if earlier(&facts.catalog, id).is_some() {
         return shown(&facts);
@@ -237,11 +221,11 @@ impl NewAuthority {
         })
     }
 
-    fn call(&self, facts: &Facts, keep: bool) -> Call {
+    fn call(&self, facts: &Facts, keep: bool) -> call::Call {
         let hosts: BTreeSet<&String> = problems::answering(facts)
             .flat_map(|(_, it)| &it.own.hosts)
             .collect();
-        Call::Prepare {
+        call::Call::Prepare {
             authority: self.certificates.clone(),
             key: self.key.as_ref().map(|(_, pem)| pem.clone()),
             hosts: hosts.into_iter().take(TRIED_HOSTS_MAX).cloned().collect(),
@@ -313,14 +297,14 @@ async fn confirmed<A: ClusterAccess>(api: &Api<A>) -> Result<Facts, HttpError> {
     })
 }
 
-fn shown(facts: &Facts) -> Result<Json<Rotation>, HttpError> {
+fn shown(facts: &Facts) -> Result<Rotation, HttpError> {
     let record = facts
         .catalog
         .access
         .rotation
         .as_ref()
         .ok_or_else(no_rotation)?;
-    Ok(Json(expiry::rotation(facts, record)))
+    Ok(expiry::rotation(facts, record))
 }
 
 fn no_rotation() -> HttpError {

@@ -1,4 +1,4 @@
-//! The API's paths.
+//! The router: a route for each row of the table of endpoints, inside the layers that guard and bound a request.
 
 use crate::access::ClusterAccess;
 use crate::console::siblings::{self, Siblings};
@@ -6,19 +6,16 @@ use crate::console::{self};
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::guard::{self, Audience, Entrance, Guard};
-use crate::openapi::OPENAPI;
-use crate::snapshots::{changed_blocks, clones, deleting, listing, restores, taking};
-use crate::{
-    attachments, changes, clients, credentials, deletions, evacuation, events, intake, kubernetes,
-    login, members, modify, places, reads, recovery, rotation, schedules, support, upgrade,
-};
+use crate::handler::{self, Handler};
+use crate::{intake, kubernetes};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
-use axum::http::{StatusCode, header};
+use axum::http::StatusCode;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
-use isthmus_api::ApiError;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::{ApiError, endpoints};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,138 +28,11 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
     let siblings = Siblings::new(Arc::clone(&cluster), is_https);
     let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
     let api = Arc::new(Api::new(cluster, entrance.authority, client));
-    Router::new()
-        .route("/v1/clusterdomains", get(reads::cluster_domains::<A>))
-        .route(
-            "/v1/clusterdomains/{name}/activate",
-            post(changes::activate::<A>),
-        )
-        .route(
-            "/v1/clusterdomains/{name}/deactivate",
-            post(changes::deactivate::<A>),
-        )
-        .route(
-            "/v1/clusterdomains/{name}/relocate",
-            post(places::relocate_domain::<A>),
-        )
-        .route(
-            "/v1/clusterdomainupdates",
-            get(reads::cluster_domain_updates::<A>),
-        )
-        .route(
-            "/v1/volumes",
-            get(reads::volume_list::<A>).post(clones::create_volume::<A>),
-        )
-        .route(
-            "/v1/volumes/{name}",
-            delete(deletions::delete::<A>).get(reads::volume::<A>),
-        )
-        .route(
-            "/v1/volumes/{name}/explain",
-            get(reads::explain_volume::<A>),
-        )
-        .route(
-            "/v1/clusterdomains/{name}/explain",
-            get(reads::explain_domain::<A>),
-        )
-        .route("/v1/volumes/{name}/expand", post(modify::expand::<A>))
-        .route("/v1/volumes/{name}/labels", post(modify::labels::<A>))
-        .route("/v1/deletedvolumes", get(deletions::list::<A>))
-        .route("/v1/deletedvolumes/{id}", delete(deletions::erase::<A>))
-        .route(
-            "/v1/deletedvolumes/{id}/undelete",
-            post(deletions::undelete::<A>),
-        )
-        .route(
-            "/v1/snapshots",
-            get(listing::list::<A>).post(taking::create::<A>),
-        )
-        .route(
-            "/v1/snapshots/{name}",
-            delete(deleting::delete::<A>).get(listing::one::<A>),
-        )
-        .route("/v1/volumes/{name}/restore", post(restores::restore::<A>))
-        .route(
-            "/v1/volumes/{name}/changed-blocks",
-            get(changed_blocks::page::<A>),
-        )
-        .route("/v1/volumes/{name}/mend", post(modify::mend::<A>))
-        .route("/v1/volumes/{name}/policy", post(modify::policy::<A>))
-        .route("/v1/volumes/{name}/publish", post(places::publish::<A>))
-        .route("/v1/volumes/{name}/unpublish", post(places::unpublish::<A>))
-        .route("/v1/volumes/{name}/attach", post(attachments::attach::<A>))
-        .route("/v1/volumes/{name}/detach", post(attachments::detach::<A>))
-        .route(
-            "/v1/volumes/{name}/relocate",
-            post(places::relocate_volume::<A>),
-        )
-        .route(
-            "/v1/volumes/{name}/recover",
-            post(recovery::recover_volume::<A>),
-        )
-        .route(
-            "/v1/volumes/{name}/replicas",
-            post(members::add_replica::<A>),
-        )
-        .route(
-            "/v1/volumes/{name}/replicas/{node}",
-            delete(members::remove_replica::<A>),
-        )
-        .route("/v1/nodes/{name}", delete(members::remove_node::<A>))
-        .route("/v1/nodes/{name}/fence", post(members::fence_node::<A>))
-        .route("/v1/nodes/{name}/evacuate", post(evacuation::evacuate::<A>))
-        .route(
-            "/v1/nodes/{name}/diagnostics",
-            get(support::diagnostics::<A>),
-        )
-        .route("/v1/kvdb/snapshot", get(recovery::snapshot::<A>))
-        .route("/v1/kvdb/recover", post(recovery::recover_kvdb::<A>))
-        .route(
-            "/v1/schedules",
-            get(schedules::list::<A>).post(schedules::create::<A>),
-        )
-        .route(
-            "/v1/schedules/{name}",
-            get(schedules::one::<A>).delete(schedules::delete::<A>),
-        )
-        .route(
-            "/v1/schedules/{name}/replace",
-            post(schedules::replace::<A>),
-        )
-        .route(
-            "/v1/schedules/{name}/suspend",
-            post(schedules::suspend::<A>),
-        )
-        .route("/v1/schedules/{name}/resume", post(schedules::resume::<A>))
-        .route("/v1/failovers", get(reads::failover_list::<A>))
-        .route("/v1/latencies", get(reads::latencies::<A>))
-        .route("/v1/events", get(events::events::<A>))
-        .route("/v1/nodes", get(reads::node_list::<A>))
-        .route("/v1/clients", get(clients::list::<A>))
-        .route("/v1/links", get(reads::link_list::<A>))
-        .route("/v1/node", get(reads::node::<A>))
-        .route("/v1/status", get(reads::status::<A>))
-        .route("/v1/upgrade", get(upgrade::status::<A>))
-        .route("/v1/upgrade/finish", post(upgrade::finish::<A>))
-        .route("/v1/openapi.json", get(openapi))
-        .route("/metrics", get(reads::metrics::<A>))
-        .route(
-            "/v1/credentials",
-            get(credentials::list::<A>).post(credentials::create::<A>),
-        )
-        .route("/v1/credentials/{name}", delete(credentials::revoke::<A>))
-        .route(
-            "/v1/credentials/{name}/certificate",
-            post(clients::sign::<A>),
-        )
-        .route("/v1/certificates", get(rotation::list::<A>))
-        .route("/v1/authority/rotate", post(rotation::begin::<A>))
-        .route("/v1/authority/continue", post(rotation::hasten::<A>))
-        .route("/v1/authority/cancel", post(rotation::cancel::<A>))
-        .route("/v1/whoami", get(login::whoami::<A>))
-        .route("/v1/endpoints", get(login::endpoints::<A>))
-        .route("/ca.pem", get(login::authority::<A>))
-        .merge(kubernetes_routes())
+    let routes = isthmus_api::for_each_endpoint!(route, A).into_iter();
+    routes
+        .fold(Router::new(), |router, (path, route)| {
+            router.route(path, route)
+        })
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
@@ -185,41 +55,52 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .merge(console::router(siblings))
 }
 
-/// What `kubectl` asks for.
-fn kubernetes_routes<A: ClusterAccess>() -> Router<Arc<Api<A>>> {
-    use kubernetes::{create, discovery, edits, reads, schema};
-    Router::new()
-        .route("/version", get(discovery::version))
-        .route("/openapi/v2", get(schema::openapi))
-        .route("/api", get(discovery::core))
-        .route("/apis", get(discovery::groups))
-        .route("/apis/stork.libopenstorage.org", get(discovery::group))
-        .route(
-            "/apis/stork.libopenstorage.org/v1alpha1",
-            get(discovery::kinds),
-        )
-        .route(
-            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainsstatuses",
-            get(reads::list_domains::<A>),
-        )
-        .route(
-            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainsstatuses/{name}",
-            get(reads::get_domains::<A>),
-        )
-        .route(
-            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates",
-            get(reads::list_updates::<A>).post(create::create::<A>),
-        )
-        .route(
-            "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates/{name}",
-            get(reads::get_update::<A>)
-                .patch(edits::patch::<A>)
-                .delete(edits::delete::<A>),
-        )
+type Route<A> = MethodRouter<Arc<Api<A>>>;
+
+/// An endpoint that has a handler. The compiler names an endpoint without one as lacking this trait.
+trait Routed: Endpoint {
+    fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A>;
 }
 
-async fn openapi() -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "application/json")], OPENAPI)
+fn route<E: Routed, A: ClusterAccess>() -> (&'static str, Route<A>) {
+    let method = E::OPERATION.method.try_into();
+    (
+        E::PATH,
+        E::route(method.expect("the table has only the usual methods")),
+    )
+}
+
+impl<E: Handler> Routed for E {
+    fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A> {
+        on(method, handler::serve::<E, A>)
+    }
+}
+
+/// Routes endpoints to plain axum handlers, which parse requests and word errors as Kubernetes does.
+macro_rules! kubectl {
+    ($($endpoint:ident => $handler:path,)+) => {$(
+        impl Routed for endpoints::$endpoint {
+            fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A> {
+                on(method, $handler)
+            }
+        }
+    )+};
+}
+
+kubectl! {
+    kubectl_version => kubernetes::discovery::version,
+    kubectl_openapi => kubernetes::schema::openapi,
+    kubectl_core => kubernetes::discovery::core,
+    kubectl_groups => kubernetes::discovery::groups,
+    kubectl_group => kubernetes::discovery::group,
+    kubectl_kinds => kubernetes::discovery::kinds,
+    kubectl_list_domains => kubernetes::reads::list_domains,
+    kubectl_get_domains => kubernetes::reads::get_domains,
+    kubectl_list_updates => kubernetes::reads::list_updates,
+    kubectl_create_update => kubernetes::create::create,
+    kubectl_get_update => kubernetes::reads::get_update,
+    kubectl_patch_update => kubernetes::edits::patch,
+    kubectl_delete_update => kubernetes::edits::delete,
 }
 
 async fn unknown_path(request: Request) -> HttpError {

@@ -1,118 +1,95 @@
 //! Handlers of schedules. [`plan`] checks what is asked for, and [`view`] words what the catalog has.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN, SHOWN_WITHIN};
-use crate::context::{Api, earlier, operator, propose};
+use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
-use crate::input::{self, Why};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Path, Query, State};
-use axum::http::{HeaderMap, StatusCode};
+use crate::handler::{Call, Handler, IdCheck, Reply};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::schedules::{plan, view};
 use isthmus_api::schedules::{
     CreateSchedule, ObservedSchedule, ReplaceSchedule, ScheduleDeleted, ScheduleList,
     SwitchSchedule,
 };
-use isthmus_api::{ApiError, Observed};
+use isthmus_api::{ApiError, Observed, endpoints};
 use isthmus_catalog::{Catalog, Command, Level, Refusal, ScheduleCommand, Subjects};
 use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
-type Shown = Result<Json<ObservedSchedule>, HttpError>;
+type Shown = Result<ObservedSchedule, HttpError>;
 
-/// GET /v1/schedules
-pub async fn list<A: ClusterAccess>(State(api): State<Arc<Api<A>>>) -> Json<ScheduleList> {
-    let (catalog, observed) = observed(&api).await;
-    let all = catalog.schedules.iter();
-    let items = all.map(|(name, record)| view::schedule(&catalog, name, record, observed.at_ms));
-    Json(ScheduleList {
-        items: items.collect(),
-        observed,
-    })
-}
-
-/// GET /v1/schedules/{name}
-pub async fn one<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-) -> Shown {
-    shown(&api, &name).await
-}
-
-/// POST /v1/schedules
-pub async fn create<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<ObservedSchedule>), HttpError> {
-    let wanted = input::body(&headers, &bytes)?;
-    Ok((
-        StatusCode::CREATED,
-        set(&api, &headers, wanted, false).await?,
-    ))
-}
-
-/// POST /v1/schedules/{name}/replace
-pub async fn replace<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Shown {
-    let ReplaceSchedule { plan, reason } = input::body(&headers, &bytes)?;
-    set(&api, &headers, CreateSchedule { name, plan, reason }, true).await
-}
-
-/// POST /v1/schedules/{name}/suspend
-pub async fn suspend<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Shown {
-    switch(&api, &name, &headers, &bytes, true).await
-}
-
-/// POST /v1/schedules/{name}/resume
-pub async fn resume<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Shown {
-    switch(&api, &name, &headers, &bytes, false).await
-}
-
-/// DELETE /v1/schedules/{name}
-pub async fn delete<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    why: Result<Query<Why>, QueryRejection>,
-    headers: HeaderMap,
-) -> Result<Json<ScheduleDeleted>, HttpError> {
-    let id = api.request_id(&headers)?;
-    let cause = operator(&headers, input::reason_asked(why)?);
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    // An earlier try of this very request may have deleted it.
-    if !catalog.schedules.contains_key(&name) && earlier(&catalog, id).is_none() {
-        return Err(unknown(&name));
+impl Handler for endpoints::list_schedules {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let (catalog, observed) = observed(&api).await;
+        let all = catalog.schedules.iter();
+        let items =
+            all.map(|(name, record)| view::schedule(&catalog, name, record, observed.at_ms));
+        Ok(ScheduleList {
+            items: items.collect(),
+            observed,
+        })
     }
-    let command = ScheduleCommand::Delete { name: name.clone() };
-    propose(&api, id, cause, Command::Schedule(command)).await?;
-    Ok(Json(ScheduleDeleted { name }))
+}
+
+impl Handler for endpoints::get_schedule {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        shown(&api, &self.name).await
+    }
+}
+
+impl Handler for endpoints::create_schedule {
+    const ID: IdCheck = IdCheck::Last;
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        set(&api, &call, self.body, false).await
+    }
+}
+
+impl Handler for endpoints::replace_schedule {
+    const ID: IdCheck = IdCheck::Last;
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (name, ReplaceSchedule { plan, reason }) = (self.name, self.body);
+        set(&api, &call, CreateSchedule { name, plan, reason }, true).await
+    }
+}
+
+impl Handler for endpoints::suspend_schedule {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        switch(&api, &self.name, &call, self.body, true).await
+    }
+}
+
+impl Handler for endpoints::resume_schedule {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        switch(&api, &self.name, &call, self.body, false).await
+    }
+}
+
+impl Handler for endpoints::delete_schedule {
+    const QUERY: &str = "reason";
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let Self { name, query } = self;
+        let cause = call.cause(&query.reason)?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        // An earlier try of this very request may have deleted it.
+        if !catalog.schedules.contains_key(&name) && earlier(&catalog, call.id).is_none() {
+            return Err(unknown(&name));
+        }
+        let command = ScheduleCommand::Delete { name: name.clone() };
+        propose(&api, call.id, cause, Command::Schedule(command)).await?;
+        Ok(ScheduleDeleted { name })
+    }
 }
 
 async fn set<A: ClusterAccess>(
     api: &Api<A>,
-    headers: &HeaderMap,
+    call: &Call,
     wanted: CreateSchedule,
     replaces: bool,
 ) -> Shown {
-    let id = api.request_id(headers)?;
-    let cause = operator(headers, input::reason(&wanted.reason)?);
+    let (id, cause) = (call.id, call.cause(&wanted.reason)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     if catalog.level == Level::FIRST {
         let error = ApiError::new("this cluster can't keep schedules yet")
@@ -143,13 +120,11 @@ async fn set<A: ClusterAccess>(
 async fn switch<A: ClusterAccess>(
     api: &Api<A>,
     name: &str,
-    headers: &HeaderMap,
-    bytes: &[u8],
+    call: &Call,
+    wanted: SwitchSchedule,
     is_suspended: bool,
 ) -> Shown {
-    let id = api.request_id(headers)?;
-    let wanted: SwitchSchedule = input::body(headers, bytes)?;
-    let cause = operator(headers, input::reason(&wanted.reason)?);
+    let (id, cause) = (call.id, call.cause(&wanted.reason)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     if !catalog.schedules.contains_key(name) {
         return Err(unknown(name));
@@ -166,7 +141,7 @@ async fn shown<A: ClusterAccess>(api: &Api<A>, name: &str) -> Shown {
     let (catalog, observed) = observed(api).await;
     let record = catalog.schedules.get(name).ok_or_else(|| unknown(name))?;
     let schedule = view::schedule(&catalog, name, record, observed.at_ms);
-    Ok(Json(ObservedSchedule { schedule, observed }))
+    Ok(ObservedSchedule { schedule, observed })
 }
 
 async fn observed<A: ClusterAccess>(api: &Api<A>) -> (Arc<Catalog>, Observed) {

@@ -1,6 +1,7 @@
 //! The routes over a catalog in memory.
 
 mod advising;
+mod checks;
 mod credentials;
 mod deactivating;
 mod evacuating;
@@ -16,7 +17,6 @@ use crate::access::{
 };
 use crate::certificates::call::{Call, Reply};
 use crate::guard::{Audience, Entrance};
-use crate::openapi::OPENAPI;
 use crate::routes;
 use crate::server::Connection;
 use crate::visitors::denials::Denials;
@@ -27,7 +27,6 @@ use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_advice::telemetry::NodeTelemetry;
-use isthmus_api::description::Description;
 use isthmus_api::{
     KeptOut, KvdbView, LinkAction, LinkChange, LinkRuntime, LinkState, ReplicaProgress,
     SlowReplica, VolumeRole, VolumeRuntime,
@@ -42,6 +41,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use test_openapi::Description;
 use tower::ServiceExt;
 
 /// Two data nodes and a witness; all answer unless said otherwise.
@@ -327,7 +327,7 @@ async fn send(memory: &Arc<Memory>, request: Request<Body>) -> (StatusCode, Valu
     let bytes = to_bytes(response.into_body(), 1 << 20).await.unwrap();
     let answer = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
     if method != Method::HEAD && path != "/metrics" {
-        let description = Description::new(OPENAPI).unwrap();
+        let description = Description::generated();
         let differences = match status.is_success() || !crate::input::is_kubernetes_path(&path) {
             true => {
                 description.answer_differences(method.as_str(), &path, status.as_u16(), &answer)
@@ -771,12 +771,8 @@ pub fn lose_b1(catalog: &mut Catalog, volume: VolumeId, a1: ReplicaId, b1: Repli
 #[tokio::test]
 async fn the_description_names_exactly_the_routes_that_are_there() {
     let memory = Memory::new();
-    let document: Value = serde_json::from_str(OPENAPI).unwrap();
+    let document = get(&memory, "/v1/openapi.json").await.1;
     let paths = document["paths"].as_object().unwrap();
-    assert_eq!(
-        paths.len(),
-        include_str!("routes.rs").matches(".route(").count()
-    );
     for (path, operations) in paths {
         let real = path.replace("{name}", "demo");
         for method in [

@@ -4,9 +4,6 @@ use crate::credentials::sha256;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-/// Where a node serves its bundle, to anyone.
-pub const PATH: &str = "/ca.pem";
-
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
 

@@ -1,39 +1,40 @@
 //! What differs between two snapshots of a volume.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One page of the ranges that were written, zeroed or trimmed between two snapshots.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedBlocks {
     /// The volume's name.
     pub volume: String,
-    /// The older snapshot; none for all the data of `to`.
+    /// The older snapshot; null if the page lists all data of `to`.
     pub from: Option<String>,
     /// The newer snapshot.
     pub to: String,
-    /// The older snapshot's number. Names can be used again, so pages belong together only if these numbers are equal.
+    /// The older snapshot's ID. Names can be reused, so pages belong together only if `from_id` and `to_id` are equal.
     pub from_id: Option<u64>,
-    /// The newer snapshot's number.
+    /// The newer snapshot's ID.
     pub to_id: u64,
-    /// The volume's size in `to`.
+    /// The volume's size in the newer snapshot.
     pub bytes: u64,
-    /// In ascending order, without overlaps.
+    /// The changed ranges, ascending and without overlaps. A page may be empty.
     pub ranges: Vec<ChangedRange>,
-    /// The `offset` of the next page; none on the last one.
+    /// The `offset` of the next page; null on the last one.
     pub next_offset: Option<u64>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
 /// Whole 4 KiB blocks that changed in the same way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedRange {
-    /// Where it begins, in bytes.
+    /// The first byte.
     pub offset: u64,
-    /// How many bytes.
+    /// The length in bytes.
     pub length: u64,
-    /// Whether it reads as zeroes in the newer snapshot, and so need not be read.
+    /// Whether the range reads as zeroes in the newer snapshot.
     pub zero: bool,
 }
 

@@ -12,12 +12,14 @@ mod race;
 mod schedule;
 mod security;
 
-pub use exchange::{REQUEST_ID_HEADER, is_https, segment};
-pub use outcome::{Cause, ClientError, Miss, Refusal, is_confirmed};
+pub use exchange::{REQUEST_ID_HEADER, is_https};
+pub use outcome::{Answer, Cause, ClientError, Miss, Refusal, is_confirmed};
 pub use race::CHECK_PATH;
 pub use security::{AUTHORITY_VARIABLE, Proof, Security, read_text};
 pub use ureq::http::{Method, StatusCode};
 
+use crate::endpoint::{Endpoint, Request};
+use crate::endpoints;
 use exchange::{Change, Question};
 use outcome::Outcome;
 use race::Race;
@@ -43,7 +45,7 @@ pub struct Options {
     pub silence_max: Duration,
 }
 
-/// The nodes that a change is tried at.
+/// The nodes that a request is sent to. With the first two, a read asks all nodes side by side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
     /// First those that answer a read: in the socket of a stopped node a change would lie until that wakes up.
@@ -52,6 +54,8 @@ pub enum Route {
     InTurn,
     /// The one that answered last, and no other.
     LastOnly,
+    /// The first address, and no other.
+    FirstOnly,
 }
 
 /// A client of one cluster. Threads may share it.
@@ -134,6 +138,24 @@ impl Client {
         *self.security.lock().unwrap_or_else(PoisonError::into_inner) = Some(security);
     }
 
+    /// Sends a request from the table of [`endpoints`].
+    ///
+    /// # Errors
+    /// When the cluster refuses, or no node answers. In the second case a change may still take effect.
+    pub fn call<T>(&self, route: Route, request: &Request<T>) -> Result<Answer<T>, ClientError> {
+        let (method, path) = (&request.method, &request.path);
+        let read_at = |index| self.race(&[index], &self.question(path), wins_a_read);
+        let json = match route {
+            _ if method != Method::GET => {
+                self.change(route, method.clone(), path, request.body.clone())
+            }
+            Route::AwakeFirst | Route::InTurn => self.read(path),
+            Route::LastOnly => read_at(self.last.load(Ordering::Relaxed)).best(),
+            Route::FirstOnly => read_at(0).best(),
+        };
+        json.map(Answer::new)
+    }
+
     /// Reads `path` at any node. [`is_confirmed`] tells whether the answer may be old.
     ///
     /// # Errors
@@ -145,23 +167,6 @@ impl Client {
             self.last.store(order[place], Ordering::Relaxed);
         }
         race.best()
-    }
-
-    /// Reads `path` at the first address only.
-    ///
-    /// # Errors
-    /// When that node refuses, or does not answer.
-    pub fn read_at_first(&self, path: &str) -> Result<Value, ClientError> {
-        self.race(&[0], &self.question(path), wins_a_read).best()
-    }
-
-    /// Reads `path` only at the node that answered last.
-    ///
-    /// # Errors
-    /// When that node refuses, or does not answer.
-    pub fn read_at_last(&self, path: &str) -> Result<Value, ClientError> {
-        self.race(&self.in_turn()[..1], &self.question(path), wins_a_read)
-            .best()
     }
 
     /// Reads what is no JSON, such as `/metrics`, at the first address only.
@@ -195,6 +200,7 @@ impl Client {
             Route::AwakeFirst => self.change_at(self.awake_first(), &question),
             Route::InTurn => self.change_at(self.in_turn(), &question),
             Route::LastOnly => self.change_at([self.last.load(Ordering::Relaxed)], &question),
+            Route::FirstOnly => self.change_at([0], &question),
         }
     }
 
@@ -223,7 +229,8 @@ impl Client {
     fn awake_first(&self) -> impl Iterator<Item = usize> {
         let mut left = self.in_turn();
         let mut are_silent = false;
-        let question = self.question("/v1/node").within(self.options.silence_max);
+        let question = self.question(endpoints::get_own_node::PATH);
+        let question = question.within(self.options.silence_max);
         std::iter::from_fn(move || {
             if left.len() > 1 && !are_silent {
                 match self.race(&left, &question, outcome::is_from_a_node) {

@@ -1,23 +1,24 @@
 //! The NBD clients that have a volume open.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One connection. A program may have several.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One NBD connection. A program may have several.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NbdClient {
     /// The volume's name.
     pub volume: String,
-    /// The snapshot that it reads, if it has not opened the volume itself.
+    /// The snapshot that the client reads; omitted if it opened the volume itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
-    /// The node that serves it.
+    /// The node that serves the client.
     pub node: String,
-    /// The node that it is connected to, if that one forwards it.
+    /// The node that the client is connected to, if that node forwards the connection.
     pub via: Option<String>,
-    /// Its address, as the node that it is connected to sees it.
+    /// The client's address, as seen by the node that it is connected to.
     pub address: String,
-    /// The holder of its certificate, or `node NAME` for a member's own; none on plain NBD.
+    /// The holder of the client's certificate, or `node NAME` for a cluster member; null on plain NBD.
     pub holder: Option<String>,
     /// Whether it asked for `VOLUME?shared`.
     pub shared: bool,
@@ -25,16 +26,16 @@ pub struct NbdClient {
     pub since_ms: u64,
 }
 
-/// Clients, by volume and age.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The NBD connections that have a volume open.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NbdClientList {
-    /// At most [`NbdClientList::ITEMS_MAX`].
+    /// The connections, by volume and age; at most 4096.
     pub items: Vec<NbdClient>,
-    /// How many more there are.
+    /// The number of further connections that are not listed.
     pub omitted: u64,
-    /// Nodes whose clients are missing: they did not answer, or their version does not tell.
+    /// Nodes whose clients are missing: they did not answer, or their version does not report clients.
     pub unknown_at: Vec<String>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 

@@ -1,30 +1,31 @@
 //! What the scrub finds when it compares replicas, and an operator's answer.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What comparing a replica with the other in-sync ones has come to. Counts are since its node was started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of comparing a replica with the other in-sync replicas. Counts start when its node starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Comparison {
-    /// When the last pass ended, in ms since 1970; none if none has since the node's start, or the last resync.
+    /// When the last pass ended, in ms since 1970; null if no pass has ended since the node's start or the last resync.
     pub passed_at_ms: Option<u64>,
     /// Blocks that were found to differ.
     pub found_blocks: u64,
-    /// Blocks that differed, and were replaced here.
+    /// Differing blocks that were replaced on this replica.
     pub mended_blocks: u64,
-    /// Bytes in which something differs now, in steps of 64 KiB.
+    /// Bytes that differ now, in steps of 64 KiB.
     pub differing_bytes: u64,
-    /// Where: the first 8 ranges.
+    /// The first 8 ranges that differ.
     pub differing: Vec<ByteRange>,
-    /// The ids of the nodes whose replicas hold something else there.
+    /// The IDs of the nodes whose replicas hold other data in these ranges.
     pub differs_from: Vec<u32>,
 }
 
 /// A part of a volume.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ByteRange {
     /// Its first byte.
     pub offset: u64,
-    /// Its length.
+    /// Its length in bytes.
     pub bytes: u64,
 }
 
@@ -40,13 +41,13 @@ impl ByteRange {
     }
 }
 
-/// Says which replica is right where those of a volume differ.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Chooses the correct replica for the blocks in which a volume's replicas differ.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MendVolume {
-    /// The name of its node.
+    /// The node with the correct replica.
     pub from: String,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }

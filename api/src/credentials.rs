@@ -1,24 +1,27 @@
 //! Tokens and client certificates, as the cluster knows them: by their digests. The secrets stay with their holders.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
 /// What a caller may do. Each role includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum AccessRole {
-    /// Reads.
+    /// May read.
     Viewer,
-    /// Makes changes that lose no data.
+    /// May make changes that lose no data.
     Operator,
     /// May lose data, and manages credentials and keys.
     Admin,
 }
 
 /// How a credential is presented.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CredentialKind {
     /// In the header `authorization: Bearer`.
@@ -28,27 +31,28 @@ pub enum CredentialKind {
 }
 
 /// Registers a credential.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateCredential {
-    /// Its holder, as the audit trail will name them.
+    /// The holder's name, as shown in the audit trail.
     pub name: String,
     /// How it is presented.
     pub kind: CredentialKind,
-    /// The [`sha256`] of the token's text, or of the certificate's DER form.
+    /// The SHA-256 of the token's text or of the certificate's DER form, in hex. A token must be long and random.
     pub sha256: String,
-    /// What it may do at the admin API.
+    /// The holder's role in the admin API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<AccessRole>,
     /// The volumes that a certificate may open over NBD: names, or prefixes followed by `*`.
     #[serde(default)]
     pub volumes: Vec<String>,
-    /// The networks or addresses that it may be used from; any if there are none.
+    /// The networks or addresses that it may be used from; any if empty.
     #[serde(default)]
     pub networks: Vec<String>,
-    /// From 1 to [`CreateCredential::LIFETIME_SECONDS_MAX`].
+    /// How long it is valid: from 1 second to 3650 days.
+    #[schemars(range(min = 1, max = CreateCredential::LIFETIME_SECONDS_MAX))]
     pub lifetime_seconds: u64,
-    /// For the audit trail.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default)]
     pub reason: String,
 }
@@ -58,38 +62,38 @@ impl CreateCredential {
     pub const LIFETIME_SECONDS_MAX: u64 = 3650 * 86_400;
 }
 
-/// Asks for a client certificate from the cluster's authority. It allows nothing until it is registered with [`CreateCredential`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Requests a client certificate from the cluster's authority. It allows nothing until it is registered as a credential.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SignCertificate {
     /// The client's public key, as PEM.
     pub public_key: String,
-    /// From 1 to [`CreateCredential::LIFETIME_SECONDS_MAX`].
+    /// How long the certificate is valid: from 1 second to 3650 days.
     pub lifetime_seconds: u64,
 }
 
-/// What a client needs beside its key, as PEM.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A signed client certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SignedCertificate {
-    /// Its certificate, then any between that and the authority.
+    /// The certificate and its chain, as PEM.
     pub certificate: String,
-    /// The cluster's authority.
+    /// The cluster's authority, as PEM.
     pub authority: String,
 }
 
 /// Whether a credential is accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CredentialState {
-    /// It is.
+    /// It is accepted.
     Valid,
-    /// Its time is over.
+    /// Its lifetime has ended.
     Expired,
-    /// An admin ended it.
+    /// An admin revoked it.
     Revoked,
 }
 
 /// A registered token or certificate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Credential {
     /// Its holder.
     pub name: String,
@@ -97,61 +101,61 @@ pub struct Credential {
     pub id: String,
     /// How it is presented.
     pub kind: CredentialKind,
-    /// What it may do at the admin API.
+    /// The holder's role in the admin API.
     pub role: Option<AccessRole>,
-    /// The volumes that it may open over NBD.
+    /// The volumes that a certificate may open over NBD: names, or prefixes followed by `*`.
     pub volumes: Vec<String>,
-    /// The networks that it may be used from; any if there are none.
+    /// The networks that it may be used from; any if empty.
     pub networks: Vec<String>,
     /// Whether it is accepted.
     pub state: CredentialState,
-    /// In ms since 1970.
+    /// When it was registered, in ms since 1970.
     pub created_ms: u64,
-    /// In ms since 1970.
+    /// When it expires, in ms since 1970.
     pub expires_ms: u64,
 }
 
 /// Credentials, by holder and age.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CredentialList {
     /// The credentials.
     pub items: Vec<Credential>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// Who a node takes the caller for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The caller's identity, as the answering node sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Identity {
-    /// As the audit trail would say it.
+    /// The caller's name, as shown in the audit trail.
     pub who: String,
-    /// What the caller may do.
+    /// The caller's role.
     pub role: AccessRole,
-    /// When the caller's credential expires, in ms since 1970; none on loopback.
+    /// When the caller's credential expires, in ms since 1970; null on loopback.
     pub expires_ms: Option<u64>,
     /// The cluster's name.
     pub cluster: String,
-    /// Its id, in hex.
+    /// The cluster's ID: 16 hex digits.
     pub cluster_id: String,
     /// The name of the node that answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// The [`sha256`] of each certificate of its authority.
+    /// The SHA-256 of each certificate in `/ca.pem`.
     pub authority_fingerprints: Vec<String>,
 }
 
 /// Where a node serves HTTPS.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ApiEndpoint {
-    /// Its name.
+    /// The node's name.
     pub node: String,
-    /// None if it serves no HTTPS, or has not been heard from.
+    /// Omitted if the node serves no HTTPS, or has not been heard from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
 }
 
 /// All nodes, in the order of their ids.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ApiEndpointList {
     /// The nodes.
     pub items: Vec<ApiEndpoint>,

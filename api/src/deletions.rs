@@ -1,15 +1,16 @@
 //! Deleted volumes that can still be brought back.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A volume that was deleted, and is kept for now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A deleted volume that can still be undeleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeletedVolume {
-    /// The name that it had. Others may have it, too.
+    /// The name that it had. Other volumes may have the same name.
     pub name: String,
-    /// Its number, never used again.
+    /// Its ID, which is never reused.
     pub id: u64,
     /// Its size in bytes.
     pub bytes: u64,
@@ -17,30 +18,30 @@ pub struct DeletedVolume {
     pub labels: BTreeMap<String, String>,
     /// When it was deleted, in ms since 1970.
     pub deleted_ms: u64,
-    /// When it is erased at the latest, in ms since 1970.
+    /// When it is erased, in ms since 1970. It is erased sooner if the space is needed.
     pub kept_until_ms: u64,
-    /// Its clones. It is kept beyond that time until the last of them is erased.
+    /// Its clones. It is kept beyond `kept_until_ms` until the last clone is erased.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clones: Vec<String>,
 }
 
 /// All deleted volumes that are kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeletedVolumeList {
     /// In the order in which they were deleted.
     pub items: Vec<DeletedVolume>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// Asks for a deleted volume to be brought back.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Brings a deleted volume back.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct UndeleteVolume {
-    /// Its name from now on; none for the one that it had.
+    /// The volume's new name; by default, the name that it had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }

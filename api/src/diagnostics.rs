@@ -1,13 +1,14 @@
 //! What a node contributes to a support bundle.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What only a node itself knows. It holds no key, no token and no data of a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A node's part of a support bundle. It contains no keys, tokens or volume data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Diagnostics {
     /// The node's name.
     pub node: String,
-    /// Texts by the name of the file that they go to, such as `log.txt`.
+    /// Texts by file name, such as `log.txt`; each at most 1 MiB.
     pub files: BTreeMap<String, String>,
 }

@@ -1,10 +1,11 @@
 //! Cluster domains: their state, and the updates that change it.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a domain is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A cluster domain's role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum DomainRole {
     /// Holds replicas.
@@ -13,29 +14,31 @@ pub enum DomainRole {
     Witness,
 }
 
-/// A domain's life. Only in `Active` its nodes may serve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A cluster domain's state. Its nodes serve only while it is `Active`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DomainState {
     /// Its nodes may hold in-sync replicas and serve.
     Active,
-    /// Its replicas are out of every set; votes and fences still move.
+    /// Its replicas have left every in-sync set; votes are being moved and its nodes fenced.
     Deactivating,
-    /// It serves nothing, joins no set, has no vote.
+    /// It serves nothing, joins no in-sync set and has no vote.
     Inactive,
     /// Its nodes catch up with kvdb; it still serves nothing.
     Activating,
 }
 
-/// How a domain's replicas (or a volume's) stand to the in-sync sets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// Whether the replicas of a domain or volume are in sync.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum SyncStatus {
     /// Every replica holds every acknowledged write.
     InSync,
-    /// At least one replica is being brought back.
+    /// At least one replica is resyncing.
     SyncInProgress,
-    /// At least one replica lacks writes, and none of these is being brought back.
+    /// At least one replica lacks writes, and no such replica is resyncing.
     NotInSync,
-    /// Nobody who would know answers.
+    /// The nodes that know the status do not answer.
     SyncStatusUnknown,
 }
 
@@ -53,28 +56,28 @@ impl SyncStatus {
 }
 
 /// One cluster domain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterDomain {
     /// Its name.
     pub name: String,
-    /// What it is for.
+    /// Its role.
     pub role: DomainRole,
-    /// Where it is in its life.
+    /// Its state.
     pub state: DomainState,
-    /// Since when, in ms since 1970.
+    /// When it entered this state, in ms since 1970.
     pub since_ms: u64,
-    /// How its replicas stand; none for a witness, which has no replicas.
+    /// Whether its replicas are in sync; null for a witness, which has no replicas.
     pub sync_status: Option<SyncStatus>,
     /// Its nodes' names.
     pub nodes: Vec<String>,
-    /// Why it is not simply active and in sync; empty when it is.
+    /// Why it is not active and in sync; empty if it is.
     pub reason: String,
-    /// What to do about it; empty when there is nothing.
+    /// What to do about it; empty if no action is needed.
     pub next: String,
 }
 
 /// All cluster domains, as one node sees them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterDomainsStatus {
     /// The cluster's name.
     pub name: String,
@@ -84,81 +87,81 @@ pub struct ClusterDomainsStatus {
     pub domains: Vec<ClusterDomain>,
     /// When the cluster was formed, in ms since 1970.
     pub created_ms: u64,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// Which way a domain goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The direction of a domain update.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum UpdateAction {
-    /// To serve again.
+    /// Let the domain serve again.
     Activate,
-    /// To serve nothing.
+    /// Stop the domain from serving.
     Deactivate,
 }
 
-/// How far a domain update is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The progress of a domain update.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum UpdateStatus {
-    /// Asked for, not begun.
+    /// Requested, but not started.
     Pending,
     /// Under way.
     InProgress,
-    /// Done; a deactivation also has its proof that the domain's nodes can serve no more.
+    /// Finished. After a deactivation, the domain's nodes are proven not to serve.
     Successful,
-    /// Given up; `reason` says why.
+    /// Failed; `reason` says why.
     Failed,
 }
 
 /// One activation or deactivation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterDomainUpdate {
-    /// Unique.
+    /// Its unique name.
     pub name: String,
     /// The domain's name.
     pub cluster_domain: String,
-    /// Which way.
+    /// Its direction.
     pub action: UpdateAction,
-    /// How far.
+    /// Its progress.
     pub status: UpdateStatus,
     /// Why it failed; empty otherwise.
     pub reason: String,
     /// What it proved, or what it waits for.
     pub detail: String,
-    /// When it was asked for, in ms since 1970.
+    /// When it was requested, in ms since 1970.
     pub created_ms: u64,
 }
 
 /// Domain updates, oldest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterDomainUpdateList {
     /// The updates.
     pub items: Vec<ClusterDomainUpdate>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// Asks for an activation or a deactivation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Activates or deactivates a cluster domain.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DomainChange {
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
-    /// Deactivation only: the operator's word that what only this domain holds may be lost.
+    /// Deactivation only: accept the loss of writes that only this domain holds.
     pub accept_data_loss: bool,
-    /// Deactivation only: change nothing, say what would happen.
+    /// Deactivation only: show what would happen, without changing anything.
     pub dry_run: bool,
-    /// How the update is called; a name is made where none is given.
+    /// The update's name; generated if omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
 
-/// What became of a [`DomainChange`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of a request to activate or deactivate a domain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DomainChanged {
     /// The domain's name.
     pub cluster_domain: String,
-    /// The name of the update that was recorded; none for a dry run, and where the domain is already there.
+    /// The name of the recorded update; null for a dry run, or if the domain is already in that state.
     pub update: Option<String>,
     /// What happens, or would happen, step by step.
     pub plan: Vec<String>,
@@ -166,25 +169,25 @@ pub struct DomainChanged {
     pub refusal: String,
 }
 
-/// Asks for the primaries of all volumes to be moved out of a domain.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Moves the primaries of all volumes out of a domain.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DomainRelocate {
-    /// The domain where they go; none: wherever an in-sync replica is.
+    /// The target domain or node; if omitted, any node with an in-sync replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
-/// Which primaries are being moved out of a domain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The primaries that are being moved out of a domain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DomainRelocated {
     /// The domain's name.
     pub cluster_domain: String,
-    /// The volumes that move.
+    /// The volumes that are being moved.
     pub moving: Vec<String>,
-    /// Those that can't, each with why.
+    /// The volumes that can't be moved, each with the reason.
     pub refused: Vec<(String, String)>,
 }

@@ -1,20 +1,21 @@
 //! What a client is told when something did not work.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// An error: what did not work, why, and what to do next.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ApiError {
     /// What did not work, in one sentence without a full stop.
     pub error: String,
-    /// Why; empty when `error` says it all.
+    /// The cause; empty if `error` explains it.
     #[serde(default)]
     pub reason: String,
-    /// What to do next; empty when there is nothing.
+    /// What to do next; empty if no action is needed.
     #[serde(default)]
     pub next: String,
-    /// Where time alone will change the answer: after how many seconds to ask again.
+    /// When to retry, if waiting alone will change the answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_seconds: Option<u64>,
 }

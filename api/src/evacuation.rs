@@ -1,59 +1,60 @@
 //! Moving all replicas off a node.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Asks for the next steps of an evacuation. It is repeated until no move is left.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Takes the next steps of an evacuation. Repeat the request until no move is left.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct EvacuateNode {
-    /// Change nothing, show the plan.
+    /// Show the plan, and change nothing.
     pub dry_run: bool,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }
 
-/// How far the move of one replica is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The progress of one replica's move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MoveState {
-    /// It can't go on. While one is blocked, no other begins.
+    /// The move can't continue. While one move is blocked, no other starts.
     Blocked,
-    /// It has not begun.
+    /// The move has not started.
     Waiting,
     /// The new replica is being brought in sync.
     Copying,
-    /// The new replica is in sync; the old one is about to go.
+    /// The new replica is in sync; the old one is about to be removed.
     Switching,
-    /// The old replica is gone.
+    /// The old replica was removed.
     Done,
 }
 
 /// The move of one volume's replica.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReplicaMove {
     /// The volume's name.
     pub volume: String,
-    /// The node that takes the replica; none where there is none.
+    /// The node that takes the replica; null if no node can.
     pub to: Option<String>,
-    /// How far it is.
+    /// The move's progress.
     pub state: MoveState,
     /// The space that the replica takes.
     pub bytes: u64,
-    /// Of these, how many the new replica has.
+    /// Bytes that the new replica already has.
     pub copied_bytes: u64,
-    /// What holds it up; empty when nothing does.
+    /// What delays the move; empty if nothing does.
     pub reason: String,
-    /// What to do about it; empty when there is nothing.
+    /// What to do about it; empty if no action is needed.
     pub next: String,
 }
 
-/// The replicas that a node still had when it was asked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The replicas that a node still held at the time of the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Evacuation {
     /// The node's name.
     pub node: String,
-    /// One for each replica; empty once the node holds none.
+    /// One move for each replica; empty once the node holds no replica.
     pub moves: Vec<ReplicaMove>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

@@ -2,22 +2,23 @@
 
 use crate::links::{LinkChange, LinkState};
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Something that an operator, or a node by itself, changed; or a request that was refused.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A change made by an operator or a node, or a refused request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
-    /// Its place in the order of all changes; rises.
+    /// Its position in the order of all changes; increasing.
     pub revision: u64,
-    /// When, in ms since 1970 by the clock of the node that was asked.
+    /// When it happened, in ms since 1970 by the clock of the node that took the request.
     pub at_ms: u64,
-    /// Who was authenticated (`oncall from 10.0.9.4 (token 5d41402abc4b)`); else `operator` with what the caller says of itself, or a node's name.
+    /// The authenticated caller (`oncall from 10.0.9.4 (token 5d41402abc4b)`); or `operator` with the caller's self-reported name; or a node's name.
     pub who: String,
-    /// Why, as they said; empty when they did not.
+    /// The reason that the caller gave; may be empty.
     pub why: String,
     /// What was done.
     pub what: String,
-    /// BLAKE3 of the digest of the event before and of this one, in hex; none for what was before events had digests.
+    /// The BLAKE3 of the previous digest and this event, in hex; omitted for refusals, and for events from before digests existed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// Whether this is a refusal. Refusals are outside the chain of digests.
@@ -25,8 +26,8 @@ pub struct Event {
     pub refused: bool,
 }
 
-/// A link between two data domains went over into another state. Measured by a node, and kept by nobody else.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A state change of a link between two data domains. Only the measuring node remembers it, until it restarts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LinkEvent {
     /// The node that measures it.
     pub from: String,
@@ -37,24 +38,24 @@ pub struct LinkEvent {
     pub change: LinkChange,
 }
 
-/// What a node saw happen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The kind of an event that a node observed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum SeenKind {
     /// Another node does not answer: it died, or is cut off.
     NodeDown,
-    /// It answers again.
+    /// That node answers again.
     NodeBack,
     /// A volume's requests wait.
     IoFrozen,
-    /// They are answered again.
+    /// A volume's requests are answered again.
     IoThawed,
-    /// They wait no longer, because the node is primary no more.
+    /// The waiting requests were aborted, because the node is no longer the primary.
     IoGivenUp,
-    /// A node shows another certificate, or trusts other authorities.
+    /// A node presents another certificate, or trusts other authorities.
     CertificateChanged,
     /// A certificate expires soon, or something else is wrong with it.
     CertificateWarning,
-    /// Something that only a later version knows.
+    /// A kind that only a newer version knows.
     #[serde(other)]
     Other,
 }
@@ -86,39 +87,39 @@ impl SeenKind {
     }
 }
 
-/// Something that happened to a node or a volume. Seen by one node, and kept by nobody else.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Something that happened to a node or volume. Only the observing node remembers it, until it restarts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SeenEvent {
-    /// When, in ms since 1970 by the clock of the node that saw it.
+    /// When it happened, in ms since 1970 by the observing node's clock.
     pub at_ms: u64,
-    /// That node.
+    /// The observing node.
     pub from: String,
     /// What happened.
     pub kind: SeenKind,
     /// The name of the node or volume to which it happened.
     pub subject: String,
-    /// Since when the node counted as down, or the requests waited, by the same clock.
+    /// When the node was first considered down, or the requests began to wait, by the same clock.
     pub since_ms: u64,
-    /// Why, for people; may be empty.
+    /// The cause, as text for people; may be empty.
     pub reason: String,
 }
 
 /// Events, oldest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EventList {
     /// The events.
     pub items: Vec<Event>,
-    /// The oldest revision from which nothing is missing: what was before it is no longer kept.
+    /// The list is complete from this revision on; older events are no longer kept.
     pub complete_from: u64,
-    /// Changes of the links between the data domains, as the nodes that answer have seen them since they were started, oldest first.
+    /// Link changes that the reachable nodes have seen since they started, oldest first; not filtered by `after`.
     #[serde(default)]
     pub links: Vec<LinkEvent>,
-    /// The last that the nodes that answer saw happen to nodes and volumes since they were started, oldest first.
+    /// The last 256 node and volume events that the reachable nodes have seen, oldest first; not filtered by `after`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<SeenEvent>,
-    /// The revision of the first event that is not what its digest says, or does not follow the one before it; none: the trail is whole.
+    /// The revision of the first event that does not match its digest or follow its predecessor; null if the trail is intact.
     #[serde(default)]
     pub broken_at: Option<u64>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

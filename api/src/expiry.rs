@@ -2,18 +2,19 @@
 
 use crate::events::SeenEvent;
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Whose a certificate is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The kind of a certificate's owner.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum CertificateKind {
-    /// A node's.
+    /// A node.
     #[default]
     Node,
-    /// An authority's.
+    /// A certificate authority.
     Authority,
-    /// A client's.
+    /// A client.
     Client,
 }
 
@@ -30,9 +31,9 @@ impl CertificateKind {
 }
 
 /// A certificate that the cluster depends on.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CertificateStatus {
-    /// Whose it is.
+    /// The kind of its owner.
     pub kind: CertificateKind,
     /// The node's or holder's name, or the authority's subject.
     pub name: String,
@@ -40,39 +41,39 @@ pub struct CertificateStatus {
     pub id: String,
     /// The host names and addresses in a node's certificate.
     pub hosts: Vec<String>,
-    /// In ms since 1970; none if its node does not say.
+    /// When it expires, in ms since 1970; null if its node does not report that.
     pub expires_ms: Option<u64>,
     /// Whether it expires so soon that the cluster warns.
     pub expiring: bool,
-    /// When it is renewed automatically, in ms since 1970; none if it is not.
+    /// When it is renewed automatically, in ms since 1970; null if it is not.
     pub renews_ms: Option<u64>,
     /// The nodes that have the authority's key: for a node's certificate, those that can renew it.
     pub signers: Vec<String>,
     /// What is wrong; empty when nothing is.
     pub reason: String,
-    /// What to do about it; empty when there is nothing.
+    /// What to do about it; empty if no action is needed.
     pub next: String,
 }
 
 /// All certificates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CertificateList {
     /// Those of nodes, then of authorities, then of clients.
     pub items: Vec<CertificateStatus>,
     /// The latest rotation of the authority, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// How far a rotation has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The step that a rotation has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum RotationStep {
     /// A dry run: nothing has begun.
     Planned,
-    /// Nodes trust the new authority beside the old one.
+    /// Nodes trust both the new authority and the old one.
     Trusting,
     /// Nodes get their certificates from the new authority.
     Reissuing,
@@ -80,16 +81,16 @@ pub enum RotationStep {
     Retiring,
     /// Finished.
     Done,
-    /// Given up before any node depended on the new authority.
+    /// Cancelled before any node depended on the new authority.
     Cancelled,
 }
 
 /// A change of the certificate authority.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Rotation {
-    /// Counts from 1.
+    /// The rotation's number, starting at 1.
     pub number: u32,
-    /// How far it has come.
+    /// The step that it has reached.
     pub step: RotationStep,
     /// When that step began, in ms since 1970.
     pub since_ms: u64,
@@ -97,7 +98,7 @@ pub struct Rotation {
     pub authority: String,
     /// The nodes that have its key; in a dry run, those that would get it.
     pub signers: Vec<String>,
-    /// How much of the pause before the second step is left.
+    /// The remaining time of the pause before the second step.
     pub pause_seconds_left: u64,
     /// How many nodes the cluster has.
     pub nodes: u32,
@@ -108,48 +109,49 @@ pub struct Rotation {
 }
 
 /// A node that a rotation waits for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RotationWait {
-    /// Its name.
+    /// The node's name.
     pub node: String,
-    /// Why.
+    /// Why the node has not finished the step.
     pub reason: String,
-    /// What to do about it; empty if it goes on by itself.
+    /// What to do about it; empty if the node continues automatically.
     pub next: String,
 }
 
-/// Begins a rotation. Not `Debug`: it may hold a private key.
-#[derive(Clone, Default, Serialize, Deserialize)]
+/// Starts a rotation of the certificate authority.
+// Not `Debug`: it may hold a private key.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RotateAuthority {
     /// The new authority's certificates, as PEM; without them, the cluster creates an authority.
     pub authority: Option<String>,
-    /// Its key, as PEM; without it, the operator replaces the nodes' certificates.
+    /// Its key, as unencrypted PEM; without it, the operator replaces the nodes' certificates.
     pub authority_key: Option<String>,
-    /// How long clients get to learn the new authority. Required if any use NBD over TLS.
+    /// How long clients get to learn the new authority; 10 by default, and required if any use NBD over TLS.
     pub pause_seconds: Option<u64>,
-    /// Only checks, and says what would happen.
+    /// Show what would happen, without changing anything.
     pub dry_run: bool,
-    /// Why, for the audit trail.
+    /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }
 
 /// Ends a rotation's pause, or cancels the rotation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SteerRotation {
-    /// Why, for the audit trail.
+    /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }
 
-/// What a node says about its certificates. Keys are named by 32 hex digits of the SHA-256 of their public halves.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A node's report on its certificates. A key's name is 32 hex digits of the SHA-256 of its public key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CertificateRuntime {
-    /// The one that it shows.
+    /// The certificate that the node presents.
     pub own: CertificateStatus,
-    /// The authorities above that one, and the last few others that it trusts, each with its key.
+    /// The authorities above that certificate, and the last few others that the node trusts, each with its key's name.
     pub authorities: Vec<(String, CertificateStatus)>,
-    /// The keys above its certificate, its issuer's first.
+    /// The keys in its certificate's chain, starting with the issuer's.
     pub issuer_keys: Vec<String>,
     /// The keys of the authorities that it trusts.
     pub trusted_keys: Vec<String>,
@@ -157,16 +159,16 @@ pub struct CertificateRuntime {
     pub held_keys: Vec<String>,
     /// Whether its `ca-key.pem` belongs to an authority that it trusts.
     pub has_present_key: bool,
-    /// Its part in the rotation that is under way.
+    /// The node's progress in the current rotation.
     pub rotation: Option<RotationRuntime>,
     /// Its last renewals and warnings, oldest first.
     pub events: Vec<SeenEvent>,
 }
 
-/// What a node has done of a rotation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A node's progress in a rotation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RotationRuntime {
-    /// Which rotation.
+    /// The rotation's number.
     pub number: u32,
     /// Whether it trusts the new authority.
     pub trusts: bool,
@@ -176,8 +178,8 @@ pub struct RotationRuntime {
     pub needs_key: bool,
     /// Whether its certificate is from the new authority.
     pub is_reissued: bool,
-    /// Whether it has given up the old authority and its key.
+    /// Whether it has dropped the old authority and its key.
     pub has_retired: bool,
-    /// What keeps it from going on; empty if nothing does.
+    /// What blocks the node; empty if nothing does.
     pub reason: String,
 }

@@ -1,32 +1,33 @@
 //! Why something is in its state, which rule holds it there, and what would change it.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A command, and what comes of it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An action that changes a state, and its consequence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Remedy {
-    /// What to do: a command as it can be typed, or a sentence where none does it.
+    /// A command to run, or an instruction if there is no such command.
     pub command: String,
-    /// What happens then.
+    /// What the action causes.
     pub consequence: String,
 }
 
 /// Why a volume or a cluster domain is in its state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
-    /// What is explained: `volume db`, `clusterdomain site-a`.
+    /// The explained object, such as `volume db` or `clusterdomain site-a`.
     pub subject: String,
-    /// Its state, in one of the words that lists show.
+    /// Its state, as lists show it.
     pub state: String,
-    /// Since when, in ms since 1970; none when not known.
+    /// When it entered this state, in ms since 1970; null if unknown.
     pub since_ms: Option<u64>,
-    /// What is so, the most important first.
+    /// The relevant facts, the most important first.
     pub facts: Vec<String>,
-    /// Which promise keeps it in this state; empty when nothing does.
+    /// The guarantee that keeps it in this state; empty if there is none.
     pub rule: String,
-    /// What changes it; empty when nothing needs to.
+    /// Actions that change the state; empty if no change is needed.
     pub remedies: Vec<Remedy>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

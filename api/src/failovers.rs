@@ -1,66 +1,67 @@
 //! Reports of failovers: what the deactivation of a data domain meant for each volume.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What one deactivation of a data domain meant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The outcome of one deactivation of a data domain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverReport {
     /// The domain update's name.
     pub name: String,
     /// The domain that was deactivated.
     pub cluster_domain: String,
-    /// Whether the failover policy did it, not an operator.
+    /// Whether the failover policy started it, rather than an operator.
     pub automatic: bool,
-    /// When, in ms since 1970.
+    /// When it happened, in ms since 1970.
     pub at_ms: u64,
-    /// Whether it is shown that every volume kept all that was acknowledged.
+    /// Whether every volume is proven to have kept all acknowledged writes.
     pub zero_data_loss: bool,
-    /// What that verdict rests on, in words.
+    /// The evidence for that verdict, as text for people.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rests_on: String,
-    /// The nodes whose disks were not proven current: with any, no volume is shown to have kept everything.
+    /// The nodes whose disks were not proven current. If there are any, no volume is proven to have kept all writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unproven_disks: Vec<String>,
-    /// The proof that no node of the domain could serve any more; empty while it is not there yet.
+    /// The proof that no node of the domain could still serve; empty until it is available.
     pub proof: String,
-    /// Volumes that are not listed, since there are too many: their primary was elsewhere, and nothing was missing.
+    /// The number of volumes left out of a long list. Their primaries were elsewhere, and they lacked no replica.
     pub others: u32,
     /// The volumes: first those for which a loss was accepted, then those that lacked a replica before, then those that moved.
     pub volumes: Vec<FailoverVolume>,
 }
 
-/// What a failover meant for a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The outcome of a failover for one volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverVolume {
-    /// Its name then.
+    /// Its name at that time.
     pub name: String,
     /// Whether its primary was in the domain.
     pub moved: bool,
-    /// Whether it is shown that no acknowledged write was lost: a survivor was in the in-sync set.
+    /// Whether no acknowledged write was lost, as proven by a surviving member of the in-sync set.
     pub zero_data_loss: bool,
-    /// Whether no loss was accepted for it, and yet none is ruled out.
+    /// Whether a loss was neither accepted nor ruled out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unproven: bool,
-    /// Its epoch before.
+    /// Its epoch before the failover.
     pub epoch: String,
-    /// The nodes that held every acknowledged write before.
+    /// The nodes that held every acknowledged write before the failover.
     pub in_sync_before: Vec<String>,
-    /// Of these, and by the operator's word, those that count from then on.
+    /// The in-sync nodes after the failover, including any that an operator chose by accepting a loss.
     pub in_sync_after: Vec<String>,
-    /// Since when a replica had been missing before, in ms since 1970.
+    /// Since when a replica had already been missing, in ms since 1970.
     pub unprotected_since_ms: Option<u64>,
-    /// The last committed position (its seq) that a survivor knew.
+    /// The last committed sequence number that a survivor knew.
     pub committed_seq: Option<u64>,
-    /// In words.
+    /// The outcome, as text for people.
     pub verdict: String,
 }
 
 /// All reports that are kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverReportList {
     /// The newest first.
     pub items: Vec<FailoverReport>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

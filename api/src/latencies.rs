@@ -1,10 +1,13 @@
 //! How long things took in the last hours. Each node keeps its own in memory, from its start on.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What was timed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The measured operation.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum LatencyKind {
     /// Clients' writes, at the primary.
@@ -17,27 +20,27 @@ pub enum LatencyKind {
     RoundTrip,
 }
 
-/// A stretch of time in which something was timed. Where nothing was, there is no point.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An interval of ten seconds, or up to two minutes if it is older. Intervals without measurements have no point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LatencyPoint {
     /// Its end, in ms since 1970 by the node's clock.
     pub at_ms: u64,
-    /// Its length.
+    /// Its length in seconds.
     pub seconds: u32,
-    /// Requests, records or medians in it.
+    /// The number of requests, records or medians in it.
     pub count: u32,
-    /// Their mean, in microseconds.
+    /// Their mean latency, in microseconds.
     pub mean_us: u32,
     /// The mean of its slowest ten seconds.
     pub worst_us: u32,
 }
 
-/// One thing that one node timed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The latencies of one operation at one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LatencySeries {
     /// The node's name.
     pub node: String,
-    /// What it timed.
+    /// The measured operation.
     pub kind: LatencyKind,
     /// The other end of a round trip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,10 +50,10 @@ pub struct LatencySeries {
 }
 
 /// The series of the nodes that answer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LatencyList {
     /// By node and kind.
     pub items: Vec<LatencySeries>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

@@ -3,9 +3,10 @@
 //! Times are milliseconds of wall-clock time since 1970 (`*_ms`), for people; sizes are bytes. Whatever can be old says in
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
-//! Reading order: [`observed`], [`domains`], [`volumes`], [`snapshots`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
-//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`]; and [`description`], by which tests
-//! compare what is said with what is described.
+//! The doc comments of the types become the descriptions in the [`openapi`] document, so they are written for the API's users.
+//!
+//! Reading order: [`endpoints`], [`observed`], [`domains`], [`volumes`], [`snapshots`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
+//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`].
 
 mod attachments;
 pub mod authority;
@@ -16,9 +17,10 @@ pub mod clients;
 pub mod comparison;
 pub mod credentials;
 mod deletions;
-pub mod description;
 pub mod diagnostics;
 pub mod domains;
+pub mod endpoint;
+pub mod endpoints;
 pub mod error;
 pub mod evacuation;
 pub mod events;
@@ -26,12 +28,15 @@ pub mod expiry;
 pub mod explain;
 pub mod failovers;
 mod images;
+pub mod kubectl;
 pub mod latencies;
 pub mod links;
 pub mod nodes;
 pub mod observed;
+pub mod openapi;
 mod problems;
 mod progress;
+mod queries;
 pub mod recovery;
 mod restores;
 pub mod schedules;
@@ -44,57 +49,35 @@ pub mod upgrade;
 pub mod verdict;
 pub mod volumes;
 
-pub use attachments::{AttachVolume, Attachment, DetachVolume};
+pub use attachments::*;
 pub use caller::CALLER_HEADER;
-pub use changed_blocks::{ChangedBlocks, ChangedRange};
+pub use changed_blocks::*;
 pub use client::REQUEST_ID_HEADER;
-pub use clients::{NbdClient, NbdClientList};
-pub use comparison::{ByteRange, Comparison, MendVolume};
-pub use credentials::{
-    AccessRole, ApiEndpoint, ApiEndpointList, CreateCredential, Credential, CredentialKind,
-    CredentialList, CredentialState, Identity, SignCertificate, SignedCertificate,
-};
-pub use deletions::{DeletedVolume, DeletedVolumeList, UndeleteVolume};
-pub use diagnostics::Diagnostics;
-pub use domains::{
-    ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
-    DomainChange, DomainChanged, DomainRelocate, DomainRelocated, DomainRole, DomainState,
-    SyncStatus, UpdateAction, UpdateStatus,
-};
-pub use error::ApiError;
-pub use evacuation::{EvacuateNode, Evacuation, MoveState, ReplicaMove};
-pub use events::{Event, EventList, LinkEvent, SeenEvent, SeenKind};
-pub use explain::{Explanation, Remedy};
-pub use failovers::{FailoverReport, FailoverReportList, FailoverVolume};
-pub use images::ImagesRuntime;
-pub use latencies::{LatencyKind, LatencyList, LatencyPoint, LatencySeries};
-pub use links::{
-    KeptOut, Link, LinkAction, LinkChange, LinkList, LinkRuntime, LinkState, RoundTrip,
-};
-pub use nodes::{
-    DiskState, FaultKind, FenceNode, Grant, KvdbView, Node, NodeFenced, NodeList, NodeRemoved,
-    NodeRole, NodeRuntime, OlderCopy, Overdue, Overwritten, ReplicaFault, ReplicaProgress,
-    SlowReplica, VolumeRole, VolumeRuntime,
-};
-pub use observed::Observed;
-pub use problems::{NodeProblem, NodeProblemKind};
-pub use progress::Progress;
-pub use recovery::{
-    KvdbSnapshot, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence, VolumeRecovery,
-};
-pub use restores::{RestoreBegun, RestoreEnded, RestoreVolume, Restoring};
-pub use snapshots::{
-    CloneVolume, CreateSnapshot, ImageState, ObservedSnapshot, Reclaiming, Snapshot,
-    SnapshotCreated, SnapshotDeleted, SnapshotList, SnapshotReplica, SnapshotState, SnapshotVolume,
-};
-pub use status::{
-    BadBlocks, DataLoss, DiskNotice, DiskNoticeKind, KvdbStatus, Resync, SiteLoss, Status,
-    VolumeProblem,
-};
-pub use upgrade::{FinishUpgrade, Terms, Upgrade, UpgradeNode};
-pub use verdict::{Finding, Verdict, VerdictLevel};
-pub use volumes::{
-    AddReplica, ChangePolicy, CreateVolume, Durability, ExpandVolume, LabelVolume, OnPeerLoss,
-    Origin, PublishVolume, Published, Relocate, Relocating, Replica, ReplicaState, ServiceState,
-    UnpublishVolume, Volume, VolumeCreated, VolumeDeleted, VolumeList,
-};
+pub use clients::*;
+pub use comparison::*;
+pub use credentials::*;
+pub use deletions::*;
+pub use diagnostics::*;
+pub use domains::*;
+pub use error::*;
+pub use evacuation::*;
+pub use events::*;
+pub use expiry::*;
+pub use explain::*;
+pub use failovers::*;
+pub use images::*;
+pub use latencies::*;
+pub use links::*;
+pub use nodes::*;
+pub use observed::*;
+pub use problems::*;
+pub use progress::*;
+pub use queries::*;
+pub use recovery::*;
+pub use restores::*;
+pub use schedules::*;
+pub use snapshots::*;
+pub use status::*;
+pub use upgrade::*;
+pub use verdict::*;
+pub use volumes::*;

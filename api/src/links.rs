@@ -1,65 +1,66 @@
 //! The links between nodes: how long a round trip takes, how many probes are lost, and what is done about a link that is too slow.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a link is like.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A link's state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum LinkState {
-    /// No probe was answered yet, or nobody who would know answers.
+    /// No probe was answered yet, or neither node reports on the link.
     #[default]
     Unknown,
     /// Probes are answered in time.
     Good,
-    /// The median round trip is longer than it should be.
+    /// The median round trip exceeds the limit.
     LatencyExceeded,
     /// Probes are not answered.
     Down,
 }
 
-/// What is done about a link that is too slow.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The action taken when a link is too slow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkAction {
-    /// It is said.
+    /// The link is only reported.
     #[default]
     Report,
-    /// No volumes are created over it.
+    /// No volumes are created across the link.
     RefuseNew,
-    /// Replicas behind it leave the in-sync sets.
+    /// Replicas behind the link leave the in-sync sets.
     Degrade,
 }
 
-/// The median round trip of a while.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The median round trip of a ten-second interval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoundTrip {
-    /// When the while ended, in ms since 1970 by the measuring node's clock.
+    /// When the interval ended, in ms since 1970 by the measuring node's clock.
     pub at_ms: u64,
-    /// In microseconds; none when no probe was answered.
+    /// In microseconds; null when no probe was answered.
     pub p50_us: Option<u64>,
 }
 
-/// A link went over into another state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A link changed its state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LinkChange {
-    /// When, in ms since 1970 by the measuring node's clock.
+    /// When it happened, in ms since 1970 by the measuring node's clock.
     pub at_ms: u64,
-    /// Which it is since.
+    /// The new state.
     pub state: LinkState,
-    /// Why, or what it means; may be empty.
+    /// The cause or the consequence; may be empty.
     pub reason: String,
 }
 
 /// Why replicas behind a link stay out of the in-sync sets (action `degrade`).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeptOut {
-    /// Since when, in ms since 1970 by the measuring node's clock.
+    /// When this began, in ms since 1970 by the measuring node's clock.
     pub since_ms: u64,
-    /// Why, as it was then.
+    /// The reason at that time.
     pub reason: String,
-    /// Since when the link is good again; none while it is not.
+    /// When the link became good again; null while it is not good.
     pub good_since_ms: Option<u64>,
-    /// For how long it has to be.
+    /// How long the link must stay good.
     pub hold_down_seconds: u64,
 }
 
@@ -74,33 +75,33 @@ impl KeptOut {
     }
 }
 
-/// A node's link to another one, as it measures it: a probe a second, over the last 60 s.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A node's link to another node, probed once a second over the last 60 s.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LinkRuntime {
     /// The other node's id.
     pub peer: u32,
-    /// What it is like.
+    /// The link's state.
     pub state: LinkState,
     /// Why it is not good; empty when it is.
     pub reason: String,
-    /// Since when it is so, in ms since 1970.
+    /// When it entered this state, in ms since 1970.
     pub since_ms: u64,
-    /// The median round trip in microseconds; none when no probe was answered.
+    /// The median round trip in microseconds; null when no probe was answered.
     pub p50_us: Option<u64>,
     /// The 99th percentile.
     pub p99_us: Option<u64>,
     /// Probes sent.
     pub probes: u32,
-    /// Of these, not answered.
+    /// Probes that were not answered.
     pub lost: u32,
-    /// The round trip as the control connection estimates it, in microseconds; none without one.
+    /// The round trip as the control connection estimates it, in microseconds; null without a connection.
     pub transport_us: Option<u64>,
-    /// When the last probe was answered or given up, in ms since 1970 by this node's clock.
+    /// When the last probe was answered or timed out, in ms since 1970 by this node's clock.
     pub observed_at_ms: u64,
-    /// The longest median that is as it should be, in microseconds; 0 when not known.
+    /// The highest acceptable median, in microseconds; 0 if unknown.
     #[serde(default)]
     pub max_rtt_us: u64,
-    /// What this node does about it when it is too slow.
+    /// The action that this node takes when the link is too slow.
     #[serde(default)]
     pub action: LinkAction,
     /// Why replicas behind it stay out of the in-sync sets of this node's volumes, if they do.
@@ -115,7 +116,7 @@ pub struct LinkRuntime {
 }
 
 /// The link between two nodes of different data domains.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Link {
     /// The node that measures it.
     pub from: String,
@@ -125,28 +126,28 @@ pub struct Link {
     pub to: String,
     /// Its domain.
     pub to_domain: String,
-    /// What it is like.
+    /// The link's state.
     pub state: LinkState,
     /// Why it is not good; empty when it is.
     pub reason: String,
-    /// What to do about it; empty when there is nothing.
+    /// What to do about it; empty if no action is needed.
     pub next: String,
-    /// Since when it is so, in ms since 1970; none when not known.
+    /// When it entered this state, in ms since 1970; null if unknown.
     pub since_ms: Option<u64>,
-    /// The median round trip of the last 60 s in microseconds; none when no probe was answered.
+    /// The median round trip of the last 60 s in microseconds; null when no probe was answered.
     pub p50_us: Option<u64>,
     /// The 99th percentile.
     pub p99_us: Option<u64>,
-    /// Probes sent in that time.
+    /// Probes sent in the last 60 s.
     pub probes: u32,
-    /// Of these, not answered.
+    /// Probes that were not answered.
     pub lost: u32,
-    /// When it was measured last, in ms since 1970 by the measuring node's clock; none when not known.
+    /// When it was measured last, in ms since 1970 by the measuring node's clock; null if unknown.
     pub observed_at_ms: Option<u64>,
-    /// The longest median that is as it should be, in microseconds; 0 when not known.
+    /// The highest acceptable median, in microseconds; 0 if unknown.
     #[serde(default)]
     pub max_rtt_us: u64,
-    /// What is done about it when it is too slow.
+    /// The action taken when the link is too slow.
     #[serde(default)]
     pub action: LinkAction,
     /// Why replicas behind it stay out of the in-sync sets, if they do.
@@ -158,13 +159,13 @@ pub struct Link {
 }
 
 /// The links between the data domains.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LinkList {
     /// The links, each once.
     pub items: Vec<Link>,
-    /// The same between data nodes and witnesses. These carry only votes, so no limit on the round trip applies.
+    /// The links between data nodes and witnesses. They carry only votes, so their round trip has no limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub to_witnesses: Vec<Link>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

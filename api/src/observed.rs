@@ -1,12 +1,13 @@
 //! How far an answer can be trusted.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// When an answer was put together, and whether a majority of kvdb's voters confirmed what it rests on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// When an answer was produced, and whether a majority of kvdb's voters confirmed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Observed {
-    /// When, in ms since 1970 by the answering node's clock.
+    /// When the answer was produced, in ms since 1970 by the answering node's clock.
     pub at_ms: u64,
-    /// Whether a majority confirmed it. If not, it is what the answering node knew last, and may be old.
+    /// Whether a majority confirmed it. If not, it is the answering node's last known state, and may be stale.
     pub confirmed: bool,
 }

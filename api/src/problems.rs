@@ -1,13 +1,14 @@
 //! What is wrong with a node as a whole.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A cause that is known, with its cure.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A known problem of a node, with its fix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeProblem {
     /// The node's name.
     pub node: String,
-    /// What kind.
+    /// The kind of problem.
     pub kind: NodeProblemKind,
     /// What is wrong.
     pub reason: String,
@@ -15,8 +16,8 @@ pub struct NodeProblem {
     pub next: String,
 }
 
-/// What kind of thing is wrong with a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The kind of a node's problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeProblemKind {
     /// Its certificate expires soon; or that of an authority or a client, which one node reports for all.
@@ -27,15 +28,15 @@ pub enum NodeProblemKind {
     CertificateFiles,
     /// It was removed from the cluster, and still runs.
     Removed,
-    /// Its clock says a time before its certificate begins.
+    /// Its clock is earlier than the start of its certificate's validity.
     Clock,
     /// It speaks another version of the protocol between nodes.
     Version,
-    /// Somebody else answers at its address.
+    /// Another process answers at its address.
     Stranger,
-    /// It has another address than the cluster knows.
+    /// Its address differs from the one that the cluster knows.
     Moved,
-    /// It is a voter, and its data directory holds nothing of the cluster.
+    /// It is a voter, and its data directory holds no cluster data.
     EmptyStore,
     /// Its file system is out of inodes.
     Inodes,
@@ -47,15 +48,15 @@ pub enum NodeProblemKind {
     Memory,
     /// Its file system is nearly full.
     Space,
-    /// Its process may not write files as large as those of its journals.
+    /// Its process has a file size limit below the size of its journals.
     FileSize,
     /// The disk of its data directory completes no I/O.
     DiskHangs,
-    /// Its kvdb can't write a snapshot, and goes on with its log.
+    /// Its kvdb can't write a snapshot, and keeps appending to its log.
     KvdbSnapshot,
     /// Its kvdb has stopped: it does not vote.
     KvdbStopped,
-    /// One that only a newer version knows.
+    /// A kind that only a newer version knows.
     #[serde(other)]
     Other,
 }

@@ -1,19 +1,20 @@
 //! How far work in the background is.
 
 use crate::{size, timestamp};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// How far work on a volume's data is. Shown, it reads `10 MiB of 40 MiB, 5 MiB/s, 6s left`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The progress of background work on a volume's data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Progress {
-    /// Bytes that need no more work.
+    /// Bytes that are done.
     pub done_bytes: u64,
-    /// Bytes in all.
+    /// Total bytes.
     pub total_bytes: u64,
-    /// How fast; 0 when not known yet.
+    /// The current rate; 0 if not known yet.
     pub bytes_per_second: u64,
-    /// At that speed; none when not known yet.
+    /// The time left at that rate; null if not known yet.
     pub seconds_left: Option<u64>,
 }
 

@@ -1,17 +1,18 @@
 //! Going on without quorum, what a kvdb was saved as, and naming the replica that counts of a volume.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
-/// kvdb's catalog, saved: what a file of `domain-ctl kvdb snapshot save` holds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A saved copy of kvdb's catalog, as `domain-ctl kvdb snapshot save` writes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KvdbSnapshot {
-    /// What this is: [`KvdbSnapshot::FORMAT`].
+    /// The format's name and version: `isthmus-kvdb-snapshot/1`.
     pub format: String,
     /// The cluster's name.
     pub cluster: String,
-    /// Its id, in hex.
+    /// The cluster's ID, in hex.
     pub cluster_id: String,
     /// The generation of the cluster that it was taken in.
     pub generation: String,
@@ -80,26 +81,26 @@ impl KvdbSnapshot {
     }
 }
 
-/// Asks a survivor to go on without the others.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Makes a surviving node continue without the other nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoverKvdb {
-    /// The operator's word that no other node serves anything, or will before it has met this one.
+    /// Confirms that no other node is serving, or will serve before it has connected to this one.
     #[serde(default)]
     pub others_are_off: bool,
-    /// Change nothing; say what would happen.
+    /// Show what would happen, without changing anything.
     #[serde(default)]
     pub dry_run: bool,
-    /// Why, for the audit trail.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default)]
     pub reason: String,
-    /// Go on with this catalog instead of what the survivor holds.
+    /// Continue with this catalog instead of the survivor's own.
     #[serde(default)]
     pub snapshot: Option<KvdbSnapshot>,
 }
 
-/// What going on without the others means, or meant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The plan or the result of recovering kvdb.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Recovery {
     /// The survivor.
     pub node: String,
@@ -107,15 +108,15 @@ pub struct Recovery {
     pub domain: String,
     /// The generation that ends.
     pub from: String,
-    /// The one that begins; none in a dry run.
+    /// The new generation; null in a dry run.
     pub generation: Option<String>,
-    /// The revision of the catalog that it begins with.
+    /// The revision of the catalog that the new generation starts with.
     pub revision: u64,
-    /// Its volumes: none is served before a replica is named for it.
+    /// The number of volumes. A volume is not served until one of its replicas is chosen.
     pub volumes: u32,
-    /// The other nodes that answer now: they will follow.
+    /// The other nodes that answer now. They will join the new generation.
     pub answering: Vec<String>,
-    /// Those that do not: they must be off, and will follow when they meet this one.
+    /// The nodes that do not answer. They must be off, and will join when they connect to this node.
     pub silent: Vec<String>,
     /// Items that are newer than the saved catalog and are kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -123,43 +124,43 @@ pub struct Recovery {
     /// Items that the saved catalog can't restore, and later choices that the restore undoes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
-    /// What becomes of data that neither catalog knows; left out before version 0.3.
+    /// What becomes of data that neither catalog knows; omitted before version 0.3.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub unknown_data: String,
 }
 
-/// Names the replica of a volume that counts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Chooses which replica of a volume to keep.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoverVolume {
-    /// The node that holds it; none to be shown what there is.
+    /// The node whose replica to keep; null only lists the replicas.
     #[serde(default)]
     pub from: Option<String>,
-    /// The operator's word that what only other replicas hold may be lost.
+    /// Accept the loss of writes that only other replicas hold.
     #[serde(default)]
     pub accept_data_loss: bool,
-    /// Why, for the audit trail.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default)]
     pub reason: String,
 }
 
-/// What is known of a volume's replicas, and which one was named.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The known state of a volume's replicas, and which one was chosen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeRecovery {
     /// The volume's name.
     pub volume: String,
-    /// Whether nobody is served until a replica is named.
+    /// Whether the volume is not served until a replica is chosen.
     pub unproven: bool,
     /// Its replicas.
     pub replicas: Vec<ReplicaEvidence>,
-    /// The node whose replica was named; none if nothing was changed.
+    /// The node whose replica was chosen; null if nothing was changed.
     pub named: Option<String>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// What is known of a replica of an unproven volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The known state of one replica of an unproven volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReplicaEvidence {
     /// Its node.
     pub node: String,
@@ -169,17 +170,17 @@ pub struct ReplicaEvidence {
     pub was_in_sync: bool,
     /// Whether its node answers now.
     pub answers: bool,
-    /// When it was heard last, in ms since 1970.
+    /// When its node was last heard from, in ms since 1970.
     pub heard_at_ms: Option<u64>,
-    /// Whether its blocks are those of one moment; none if it has not said.
+    /// Whether its blocks form a consistent point-in-time image; null if not reported.
     pub whole: Option<bool>,
-    /// The epoch of its last record; empty if it has not said.
+    /// The epoch of its last record; empty if not reported.
     pub epoch: String,
-    /// The seq of its last record.
+    /// The sequence number of its last record.
     pub last_seq: Option<u64>,
     /// The last position that it knows as committed.
     pub committed_seq: Option<u64>,
-    /// Why it can't be named, or what would be given up by naming it; empty when nothing is known.
+    /// Why it can't be chosen, or what choosing it would lose; empty if nothing is known.
     pub reason: String,
 }
 

@@ -1,10 +1,11 @@
 //! Putting a volume back to a snapshot, in place.
 
 use crate::progress::Progress;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Asks for a volume to be put back to one of its snapshots.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Restores a volume to one of its snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestoreVolume {
     /// The snapshot's name.
@@ -12,42 +13,42 @@ pub struct RestoreVolume {
     /// Disconnect its clients, and end its attachments and its publication.
     #[serde(default)]
     pub force: bool,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
 /// A restore has begun.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RestoreBegun {
     /// The volume's name.
     pub volume: String,
-    /// The snapshot that it goes back to.
+    /// The snapshot that the volume is restored to.
     pub snapshot: String,
-    /// The snapshot that keeps what it held before.
+    /// The snapshot that keeps the volume's previous content.
     pub before: String,
-    /// When, in ms since 1970. It tells this restore from others of the volume.
+    /// When the restore began, in ms since 1970. This identifies it among the volume's restores.
     pub since_ms: u64,
 }
 
 /// A restore that is under way. The volume takes no clients meanwhile.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Restoring {
-    /// The snapshot that it goes back to.
+    /// The snapshot that the volume is restored to.
     pub snapshot: String,
-    /// The snapshot that keeps what it held before.
+    /// The snapshot that keeps the volume's previous content.
     pub before: String,
-    /// Since when, in ms since 1970.
+    /// When this began, in ms since 1970.
     pub since_ms: u64,
-    /// How far it is; none while no primary says.
+    /// Its progress; null while no primary reports it.
     pub progress: Option<Progress>,
 }
 
 /// How a volume's last restore ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RestoreEnded {
     /// When it began, in ms since 1970.
     pub since_ms: u64,
-    /// Why it failed; none if it succeeded.
+    /// Why it failed; null if it succeeded.
     pub failure: Option<String>,
 }

@@ -1,57 +1,58 @@
 //! Schedules: what the cluster does again and again, and what came of it.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Schedule {
     /// Its name.
     pub name: String,
-    /// What its operator chose.
+    /// Its settings.
     pub plan: SchedulePlan,
-    /// When it was made, in ms since 1970.
+    /// When it was created, in ms since 1970.
     pub created_ms: u64,
     /// Whether it is suspended.
     pub suspended: bool,
     /// The volumes that a run would cover now.
     pub matched: Vec<String>,
-    /// When it is due next; none while it is suspended.
+    /// When it is due next; null while it is suspended.
     pub next: Option<LocalTime>,
-    /// Its ready snapshots.
+    /// The number of its ready snapshots.
     pub snapshots: u64,
-    /// Runs that succeeded, since it was made.
+    /// Runs that succeeded since it was created.
     pub succeeded: u64,
     /// Runs that failed.
     pub failed: u64,
-    /// Times that were due and had no run.
+    /// Due times that had no run.
     pub missed: u64,
-    /// The last few, newest last.
+    /// The last ten runs, newest last.
     pub runs: Vec<ScheduleRun>,
 }
 
-/// What is done, to which volumes, and when.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A schedule's action, volumes and times.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SchedulePlan {
     /// What a run does.
     pub action: ScheduleAction,
-    /// It is due at each multiple of this time since 1970. Either this or `cron`.
+    /// A run is due at each multiple of this time since 1970. Give either this or `cron`.
     pub every_seconds: Option<u64>,
-    /// It is due when the wall clock of its zone matches this expression.
+    /// A run is due when the zone's wall clock matches this minute, hour, day, month and weekday.
     pub cron: Option<String>,
-    /// The IANA name of the zone in which `cron` and `keep` count; in a request, empty for UTC.
+    /// The IANA name of the time zone for `cron` and `keep`; UTC by default.
     pub time_zone: String,
-    /// The names of its volumes. Either these or `selector`.
+    /// The names of its volumes. Give either these or `selector`.
     pub volumes: Vec<String>,
-    /// The labels of its volumes, such as `app=shop,tier!=test`.
+    /// Selects the volumes by label at each run, such as `app=shop,tier!=test`: KEY=VALUE, KEY!=VALUE, KEY or !KEY, separated by commas.
     pub selector: Option<String>,
-    /// Which snapshots stay; in a request, all 0 for the last [`Keep::USUAL`].
+    /// The retention rules.
     pub keep: Keep,
 }
 
 /// What a run does.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ScheduleAction {
     /// One snapshot over all its volumes.
@@ -59,19 +60,24 @@ pub enum ScheduleAction {
     Snapshot,
 }
 
-/// Which of a schedule's snapshots stay: those that any of these rules names.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Retention rules. A snapshot is kept if any rule selects it. Without rules, the last 24 are kept.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Keep {
-    /// So many of the newest.
+    /// Keep this many of the newest snapshots.
+    #[schemars(range(max = 1000))]
     pub last: u16,
-    /// The newest of each of the last so many hours that have one.
+    /// Keep the newest snapshot of each hour, for this many hours that have one.
+    #[schemars(range(max = 1000))]
     pub hourly: u16,
     /// The same for days.
+    #[schemars(range(max = 1000))]
     pub daily: u16,
     /// The same for weeks, which begin on Monday.
+    #[schemars(range(max = 1000))]
     pub weekly: u16,
     /// The same for months.
+    #[schemars(range(max = 1000))]
     pub monthly: u16,
 }
 
@@ -81,7 +87,7 @@ impl Keep {
 }
 
 /// A time, for programs and as the wall clock of a schedule's zone shows it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalTime {
     /// In ms since 1970.
     pub at_ms: u64,
@@ -89,14 +95,14 @@ pub struct LocalTime {
     pub local: String,
 }
 
-/// What came of a time that was due.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The outcome of one due time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScheduleRun {
-    /// That time; of several missed ones, the last.
+    /// The due time; for several missed ones, the last.
     pub due: LocalTime,
-    /// How it stands.
+    /// The run's state.
     pub state: RunState,
-    /// How many times it stands for: more than 1 only of missed ones.
+    /// The number of due times that this entry covers; more than 1 only for missed ones.
     pub count: u64,
     /// The snapshot that it began, which may have been deleted since.
     pub snapshot: Option<String>,
@@ -104,73 +110,73 @@ pub struct ScheduleRun {
     pub reason: String,
 }
 
-/// How a run stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The state of a schedule's run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RunState {
-    /// It has begun.
+    /// The run has started.
     Running,
-    /// It did its work.
+    /// The run succeeded.
     Succeeded,
-    /// It did not.
+    /// The run failed.
     Failed,
-    /// It was not begun.
+    /// The run was never started.
     Missed,
 }
 
 /// All schedules.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScheduleList {
     /// In the order of their names.
     pub items: Vec<Schedule>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
 /// One schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ObservedSchedule {
-    /// It.
+    /// The schedule.
     #[serde(flatten)]
     pub schedule: Schedule,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// Asks for a schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Creates a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateSchedule {
     /// 1 to 46 of `a-z 0-9 . _ -`, beginning with a letter or digit.
     pub name: String,
-    /// What it is to do.
+    /// Its settings.
     pub plan: SchedulePlan,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
-/// Gives a schedule another plan, or makes it if there is none of that name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Replaces a schedule's plan, or creates the schedule if it does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplaceSchedule {
     /// The whole plan. Its keep rules apply to the snapshots that the schedule has taken so far, too.
     pub plan: SchedulePlan,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
 /// Suspends or resumes a schedule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SwitchSchedule {
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
 /// A schedule was deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScheduleDeleted {
     /// Its name.
     pub name: String,

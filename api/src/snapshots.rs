@@ -3,155 +3,158 @@
 use crate::observed::Observed;
 use crate::progress::Progress;
 use crate::volumes::{Durability, OnPeerLoss};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How far a snapshot is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A snapshot's state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum SnapshotState {
     /// Its point in time is not agreed on yet.
     Taking,
     /// It can be read, cloned and restored.
     Ready,
-    /// It could not be taken, and holds nothing. Its name can be used again.
+    /// It could not be taken, and holds nothing. Its name can be reused.
     Failed,
 }
 
 /// One point in time of one volume or of several.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Snapshot {
     /// Its name, unique in the cluster.
     pub name: String,
-    /// Its number, never used again. A later snapshot of a volume has a higher one.
+    /// Its ID, which is never reused. A later snapshot of a volume has a higher one.
     pub id: u64,
-    /// How far it is.
+    /// Its state.
     pub state: SnapshotState,
-    /// When it was asked for, in ms since 1970.
+    /// When it was requested, in ms since 1970.
     pub created_ms: u64,
     /// The schedule that took it, if one did.
     pub schedule: Option<String>,
-    /// The sum over its volumes.
+    /// The total size of its volumes.
     pub bytes: u64,
-    /// The sum over its volumes; none unless each is known.
+    /// The data that it refers to on one replica of each volume; null until all are measured.
     pub used_bytes: Option<u64>,
-    /// The sum over its volumes; none unless each is known.
+    /// The part of `used_bytes` that nothing else refers to; null until all volumes are measured.
     pub exclusive_bytes: Option<u64>,
     /// Its volumes, in the order of their ids.
     pub volumes: Vec<SnapshotVolume>,
     /// Why it is not ready, or not on every replica; empty when it is.
     pub reason: String,
-    /// What to do about it; empty when there is nothing.
+    /// What to do about it; empty if no action is needed.
     pub next: String,
 }
 
 /// One volume in a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotVolume {
     /// The volume's name.
     pub name: String,
-    /// The volume's number.
+    /// The volume's ID.
     pub id: u64,
-    /// Whether the volume was deleted. Its part of the snapshot goes when it is erased.
+    /// Whether the volume was deleted. Its part of the snapshot is removed when the volume is erased.
     pub deleted: bool,
     /// The volume's size at that time.
     pub bytes: u64,
-    /// The data that it refers to on one replica; none until that is measured.
+    /// The data that it refers to on one replica; null until that is measured.
     pub used_bytes: Option<u64>,
-    /// Of that, what nothing else refers to: deleting the snapshot frees it.
+    /// The part of `used_bytes` that nothing else refers to. Deleting the snapshot frees it.
     pub exclusive_bytes: Option<u64>,
     /// The volumes that were cloned from it.
     pub clones: Vec<String>,
-    /// What each replica of the volume has of it; empty unless the snapshot is ready.
+    /// The snapshot's state on each replica of the volume; empty unless the snapshot is ready.
     pub replicas: Vec<SnapshotReplica>,
     /// `nbd://` addresses where it can be read now.
     pub nbd: Vec<String>,
 }
 
-/// What one replica has of a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A snapshot's state on one replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotReplica {
     /// Its node's name.
     pub node: String,
     /// Its node's domain.
     pub domain: String,
-    /// What it has.
+    /// Whether the replica has the snapshot's content.
     pub state: ImageState,
 }
 
 /// Whether a replica has a snapshot's content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ImageState {
-    /// All of it.
+    /// The replica has all of it.
     Held,
-    /// A resync brings it.
+    /// A resync is copying it.
     Copying,
-    /// It lacks it, and nobody brings it now.
+    /// The replica lacks it, and no resync is copying it.
     Missing,
-    /// Its node does not answer.
+    /// The replica's node does not answer.
     Unknown,
 }
 
-/// A snapshot, and how far what is said about it can be trusted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ObservedSnapshot {
     /// The snapshot.
     #[serde(flatten)]
     pub snapshot: Snapshot,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
 /// All snapshots, or those of one volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotList {
     /// The oldest first.
     pub items: Vec<Snapshot>,
     /// The replicas that are still freeing the space of deleted snapshots.
     pub reclaiming: Vec<Reclaiming>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// A replica frees the space of deleted snapshots.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A replica that is freeing the space of deleted snapshots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reclaiming {
     /// The volume's name.
     pub volume: String,
     /// The node's name.
     pub node: String,
-    /// How far it is; all zero before it has begun.
+    /// Its progress; all zero before it starts.
     pub progress: Progress,
 }
 
-/// Asks for a snapshot.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Takes a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateSnapshot {
     /// 1 to 63 of `a-z 0-9 . _ -`, beginning with a letter or digit.
+    #[schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$"))]
     pub name: String,
     /// The volumes' names; at least one.
+    #[schemars(length(min = 1, max = 256))]
     pub volumes: Vec<String>,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
 /// A snapshot was taken, or is being taken.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotCreated {
     /// Its name.
     pub name: String,
-    /// Its number. It may still change while the snapshot is being taken.
+    /// Its ID, which may still change while the snapshot is being taken.
     pub id: u64,
     /// `Ready` or `Taking`.
     pub state: SnapshotState,
     /// Its volumes' names.
     pub volumes: Vec<String>,
-    /// When it was asked for, in ms since 1970.
+    /// When it was requested, in ms since 1970.
     pub created_ms: u64,
 }
 
 /// A snapshot was deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotDeleted {
     /// Its name.
     pub name: String,
@@ -161,19 +164,21 @@ pub struct SnapshotDeleted {
     pub clones: Vec<String>,
 }
 
-/// Asks for a volume that begins as a snapshot. What is left out is as in the original.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Creates a volume from a snapshot. Omitted settings are copied from the original.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CloneVolume {
     /// The new volume's name.
+    #[schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$"))]
     pub name: String,
     /// The snapshot's name.
     pub from_snapshot: String,
-    /// Which of the snapshot's volumes, if it has several.
+    /// The volume to clone, if the snapshot has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_volume: Option<String>,
-    /// A multiple of 4096, at least the size in the snapshot.
+    /// The size: a multiple of 4096, at least the size in the snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("multipleOf" = 4096))]
     pub bytes: Option<u64>,
     /// What happens when a replica is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -181,10 +186,10 @@ pub struct CloneVolume {
     /// What an acknowledgement means.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
-    /// The domain that goes on when only the link between the sites is cut.
+    /// The domain that keeps serving when only the link between the sites is cut.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred_domain: Option<String>,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }

@@ -6,11 +6,12 @@ use crate::observed::Observed;
 use crate::problems::NodeProblem;
 use crate::verdict::Verdict;
 use crate::volumes::ServiceState;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What would happen if one site failed now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SiteLoss {
     /// The site's domain.
     pub domain: String,
@@ -24,109 +25,109 @@ pub struct SiteLoss {
     /// Since when the first of them has lacked a site, in ms since 1970.
     #[serde(default)]
     pub at_risk_since_ms: Option<u64>,
-    /// Bytes that would be lost of them, as far as their primaries say.
+    /// The bytes that they would lose, as reported by their primaries.
     #[serde(default)]
     pub at_risk_bytes: Option<u64>,
-    /// Why not; empty when both are true.
+    /// Why data or the majority would be lost; empty if neither would.
     pub reasons: Vec<String>,
 }
 
-/// kvdb in figures.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// kvdb's leader, voters and quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KvdbStatus {
-    /// The leader's name, as the answering node knows.
+    /// The leader's name, as far as the answering node knows.
     pub leader: Option<String>,
     /// The voters' names.
     pub voters: Vec<String>,
     /// The voters that answer now.
     pub voters_answering: Vec<String>,
-    /// How many more voters may be lost before nothing can be committed; none when that is so already.
+    /// How many more voters may be lost; null if there is no quorum.
     pub quorum_margin: Option<u32>,
-    /// The domains of which any one may be lost now, with all that is there, and a majority is left. Empty when the next loss ends it. A
-    /// domain without a voter that answers is none of them: it has nothing to lose.
+    /// The domains whose complete loss, one at a time, would still leave a majority. Domains without an answering voter are not listed.
     #[serde(default)]
     pub tolerates_loss_of: Vec<String>,
-    /// The generation of the cluster: 0, or the number of forced ones with the random id of the last.
+    /// The cluster's generation: 0, or the number of forced generations with the random ID of the last.
     #[serde(default)]
     pub generation: String,
-    /// Nodes that were reached and belong to a generation that was forced apart from this one, or to another cluster with the same id: it says which.
+    /// Reachable nodes that diverged from this generation, or belong to another cluster with the same ID.
     #[serde(default)]
     pub strangers: Vec<String>,
-    /// What gives it its majority back; empty while it has one.
+    /// How to restore the majority; empty while there is one.
     #[serde(default)]
     pub next: String,
 }
 
-/// What is wrong with one volume, or with several for the same reason.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A problem of one volume, or of several with the same cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeProblem {
-    /// With how many.
+    /// The number of affected volumes.
     pub volumes: u32,
-    /// The names of the first of them, five at most.
+    /// The names of the first five.
+    #[schemars(length(max = 5))]
     pub names: Vec<String>,
     /// Whether their clients are answered.
     pub service: ServiceState,
-    /// Why they are not simply serving (or idle) and in sync.
+    /// Why they are not serving (or idle) and in sync.
     pub reason: String,
     /// What to do about it; `NAME` stands for a volume's name where there are several.
     pub next: String,
 }
 
 /// Blocks of a replica whose checksums were wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BadBlocks {
     /// The volume's name.
     pub volume: String,
     /// The replica's node.
     pub node: String,
-    /// Found since the node was started.
+    /// Bad blocks found since the node started.
     pub found: u64,
-    /// Of these, repaired from a peer.
+    /// Bad blocks that were repaired from a peer.
     pub repaired: u64,
-    /// Neither repaired nor overwritten yet.
+    /// Bad blocks that are neither repaired nor overwritten yet.
     pub still_bad: u64,
-    /// The first few ranges of these; left out if there are none.
+    /// The first 16 ranges that are still bad; omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ranges: Vec<crate::ByteRange>,
 }
 
-/// A replica that is being brought back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A replica that is resyncing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Resync {
     /// The volume's name.
     pub volume: String,
     /// The replica's node.
     pub node: String,
-    /// Bytes that need no more work.
+    /// Bytes that are resynced.
     pub done_bytes: u64,
-    /// Bytes to bring over in all.
+    /// Total bytes to resync.
     pub total_bytes: u64,
-    /// How fast, in bytes per second; 0 when not known yet.
+    /// The resync rate; 0 if not known yet.
     pub bytes_per_second: u64,
-    /// At that speed; none when not known yet.
+    /// The time left at that rate; null if not known yet.
     pub seconds_left: Option<u64>,
 }
 
-/// Something to know about whether a node's disk is current.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A warning that a node's disk may not be current.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DiskNotice {
     /// The node's name.
     pub node: String,
-    /// What it is about.
+    /// The kind of warning.
     pub kind: DiskNoticeKind,
-    /// When the copy was taken that it went back to, in ms since 1970, where that is known.
+    /// When the copy that the disk was rolled back to was taken, in ms since 1970; null if unknown.
     pub copied_ms: Option<u64>,
     /// What happened, and what to do.
     pub text: String,
 }
 
-/// What such a notice is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The kind of a disk warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskNoticeKind {
-    /// The disk went back in time, and the node returned as a new replica.
+    /// The disk was rolled back, and the node returned as a new replica.
     WentBack,
-    /// kvdb rests on what the disk holds, and a voter that could confirm that is silent.
+    /// kvdb depends on the disk's content, and a voter that could confirm it does not answer.
     Unconfirmed,
     /// The node knows decisions that most voters lack.
     Outvoted,
@@ -134,30 +135,30 @@ pub enum DiskNoticeKind {
     Clone,
 }
 
-/// A volume went on although acknowledged writes may be missing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A volume continued although acknowledged writes may be missing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DataLoss {
     /// The volume's name.
     pub volume: String,
-    /// When, in ms since 1970.
+    /// When it happened, in ms since 1970.
     pub at_ms: u64,
-    /// Which writes, and why.
+    /// Which writes may be missing, and why.
     pub text: String,
 }
 
-/// The cluster at one glance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The cluster at a glance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Status {
-    /// Whether anybody has to act; left out by the first release.
+    /// Whether an operator needs to act; omitted by version 0.1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
     /// The cluster's name.
     pub cluster: String,
-    /// For each active data domain: what its loss would mean now.
+    /// The consequences of losing each active data domain now.
     pub site_loss: Vec<SiteLoss>,
     /// All domains.
     pub domains: Vec<ClusterDomain>,
-    /// kvdb.
+    /// kvdb's leader, voters and quorum.
     pub kvdb: KvdbStatus,
     /// The links between the data domains.
     #[serde(default)]
@@ -171,34 +172,34 @@ pub struct Status {
     pub volumes_in_sync: u32,
     /// What is wrong with volumes: `name: reason; next step`. At most 100 lines.
     pub volume_problems: Vec<String>,
-    /// The same of all volumes, together where it is the same; what most of them share comes first. At most 100.
+    /// The problems of all volumes, with identical ones grouped, the most common first. At most 100.
     #[serde(default)]
     pub volume_problems_shared: Vec<VolumeProblem>,
     /// Replicas on which bad blocks were found. At most 100.
     #[serde(default)]
     pub bad_blocks: Vec<BadBlocks>,
-    /// Replicas that are being brought back. At most 100.
+    /// Replicas that are resyncing. At most 100.
     pub resyncs: Vec<Resync>,
-    /// Disks that went back in time, or are not proven current.
+    /// Disks that were rolled back, or are not proven current.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskNotice>,
     /// Volumes that may have lost acknowledged writes within the last day. At most 100.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<DataLoss>,
-    /// What is known to be wrong with nodes.
+    /// The known problems of nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub node_problems: Vec<NodeProblem>,
     /// Nodes that do not answer.
     pub nodes_silent: Vec<String>,
-    /// The cluster's level: what all its nodes know. 0 where the answering node does not speak of levels.
+    /// The cluster's level, which all its nodes support; 0 if the answering node does not report levels.
     #[serde(default)]
     pub level: u16,
-    /// The newest level that the answering node knows.
+    /// The highest level that the answering node supports.
     #[serde(default)]
     pub level_newest: u16,
-    /// Which nodes run which version, of those that answer.
+    /// The names of the reachable nodes, by the version that they run.
     #[serde(default)]
     pub versions: BTreeMap<String, Vec<String>>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

@@ -1,54 +1,55 @@
 //! Changing a cluster to a new version, node by node.
 
 use crate::observed::Observed;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a node's version can do, and for how long its grants last: said by the node itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The level that a node's version supports, and the duration of its grants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Terms {
-    /// The newest level that it knows.
+    /// The highest level that the node's version supports.
     pub level: u16,
     /// Its `timing.lease_ms`.
     pub lease_ms: u32,
 }
 
-/// How far the change to a new version is.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The progress of an upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Upgrade {
-    /// The cluster's level: each node may go back to any version that knows it.
+    /// The cluster's level. Each node may go back to any version that supports it.
     pub level: u16,
-    /// The newest level that the version of the answering node knows.
+    /// The highest level that the answering node supports.
     pub newest: u16,
-    /// The level to which the cluster can rise now: the newest that all its nodes know.
+    /// The highest level that all nodes support.
     pub ready_for: u16,
-    /// In how many seconds it rises by itself, if nothing changes; none while a node keeps it from rising.
+    /// The time until the level rises automatically, if nothing changes; null while a node blocks that.
     pub by_itself_in_seconds: Option<u64>,
     /// The nodes, in the order of their ids.
     pub nodes: Vec<UpgradeNode>,
     /// What to do next; empty when the cluster is at the newest level.
     pub next: String,
-    /// How fresh this is.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// What a node runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A node's version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UpgradeNode {
     /// Its name.
     pub name: String,
-    /// The program's version, as it said last.
+    /// The program's version, as last reported.
     pub version: Option<String>,
-    /// The newest level that this version knows; none while the node does not answer.
+    /// The highest level that its version supports; null while the node does not answer.
     pub level: Option<u16>,
-    /// Why the cluster's level can't rise because of it; empty when it can.
+    /// Why this node blocks raising the cluster's level; empty if it does not.
     pub reason: String,
 }
 
-/// Asks for the cluster's level to rise.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Raises the cluster's level.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FinishUpgrade {
-    /// Why, for the audit trail.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default)]
     pub reason: String,
 }

@@ -1,16 +1,19 @@
 //! Whether anybody has to act, and how.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How bad it is, from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// A severity, from best to worst.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum VerdictLevel {
     /// A majority confirms that every volume can be served and would survive the loss of either site.
     Ok,
     /// Clients are served, but something needs attention or is not known.
     Warning,
-    /// Some volume is not served, or the answering node is cut off and sees none that is.
+    /// A volume is not served, or the answering node is cut off and sees no served volume.
     Down,
 }
 
@@ -26,18 +29,18 @@ impl VerdictLevel {
     }
 }
 
-/// One thing that is wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One problem of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
-    /// How bad it is; never `Ok`.
+    /// Its severity; never `OK`.
     pub level: VerdictLevel,
     /// What is wrong, worded so that "since 14:02" can follow.
     pub text: String,
-    /// Since when, in ms since 1970; none when not known.
+    /// When this began, in ms since 1970; null if unknown.
     pub since_ms: Option<u64>,
     /// The best next step.
     pub next: String,
-    /// The first of the volumes that it is about, five at most.
+    /// The first five affected volumes.
     pub volumes: Vec<String>,
     /// The domain where its cause is, if there is one.
     pub domain: Option<String>,
@@ -61,11 +64,11 @@ impl Finding {
 }
 
 /// The cluster's state in one word, with the reasons.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Verdict {
-    /// That of the first finding; `Ok` without any.
+    /// The severity of the first finding; `OK` if there is none.
     pub level: VerdictLevel,
-    /// The worst first; among equals, causes before their effects. At most [`Verdict::FINDINGS_MAX`].
+    /// The worst first, then causes before their effects. At most 20.
     pub findings: Vec<Finding>,
 }
 

@@ -6,14 +6,15 @@ use crate::nodes::DiskState;
 use crate::observed::Observed;
 use crate::progress::Progress;
 use crate::restores::{RestoreEnded, Restoring};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What a volume does when a replica of its in-sync set is lost.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnPeerLoss {
-    /// Go on with the others after a committed shrink.
+    /// Continue with the other replicas, once the smaller in-sync set is committed.
     #[default]
     Degrade,
     /// Hold I/O until the peer is back or its domain is deactivated.
@@ -21,20 +22,20 @@ pub enum OnPeerLoss {
 }
 
 /// What an acknowledgement means.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Durability {
-    /// On stable storage at every member.
+    /// The write is on stable storage at every in-sync replica.
     #[default]
     Acknowledged,
-    /// Held by every member's kernel; FLUSH and FUA make it durable.
+    /// The write has reached every in-sync replica's kernel; FLUSH and FUA make it durable.
     Flush,
 }
 
 /// Whether a volume answers its clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ServiceState {
-    /// No client is attached, nobody is primary.
+    /// No client is connected, and the volume has no primary.
     Idle,
     /// A primary was chosen and reconciles; I/O waits.
     Opening,
@@ -48,36 +49,36 @@ pub enum ServiceState {
     Unknown,
 }
 
-/// How one replica stands.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A replica's state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "state")]
 pub enum ReplicaState {
     /// It holds every acknowledged write.
     InSync,
-    /// It is being brought back.
+    /// It is resyncing.
     Resyncing {
-        /// Bytes that need no more work.
+        /// Bytes that are resynced.
         done_bytes: u64,
-        /// Bytes to bring over in all.
+        /// Total bytes to resync.
         total_bytes: u64,
-        /// How fast, in bytes per second; 0 when not known yet.
+        /// The resync rate; 0 if not known yet.
         bytes_per_second: u64,
-        /// At that speed; none when not known yet.
+        /// The time left at that rate; null if not known yet.
         seconds_left: Option<u64>,
     },
-    /// It lacks acknowledged writes, and nobody brings them.
+    /// It lacks acknowledged writes, and is not resyncing.
     NotInSync {
-        /// Since when, in ms since 1970; none when not known.
+        /// When it left the in-sync set, in ms since 1970; null if unknown.
         since_ms: Option<u64>,
-        /// How much it lacks at most; none when the volume's primary does not say.
+        /// An upper bound on the bytes that it lacks; null if the primary does not report it.
         dirty_bytes: Option<u64>,
     },
-    /// Nobody who would know answers.
+    /// The nodes that know its state do not answer.
     Unknown,
 }
 
 /// One full copy of a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Replica {
     /// Its node's name.
     pub node: String,
@@ -85,44 +86,44 @@ pub struct Replica {
     pub domain: String,
     /// Whether its node orders and serves the volume's I/O.
     pub primary: bool,
-    /// How it stands.
+    /// Its state.
     #[serde(flatten)]
     pub state: ReplicaState,
-    /// When its node was last heard, in ms since 1970; none when never since the answering node started.
+    /// When its node was last heard from, in ms since 1970; null if not since the answering node started.
     pub observed_at_ms: Option<u64>,
     /// What is wrong with it; empty when nothing is.
     pub reason: String,
-    /// Its disk, as its own node says; nothing is wrong with it where that does not answer.
+    /// Its disk, as its own node reports it; shows no problem if that node does not answer.
     #[serde(flatten)]
     pub disk: DiskState,
 }
 
 /// A volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Volume {
-    /// Its name, which is also its NBD export's.
+    /// Its name, which is also the name of its NBD export.
     pub name: String,
-    /// Its number, never used again.
+    /// Its ID, which is never reused.
     pub id: u64,
     /// Its size in bytes.
     pub bytes: u64,
     /// Its logical block size in bytes.
     pub block_bytes: u32,
-    /// When it was made, in ms since 1970.
+    /// When it was created, in ms since 1970.
     pub created_ms: u64,
     /// What happens when a replica is lost.
     pub on_peer_loss: OnPeerLoss,
     /// What an acknowledgement means.
     pub durability: Durability,
-    /// The domain that goes on when only the link between the sites is cut.
+    /// The domain that keeps serving when only the link between the sites is cut.
     pub preferred_domain: Option<String>,
     /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// The data that it refers to on one replica, without its origin's; left out while that is not known.
+    /// The data that it refers to on one replica, without its origin's; omitted while that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_bytes: Option<u64>,
-    /// Of that, what no snapshot refers to.
+    /// The part of `used_bytes` that no snapshot refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exclusive_bytes: Option<u64>,
     /// The data of one replica with all its snapshots.
@@ -131,16 +132,16 @@ pub struct Volume {
     /// How many snapshots it is in.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub snapshots: u32,
-    /// What it was cloned from.
+    /// Only for a clone: its origin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
     /// The restore that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restoring>,
-    /// How the last one ended.
+    /// How its last restore ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_restore: Option<RestoreEnded>,
-    /// Set while the space of deleted snapshots is being freed: how far the slowest replica is.
+    /// Only while the space of deleted snapshots is being freed: the progress of the slowest replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaiming: Option<Progress>,
     /// Its configuration number.
@@ -155,95 +156,113 @@ pub struct Volume {
     pub in_sync: Vec<String>,
     /// All replicas.
     pub replicas: Vec<Replica>,
-    /// Since when its in-sync set lacks a replica, in ms since 1970; none while all are in it.
+    /// Since when its in-sync set lacks a replica, in ms since 1970; null while all are in it.
     pub unprotected_since_ms: Option<u64>,
-    /// The nodes on which an orchestrator has it in use: where there is one, clients come there only.
+    /// The nodes to which an orchestrator has published it. If there is one, clients can connect only there.
     #[serde(default)]
     pub published: Vec<Published>,
     /// The machines that have it as a block device.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attachments: Vec<Attachment>,
-    /// Where its primary is being moved; none while it is not.
+    /// Where its primary is being moved; null while it is not.
     #[serde(default)]
     pub relocating: Option<Relocating>,
     /// `nbd://` addresses where it may be opened now.
     pub nbd: Vec<String>,
-    /// The same as `nbds://` addresses, at those of the nodes that serve TLS.
+    /// The `nbds://` addresses of those nodes that serve TLS.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nbds: Vec<String>,
-    /// Why it is not simply serving (or idle) and in sync; empty when it is.
+    /// Why it is not serving (or idle) and in sync; empty if it is.
     pub reason: String,
-    /// What to do about it; empty when there is nothing.
+    /// What to do about it; empty if no action is needed.
     pub next: String,
 }
 
-/// What a clone was made from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ObservedVolume {
+    /// The volume.
+    #[serde(flatten)]
+    pub volume: Volume,
+    /// When this was observed, and whether a majority confirmed it.
+    pub observed: Observed,
+}
+
+impl std::ops::Deref for ObservedVolume {
+    type Target = Volume;
+
+    fn deref(&self) -> &Volume {
+        &self.volume
+    }
+}
+
+/// The volume and snapshot that a clone was made from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Origin {
     /// The original's name.
     pub volume: String,
     /// Whether the original was deleted, and is kept for its clones.
     pub volume_deleted: bool,
-    /// The snapshot's name; none once it was deleted, and is kept for its clones.
+    /// The snapshot's name; null once it was deleted, and is kept for its clones.
     pub snapshot: Option<String>,
 }
 
-/// A node has a volume in use.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A volume's publication to a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Published {
     /// The node's name.
     pub node: String,
-    /// Since when, in ms since 1970.
+    /// When this began, in ms since 1970.
     pub since_ms: u64,
-    /// Whether it only reads.
+    /// Whether the publication is read-only.
     pub read_only: bool,
 }
 
 /// A volume's primary is being moved.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Relocating {
-    /// To which node.
+    /// The target node.
     pub to: String,
-    /// Since when, in ms since 1970.
+    /// When this began, in ms since 1970.
     pub since_ms: u64,
 }
 
-/// Asks for a volume to be made larger.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Grows a volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExpandVolume {
-    /// Its size from now on: a multiple of 4096, not less than now.
+    /// The new size: a multiple of 4096, at least the current size.
     pub bytes: u64,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
-/// Asks for labels to be set and removed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Sets and removes labels.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LabelVolume {
     /// By key: the new value, or null to remove it. Other labels stay.
     pub labels: BTreeMap<String, Option<String>>,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
-/// Asks for what was chosen for a volume to be changed, where something is given.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Changes the given settings of a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangePolicy {
     /// What happens when a replica is lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_peer_loss: Option<OnPeerLoss>,
-    /// What an acknowledgement means. `flush` can't be taken back.
+    /// What an acknowledgement means. A change to `flush` can't be undone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
-    /// The domain that goes on when only the link between the sites is cut; null for none.
+    /// The domain that keeps serving when only the link between the sites is cut; null for none.
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub preferred_domain: Option<Option<String>>,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
@@ -255,55 +274,68 @@ fn given<'de, D: serde::Deserializer<'de>>(
     Option::<String>::deserialize(deserializer).map(Some)
 }
 
-/// An orchestrator will use a volume on a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Publishes a volume to a node for an orchestrator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PublishVolume {
     /// The node's name.
     pub node: String,
-    /// Whether it only reads.
+    /// Make the publication read-only.
     #[serde(default)]
     pub read_only: bool,
 }
 
-/// An orchestrator uses a volume on a node no more.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Ends a volume's publication to a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnpublishVolume {
     /// The node's name.
     pub node: String,
 }
 
-/// Asks for a volume's primary to be moved.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Moves a volume's primary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Relocate {
     /// The name of a data domain, or of a node.
     pub to: String,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
 /// All volumes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeList {
     /// The volumes in the order of their names.
     pub items: Vec<Volume>,
-    /// How far this can be trusted.
+    /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
 
-/// Asks for a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Creates an empty volume, or a clone if `from_snapshot` is given.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum NewVolume {
+    /// An empty volume.
+    Empty(CreateVolume),
+    /// A clone of a snapshot.
+    Clone(crate::CloneVolume),
+}
+
+/// Creates an empty volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateVolume {
     /// 1 to 63 of `a-z 0-9 . _ -`, beginning with a letter or digit.
+    #[schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$"))]
     pub name: String,
-    /// More than 0, a multiple of 4096.
+    /// The size: more than 0, and a multiple of 4096.
+    #[schemars(extend("multipleOf" = 4096, "exclusiveMinimum" = 0))]
     pub bytes: u64,
-    /// 512 or 4096.
+    /// The logical block size: 512 or 4096.
     #[serde(default = "default_block_bytes")]
+    #[schemars(extend("enum" = [512, 4096]))]
     pub block_bytes: u32,
     /// What happens when a replica is lost.
     #[serde(default)]
@@ -311,13 +343,14 @@ pub struct CreateVolume {
     /// What an acknowledgement means.
     #[serde(default)]
     pub durability: Durability,
-    /// The domain that goes on when only the link between the sites is cut.
+    /// The domain that keeps serving when only the link between the sites is cut.
     #[serde(default)]
     pub preferred_domain: Option<String>,
     /// Replicas in each data domain, each on a node of its own: 1 to 3.
     #[serde(default = "default_replicas_per_domain")]
+    #[schemars(range(min = 1, max = 3))]
     pub replicas_per_domain: u8,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
@@ -326,13 +359,13 @@ const fn default_replicas_per_domain() -> u8 {
     1
 }
 
-/// A node is to hold a replica of a volume, too.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Adds a replica of a volume on a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AddReplica {
     /// The node's name.
     pub node: String,
-    /// Why, for the audit trail; at most 512 bytes.
+    /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
@@ -341,21 +374,21 @@ const fn default_block_bytes() -> u32 {
     4096
 }
 
-/// A volume was made.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A volume was created.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeCreated {
     /// Its name.
     pub name: String,
-    /// Its number.
+    /// Its ID.
     pub id: u64,
 }
 
 /// A volume was deleted.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeDeleted {
     /// Its name.
     pub name: String,
-    /// For how long it can be undeleted, if there is room; none if it was erased.
+    /// For how long it can be undeleted, if there is room; omitted if it was erased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_seconds: Option<u64>,
     /// How many snapshots it was in. Its part of them is kept and erased with it.

@@ -1,7 +1,8 @@
 //! The client over real sockets, against stand-ins for nodes.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
-use isthmus_api::client::{CHECK_PATH, Client, ClientError, Method, Options, Route, segment};
+use isthmus_api::client::{CHECK_PATH, Client, ClientError, Method, Options, Route};
+use isthmus_api::{RevokeQuery, endpoints};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -73,8 +74,9 @@ fn a_hung_node_is_passed_over_and_named_when_nobody_else_is_asked() {
     let (_listener, hung) = stopped();
     let client = client(&[hung.clone(), saying(200, json!(2))]);
     assert_eq!(client.read("/v1/status"), Ok(json!(2)));
-    assert_eq!(client.read_at_last("/v1/status"), Ok(json!(2)));
-    let error = client.read_at_first("/v1/status").unwrap_err();
+    let read = |route| client.call(route, &endpoints::get_status());
+    assert_eq!(read(Route::LastOnly).unwrap().json, json!(2));
+    let error = read(Route::FirstOnly).unwrap_err();
     assert_eq!(error.to_string(), format!("{hung}: timeout: global"));
 }
 
@@ -110,7 +112,20 @@ fn each_change_has_an_id_of_its_own() {
 
 #[test]
 fn a_name_stays_one_segment_of_a_path() {
-    assert_eq!(segment("pvc-1.a_b"), "pvc-1.a_b");
-    assert_eq!(segment("../x?y#z"), "..%2Fx%3Fy%23z");
-    assert_eq!(segment(".."), "%2E%2E");
+    let path = |name| endpoints::get_volume(name).path;
+    assert_eq!(path("pvc-1.a_b"), "/v1/volumes/pvc-1.a_b");
+    assert_eq!(path("../x?y#z"), "/v1/volumes/..%2Fx%3Fy%23z");
+    assert_eq!(path(".."), "/v1/volumes/%2E%2E");
+    let request = endpoints::remove_replica("{node}", "a 1", &Default::default());
+    assert_eq!(request.path, "/v1/volumes/%7Bnode%7D/replicas/a%201");
+}
+
+#[test]
+fn a_text_stays_one_value_of_a_query() {
+    let (reason, id) = ("a+b &id=é#".to_owned(), None);
+    let request = endpoints::revoke_credentials("x", &RevokeQuery { id, reason });
+    assert_eq!(
+        request.path,
+        "/v1/credentials/x?reason=a%2Bb%20%26id%3D%C3%A9%23"
+    );
 }

@@ -3,14 +3,14 @@
 //! Everything here blocks, and ends within seconds.
 
 use isthmus_api::client::{
-    Cause, Client, ClientError, Method, Miss, Options, Refusal, Route, is_confirmed, segment,
+    Answer, Cause, Client, ClientError, Miss, Options, Refusal, Route, is_confirmed,
 };
+use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    ChangePolicy, ClusterDomainsStatus, CreateVolume, DomainRole, ExpandVolume, Node, NodeList,
-    NodeRuntime, PublishVolume, UnpublishVolume, Volume, VolumeCreated, VolumeDeleted, VolumeList,
+    ChangePolicy, CreateVolume, DeleteVolumeQuery, DomainRole, ExpandVolume, NewVolume, Node,
+    NodeRuntime, PublishVolume, UnpublishVolume, Volume, endpoints,
 };
-use serde::Serialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use std::fmt;
 use std::time::Duration;
 
@@ -82,45 +82,33 @@ impl Cluster {
 
     /// One volume.
     pub fn volume(&self, name: &str) -> Result<Volume, Trouble> {
-        Ok(self.get(&format!("/v1/volumes/{}", segment(name)))?.0)
+        Ok(self.call(&endpoints::get_volume(name))?.volume)
     }
 
     /// One volume, as a majority of kvdb's voters has it now.
     pub fn volume_confirmed(&self, name: &str) -> Result<Volume, Trouble> {
-        self.get_confirmed(&format!("/v1/volumes/{}", segment(name)))
+        Ok(self.confirmed(&endpoints::get_volume(name))?.volume)
     }
 
     /// Succeeds if some node reaches a majority of kvdb's voters now.
     pub fn check_majority(&self) -> Result<(), Trouble> {
         // This answer does not grow with the number of volumes.
-        let _: IgnoredAny = self.get_confirmed("/v1/clusterdomainupdates")?;
-        Ok(())
-    }
-
-    fn get_confirmed<T: DeserializeOwned>(&self, path: &str) -> Result<T, Trouble> {
-        match self.get(path)? {
-            (answer, true) => Ok(answer),
-            (_, false) => Err(Trouble::Unavailable(
-                "no node reaches a majority of kvdb's voters; see domain-ctl status".to_owned(),
-            )),
-        }
+        self.confirmed(&endpoints::list_domain_updates()).map(drop)
     }
 
     /// All volumes in the order of their names.
     pub fn volumes(&self) -> Result<Vec<Volume>, Trouble> {
-        let (list, _): (VolumeList, bool) = self.get("/v1/volumes")?;
-        Ok(list.items)
+        Ok(self.call(&endpoints::list_volumes())?.items)
     }
 
     /// All nodes.
     pub fn nodes(&self) -> Result<Vec<Node>, Trouble> {
-        let (list, _): (NodeList, bool) = self.get("/v1/nodes")?;
-        Ok(list.items)
+        Ok(self.call(&endpoints::list_nodes())?.items)
     }
 
     /// The names of the domains that hold replicas.
     pub fn data_domains(&self) -> Result<Vec<String>, Trouble> {
-        let (status, _): (ClusterDomainsStatus, bool) = self.get("/v1/clusterdomains")?;
+        let status = self.call(&endpoints::list_domains())?;
         let data = status.domains.into_iter();
         Ok(data
             .filter(|domain| domain.role == DomainRole::Data)
@@ -130,38 +118,32 @@ impl Cluster {
 
     /// What the node of the first address says about itself: the one on this machine.
     pub fn own_node(&self) -> Result<NodeRuntime, Trouble> {
-        let answer = self.client.read_at_first("/v1/node");
+        let answer = (self.client).call(Route::FirstOnly, &endpoints::get_own_node());
         decode(answer.map_err(|error| trouble(error, |why| why))?)
     }
 
     /// Makes a volume.
     pub fn create(&self, wanted: &CreateVolume) -> Result<(), Trouble> {
-        let _: VolumeCreated = self.change(Method::POST, "/v1/volumes", Some(wanted))?;
-        Ok(())
+        let wanted = NewVolume::Empty(wanted.clone());
+        self.call(&endpoints::create_volume(&wanted)).map(drop)
     }
 
     /// Deletes a volume.
     pub fn delete(&self, name: &str) -> Result<(), Trouble> {
-        let path = format!("/v1/volumes/{}", segment(name));
-        let _: VolumeDeleted = self.change(Method::DELETE, &path, None::<&()>)?;
-        Ok(())
+        let request = endpoints::delete_volume(name, &DeleteVolumeQuery::default());
+        self.call(&request).map(drop)
     }
 
     /// Makes a volume larger.
     pub fn expand(&self, name: &str, bytes: u64) -> Result<Volume, Trouble> {
-        self.change(
-            Method::POST,
-            &below(name, "expand"),
-            Some(&ExpandVolume {
-                bytes,
-                reason: String::new(),
-            }),
-        )
+        let reason = String::new();
+        let request = endpoints::expand_volume(name, &ExpandVolume { bytes, reason });
+        Ok(self.call(&request)?.volume)
     }
 
     /// Changes a volume's policy.
     pub fn set_policy(&self, name: &str, policy: &ChangePolicy) -> Result<Volume, Trouble> {
-        self.change(Method::POST, &below(name, "policy"), Some(policy))
+        Ok(self.call(&endpoints::change_policy(name, policy))?.volume)
     }
 
     /// Lets a volume be opened at a node, and only there.
@@ -170,7 +152,7 @@ impl Cluster {
             node: node.to_owned(),
             read_only,
         };
-        self.change(Method::POST, &below(name, "publish"), Some(&body))
+        Ok(self.call(&endpoints::publish_volume(name, &body))?.volume)
     }
 
     /// Ends that, once it is proven that the node can serve the volume no more.
@@ -178,33 +160,26 @@ impl Cluster {
         let body = UnpublishVolume {
             node: node.to_owned(),
         };
-        let _: Volume = self.change(Method::POST, &below(name, "unpublish"), Some(&body))?;
-        Ok(())
+        self.call(&endpoints::unpublish_volume(name, &body))
+            .map(drop)
     }
 
-    /// Reads: the first answer that a majority confirmed (then true), else the first unconfirmed one.
-    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<(T, bool), Trouble> {
-        let answer = self
-            .client
-            .read(path)
-            .map_err(|error| trouble(error, nobody))?;
-        let confirmed = is_confirmed(&answer);
-        Ok((decode(answer)?, confirmed))
+    fn call<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
+        decode(self.send(request)?)
     }
 
-    /// Changes something once, however often it has to be tried.
-    fn change<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, Trouble> {
-        let body = body
-            .map(serde_json::to_string)
-            .transpose()
-            .map_err(|error| Trouble::Invalid(error.to_string()))?;
-        let answer = self.client.change(Route::InTurn, method, path, body);
-        decode(answer.map_err(|error| trouble(error, nobody))?)
+    fn confirmed<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
+        match self.send(request)? {
+            answer if is_confirmed(&answer.json) => decode(answer),
+            _ => Err(Trouble::Unavailable(
+                "no node reaches a majority of kvdb's voters; see domain-ctl status".to_owned(),
+            )),
+        }
+    }
+
+    fn send<T>(&self, request: &Request<T>) -> Result<Answer<T>, Trouble> {
+        let answer = self.client.call(Route::InTurn, request);
+        answer.map_err(|error| trouble(error, nobody))
     }
 }
 
@@ -244,8 +219,8 @@ fn refused(refusal: &Refusal) -> Trouble {
     }
 }
 
-fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Trouble> {
-    serde_json::from_value(value).map_err(|error| {
+fn decode<T: DeserializeOwned>(answer: Answer<T>) -> Result<T, Trouble> {
+    answer.parse().map_err(|error| {
         Trouble::Outdated(format!(
             "can't parse the cluster's response ({error}); check that isthmus-csi and isthmusd are the same version"
         ))
@@ -256,10 +231,6 @@ fn nobody(why: String) -> String {
     format!(
         "no node of the cluster could handle the request: {why}; start a node, or give the nodes' admin API addresses with --api"
     )
-}
-
-fn below(name: &str, what: &str) -> String {
-    format!("/v1/volumes/{}/{what}", segment(name))
 }
 
 #[cfg(test)]

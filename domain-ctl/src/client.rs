@@ -4,7 +4,6 @@
 
 mod session;
 
-pub use isthmus_api::client::segment;
 pub use session::bundle;
 
 use crate::arguments::{API_DEFAULT, Arguments};
@@ -16,8 +15,9 @@ use isthmus_api::caller::cleaned;
 use isthmus_api::client::{
     self, Cause, ClientError, Method, Options, Route, Security, is_confirmed,
 };
-use serde::Serialize;
+use isthmus_api::endpoint::Request;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use session::Session;
 use std::cell::{Cell, RefCell};
 use std::os::unix::fs::MetadataExt;
@@ -80,139 +80,59 @@ impl Client {
         }
     }
 
-    /// Reads `path`.
+    /// Sends a request: a read to any node, and a change to one node after the other until it is applied once.
     ///
     /// # Errors
     /// When the cluster refuses, or no node answers.
-    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        let value = self
-            .cluster
-            .read(path)
-            .map_err(|error| failure(path, &error))?;
-        // After an unconfirmed answer, the node that a context would learn from may be behind, or dead.
-        if is_confirmed(&value) {
-            self.keep_up(false);
-        } else if !self.warned.replace(true) {
-            output::complain(
-                "warning: no node reaches a majority of kvdb's voters; this is one node's last \
-                 known state and may be stale: see domain-ctl status",
-            );
-        }
-        decode(value)
+    pub fn call<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Failure> {
+        self.call_at(Route::AwakeFirst, request)
     }
 
-    /// Reads these paths at once, for a file: as it was said, not made fit for a terminal.
-    pub fn get_exact(&self, paths: &[&str]) -> Vec<Result<serde_json::Value, Failure>> {
+    /// Like [`Client::call`], where it matters which node answers.
+    pub fn call_at<T: DeserializeOwned>(
+        &self,
+        route: Route,
+        request: &Request<T>,
+    ) -> Result<T, Failure> {
+        decode(self.send(route, request)?)
+    }
+
+    /// Like [`Client::call`], for an answer that is saved and not shown: its line breaks stay.
+    pub fn call_exact<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Failure> {
+        parse(self.send(Route::AwakeFirst, request)?)
+    }
+
+    /// Sends these reads at once, for a file: the answers are not made fit for a terminal.
+    pub fn read_all<'a>(
+        &self,
+        requests: impl Iterator<Item = &'a Request<Value>>,
+    ) -> Vec<Result<Value, Failure>> {
         let cluster = &self.cluster;
-        let answers: Vec<_> = std::thread::scope(|scope| {
-            let asked = paths
-                .iter()
-                .map(|path| scope.spawn(move || cluster.read(path)));
-            let asked: Vec<_> = asked.collect();
+        let read = |path| cluster.read(path).map_err(|error| failure(path, &error));
+        std::thread::scope(|scope| {
+            let asked = Vec::from_iter(requests.map(|it| scope.spawn(move || read(&it.path))));
             let ended = asked.into_iter().map(|thread| thread.join());
             ended
                 .map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
                 .collect()
-        });
-        let answers = answers.into_iter().zip(paths);
-        answers
-            .map(|(answer, path)| answer.map_err(|error| failure(path, &error)))
-            .collect()
+        })
     }
 
-    /// Reads `path` from the node that answered last, once.
-    ///
-    /// # Errors
-    /// When it refuses, or does not answer.
-    pub fn look<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        let answer = self.cluster.read_at_last(path);
-        decode(answer.map_err(|error| failure(path, &error))?)
-    }
-
-    /// Changes something at the node that answered last, and at no other.
-    ///
-    /// # Errors
-    /// When it refuses, or can't do it.
-    pub fn change_there<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, Failure> {
-        self.change_at(Route::LastOnly, method, path, body)
-    }
-
-    /// Changes something: `method` on `path` with `body`, once, however often it has to be tried.
-    ///
-    /// # Errors
-    /// When the cluster refuses, or no node can do it.
-    pub fn change<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, Failure> {
-        self.change_at(Route::AwakeFirst, method, path, body)
-    }
-
-    /// Like [`Client::change`], where it matters which node does it: a slow one keeps its turn.
-    ///
-    /// # Errors
-    /// When the cluster refuses, or no node can do it.
-    pub fn change_in_turn<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, Failure> {
-        self.change_at(Route::InTurn, method, path, body)
-    }
-
-    /// Like [`Client::change`], for an answer that is saved and not shown: its line breaks stay.
-    ///
-    /// # Errors
-    /// When the cluster refuses, or no node can do it.
-    pub fn fetch<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: &impl Serialize,
-    ) -> Result<T, Failure> {
-        parse(self.send(Route::AwakeFirst, Method::POST, path, Some(body))?)
-    }
-
-    fn change_at<T: DeserializeOwned>(
-        &self,
-        route: Route,
-        method: Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, Failure> {
-        decode(self.send(route, method, path, body)?)
-    }
-
-    fn send(
-        &self,
-        route: Route,
-        method: Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<serde_json::Value, Failure> {
-        let body = body
-            .map(serde_json::to_string)
-            .transpose()
-            .map_err(|error| Failure::Plain(format!("error: {error}")))?;
-        let answer = self.cluster.change(route, method, path, body);
-        let answer = answer.map_err(|error| failure(path, &error))?;
-        self.keep_up(true);
+    fn send<T>(&self, route: Route, request: &Request<T>) -> Result<Value, Failure> {
+        let answer = self.cluster.call(route, request);
+        let answer = answer.map_err(|error| failure(&request.path, &error))?.json;
+        match request.method {
+            Method::GET if route == Route::LastOnly => {}
+            // After an unconfirmed answer, the node that a context would learn from may be behind, or dead.
+            Method::GET if is_confirmed(&answer) => self.keep_up(false),
+            Method::GET if self.warned.replace(true) => {}
+            Method::GET => output::complain(
+                "warning: no node reaches a majority of kvdb's voters; this is one node's last \
+                 known state and may be stale: see domain-ctl status",
+            ),
+            _ => self.keep_up(true),
+        }
         Ok(answer)
-    }
-}
-
-/// The path of a deletion, which has no body, with its reason.
-pub fn with_reason(path: String, reason: &str) -> String {
-    match reason {
-        "" => path,
-        reason => format!("{path}?reason={}", segment(reason)),
     }
 }
 
@@ -253,11 +173,11 @@ fn unknown(path: &str) -> String {
     format!("there is no {path} in this API")
 }
 
-fn decode<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Failure> {
+fn decode<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
     parse(output::fit_to_show(value))
 }
 
-fn parse<T: DeserializeOwned>(value: serde_json::Value) -> Result<T, Failure> {
+fn parse<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
     serde_json::from_value(value).map_err(|error| {
         Failure::Plain(format!(
             "error: domain-ctl can't parse the answer \

@@ -10,7 +10,6 @@
 mod support;
 
 use isthmus_api::client::CHECK_PATH;
-use isthmus_api::description::Description;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,13 +17,10 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use support::{StandIn, stand_in};
+use test_openapi::Description;
 
 /// What prints more, or less, than one answer of the API.
 const OF_THEIR_OWN: [&str; 3] = ["get clusterdomains ", "kvdb status", "kvdb snapshot"];
-
-fn description() -> Description {
-    Description::new(&fs::read_to_string("../admin/src/openapi.json").unwrap()).unwrap()
-}
 
 /// `METHOD path` with its status and JSON.
 fn answers() -> Vec<(String, u16, Value)> {
@@ -178,7 +174,11 @@ fn check_over(name: &str, answers: &[(String, u16, Value)]) {
         .iter()
         .map(|(request, status, body)| (request.as_str(), *status, body.clone()))
         .collect();
-    let (api, description, scratch) = (stand_in(&answers), description(), Scratch::new(name));
+    let (api, description, scratch) = (
+        stand_in(&answers),
+        Description::generated(),
+        Scratch::new(name),
+    );
     let mut found = String::new();
     for line in wanted.lines().filter_map(|line| line.strip_prefix("$ ")) {
         if let Some((command, count)) = line.split_once(" | head -n ") {
@@ -218,11 +218,16 @@ fn what_is_watched_is_shown_again_where_it_changes() {
 
 #[test]
 fn what_the_stand_in_answers_is_what_the_api_says_of_itself() {
-    let description = description();
+    let (today, older) = (Description::generated(), Description::pinned());
     for (request, status, body) in answers() {
         let (method, path) = request.split_once(' ').unwrap();
-        let differences = description.answer_differences(method, path, status, &body);
-        assert_eq!(differences, Vec::<String>::new(), "{request}");
+        // The stand-in gives some answers as an older node does.
+        let differences =
+            [&today, &older].map(|it| it.answer_differences(method, path, status, &body));
+        assert!(
+            differences.iter().any(Vec::is_empty),
+            "{request}: {differences:?}"
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! The `postFailover` hook, which moves users' traffic to the site that now runs the applications.
 
 use crate::options::Options;
-use isthmus_api::client::segment;
+use isthmus_api::endpoint::segment;
 use isthmus_resources::schedule::Hook;
 use isthmus_resources::{Error, MigrationSchedule};
 use serde::Serialize;

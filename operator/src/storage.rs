@@ -1,15 +1,13 @@
 //! The storage cluster, through its admin API. Nothing here ever accepts data loss.
 
-use isthmus_api::client::{Client, ClientError, Method, Options, Route, is_confirmed, segment};
+use isthmus_api::client::{Answer, Client, ClientError, Options, Route, is_confirmed};
+use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    ClusterDomain, ClusterDomainUpdateList, ClusterDomainsStatus, DomainChange, DomainChanged,
-    DomainState, NbdClientList, NodeList, Published, UnpublishVolume, UpdateAction, UpdateStatus,
-    Volume, VolumeList,
+    ClusterDomain, ClusterDomainsStatus, DomainChange, DomainChanged, DomainState, Published,
+    UnpublishVolume, UpdateAction, UpdateStatus, Volume, VolumeQuery, endpoints,
 };
 use isthmus_resources::Error;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,21 +67,18 @@ impl Storage {
 
     /// The domain of the first address's node.
     pub async fn first_domain(&self) -> Result<String, Error> {
-        let answer = self.call(|client| client.read_at_first("/v1/clusterdomains"));
-        Ok(decode::<ClusterDomainsStatus>(answer.await?)?.local_domain)
+        let answer = self.send(Route::FirstOnly, endpoints::list_domains());
+        Ok(decode(answer.await?)?.local_domain)
     }
 
     /// The domains; without a majority, as some node knew them last.
     pub async fn domains(&self) -> Result<ClusterDomainsStatus, Error> {
-        decode(
-            self.call(|client| client.read("/v1/clusterdomains"))
-                .await?,
-        )
+        self.call(endpoints::list_domains()).await
     }
 
     /// One domain, as a majority has it now.
     pub async fn domain(&self, name: &str) -> Result<ClusterDomain, Error> {
-        let status: ClusterDomainsStatus = self.confirmed("/v1/clusterdomains").await?;
+        let status = self.confirmed(endpoints::list_domains()).await?;
         let found = status
             .domains
             .into_iter()
@@ -93,7 +88,7 @@ impl Storage {
 
     /// Whether any node of a domain answers.
     pub async fn is_heard(&self, domain: &str) -> Result<bool, Error> {
-        let nodes: NodeList = self.confirmed("/v1/nodes").await?;
+        let nodes = self.confirmed(endpoints::list_nodes()).await?;
         Ok(nodes
             .items
             .iter()
@@ -127,7 +122,7 @@ impl Storage {
             UpdateAction::Deactivate => (DomainState::Inactive, DomainState::Activating),
         };
         let state = self.domain(domain).await?.state;
-        let updates: ClusterDomainUpdateList = self.confirmed("/v1/clusterdomainupdates").await?;
+        let updates = self.confirmed(endpoints::list_domain_updates()).await?;
         let mut updates = updates
             .items
             .iter()
@@ -172,9 +167,11 @@ impl Storage {
 
     /// Who outside domain `free_for` has one of these volumes in use, in words.
     pub async fn users(&self, names: &[String], free_for: &str) -> Result<Vec<String>, Error> {
-        let nodes: NodeList = self.confirmed("/v1/nodes").await?;
-        let volumes: VolumeList = self.confirmed("/v1/volumes").await?;
-        let clients: NbdClientList = self.confirmed("/v1/clients").await?;
+        let nodes = self.confirmed(endpoints::list_nodes()).await?;
+        let volumes = self.confirmed(endpoints::list_volumes()).await?;
+        let clients = self
+            .confirmed(endpoints::list_clients(&VolumeQuery::default()))
+            .await?;
         let is_in_the_way = |name: &str| {
             let node = nodes.items.iter().find(|node| node.name == name);
             node.is_some_and(|node| {
@@ -202,7 +199,7 @@ impl Storage {
 
     /// Ends these volumes' publications in an inactive domain. Until then, I/O of its pods hangs instead of failing.
     pub async fn unpublish(&self, names: &[String], domain: &str) -> Result<(), Error> {
-        let nodes: NodeList = self.confirmed("/v1/nodes").await?;
+        let nodes = self.confirmed(endpoints::list_nodes()).await?;
         let is_fenced = |name: &str| {
             let mut nodes = nodes.items.iter();
             nodes.any(|it| {
@@ -212,9 +209,9 @@ impl Storage {
         let volumes = self.volumes().await?;
         for volume in names.iter().filter_map(|name| volumes.get(name)) {
             for Published { node, .. } in volume.published.iter().filter(|it| is_fenced(&it.node)) {
-                let path = format!("/v1/volumes/{}/unpublish", segment(&volume.name));
-                self.post(path, &UnpublishVolume { node: node.clone() })
-                    .await?;
+                let body = UnpublishVolume { node: node.clone() };
+                let request = endpoints::unpublish_volume(&volume.name, &body);
+                self.send(Route::AwakeFirst, request).await?;
             }
         }
         Ok(())
@@ -222,7 +219,7 @@ impl Storage {
 
     /// All volumes, by name.
     pub async fn volumes(&self) -> Result<BTreeMap<String, Volume>, Error> {
-        let volumes: VolumeList = self.confirmed("/v1/volumes").await?;
+        let volumes = self.confirmed(endpoints::list_volumes()).await?;
         Ok(volumes
             .items
             .into_iter()
@@ -236,23 +233,23 @@ impl Storage {
         action: UpdateAction,
         change: &DomainChange,
     ) -> Result<DomainChanged, Error> {
-        let verb = match action {
-            UpdateAction::Activate => "activate",
-            UpdateAction::Deactivate => "deactivate",
+        let request = match action {
+            UpdateAction::Activate => endpoints::activate_domain(domain, change),
+            UpdateAction::Deactivate => endpoints::deactivate_domain(domain, change),
         };
-        let path = format!("/v1/clusterdomains/{}/{verb}", segment(domain));
-        decode(self.post(path, change).await?)
+        self.call(request).await
     }
 
-    async fn post(&self, path: String, body: &(impl Serialize + Sync)) -> Result<Value, Error> {
-        let body = serde_json::to_string(body).ok();
-        self.call(move |client| client.change(Route::AwakeFirst, Method::POST, &path, body))
-            .await
+    async fn call<T: DeserializeOwned + 'static>(&self, request: Request<T>) -> Result<T, Error> {
+        decode(self.send(Route::AwakeFirst, request).await?)
     }
 
-    async fn confirmed<T: DeserializeOwned>(&self, path: &'static str) -> Result<T, Error> {
-        let answer = self.call(move |client| client.read(path)).await?;
-        if !is_confirmed(&answer) {
+    async fn confirmed<T: DeserializeOwned + 'static>(
+        &self,
+        request: Request<T>,
+    ) -> Result<T, Error> {
+        let answer = self.send(Route::AwakeFirst, request).await?;
+        if !is_confirmed(&answer.json) {
             return Err(Error::Passing(
                 "no storage node reaches a majority of kvdb's voters; see `domain-ctl status`"
                     .to_owned(),
@@ -261,12 +258,13 @@ impl Storage {
         decode(answer)
     }
 
-    async fn call(
+    async fn send<T: 'static>(
         &self,
-        request: impl FnOnce(&Client) -> Result<Value, ClientError> + Send + 'static,
-    ) -> Result<Value, Error> {
+        route: Route,
+        request: Request<T>,
+    ) -> Result<Answer<T>, Error> {
         let client = Arc::clone(&self.client);
-        match tokio::task::spawn_blocking(move || request(&client)).await {
+        match tokio::task::spawn_blocking(move || client.call(route, &request)).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(ClientError::Refused(refusal)))
                 if matches!(refusal.status.as_u16(), 401 | 403) =>
@@ -287,8 +285,8 @@ impl Storage {
     }
 }
 
-fn decode<T: DeserializeOwned>(answer: Value) -> Result<T, Error> {
-    serde_json::from_value(answer).map_err(|error| {
+fn decode<T: DeserializeOwned>(answer: Answer<T>) -> Result<T, Error> {
+    answer.parse().map_err(|error| {
         Error::Refused(format!(
             "can't parse the storage's response ({error}); check that isthmus-operator and isthmusd are the same version"
         ))

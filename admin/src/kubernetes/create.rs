@@ -7,12 +7,13 @@ use super::reads;
 use super::status::{self, Failure};
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{self, Api};
+use crate::handler::Call;
 use crate::{changes, input};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{Extensions, HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use isthmus_advice::{domain_changes, domains};
 use isthmus_api::{DomainChange, DomainChanged, UpdateAction};
@@ -123,11 +124,15 @@ async fn carry_out<A: ClusterAccess>(
         name: Some(manifest.name.clone()),
     };
     let domain = manifest.spec.clusterdomain.clone();
-    let (code, Json(changed)) = match manifest.spec.active {
-        true => changes::begin_activation(api, domain, headers, change).await?,
-        false => changes::begin_deactivation(api, domain, headers, change).await?,
+    let call = Call {
+        id: api.request_id(headers)?,
+        headers: headers.clone(),
+        extensions: Extensions::new(),
     };
-    Ok((code, changed))
+    Ok(match manifest.spec.active {
+        true => changes::begin_activation(api, domain, &call, change).await?,
+        false => changes::begin_deactivation(api, domain, &call, change).await?,
+    })
 }
 
 /// What would happen, or why it would be refused.

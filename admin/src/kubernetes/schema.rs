@@ -4,7 +4,6 @@
 //! `OpenAPIv2.proto` in google/gnostic.
 
 use super::kind::{self, API_VERSION, GROUP, UPDATES, VERSION};
-use crate::openapi::OPENAPI;
 use axum::Json;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
@@ -15,7 +14,7 @@ use std::sync::LazyLock;
 const KIND_EXTENSION: &str = "x-kubernetes-group-version-kind";
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
-    let own: Value = serde_json::from_str(OPENAPI).expect("the API's description is JSON");
+    let own = &*isthmus_api::openapi::DOCUMENT;
     let tie = |name: &str| json!({"group": GROUP, "version": VERSION, "kind": name});
     let mut definitions = Map::new();
     for kind in kind::ALL {

@@ -4,80 +4,64 @@ use super::holdings::{ARRIVES_WITHIN, LOOK_PERIOD};
 use crate::access::{ClusterAccess, DECIDED_WITHIN, ImageAnswer, ImageQuestion};
 use crate::context::Api;
 use crate::errors::HttpError;
-use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Path, Query, State};
+use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::facts::volume_named;
 use isthmus_advice::snapshots::names;
-use isthmus_api::{ApiError, ChangedBlocks, ChangedRange, Observed};
+use isthmus_api::{ApiError, ChangedBlocks, ChangedRange, Observed, endpoints};
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::BLOCK_BYTES;
 use isthmusd_data_path::clock::now_ms;
-use serde::Deserialize;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// Which page of which difference.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Wanted {
-    to: String,
-    from: Option<String>,
-    #[serde(default)]
-    offset: u64,
-}
-
-/// GET /v1/volumes/{name}/changed-blocks
-pub async fn page<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    wanted: Result<Query<Wanted>, QueryRejection>,
-) -> Result<Json<ChangedBlocks>, HttpError> {
-    let Query(wanted) = wanted.map_err(|error| HttpError::field("query", error.body_text()))?;
-    let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-    let (volume, record) = volume_named(&catalog, &name)?;
-    let named = |name: &String| names::snapshot_of(&catalog, volume, name);
-    let (to, from) = (
-        named(&wanted.to)?,
-        wanted.from.as_ref().map(named).transpose()?,
-    );
-    if from > Some(to) {
-        let problem = format!("it is newer than {}: swap the two", wanted.to);
-        return Err(HttpError::field("from", problem));
+impl Handler for endpoints::get_changed_blocks {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let Self { name, query } = self;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let (volume, record) = volume_named(&catalog, &name)?;
+        let named = |name: &String| names::snapshot_of(&catalog, volume, name);
+        let (to, from) = (
+            named(&query.to)?,
+            query.from.as_ref().map(named).transpose()?,
+        );
+        if from > Some(to) {
+            let problem = format!("it is newer than {}: swap the two", query.to);
+            return Err(HttpError::field("from", problem));
+        }
+        let offset = query.offset.unwrap_or(0);
+        if !offset.is_multiple_of(BLOCK_BYTES) {
+            return Err(HttpError::field("offset", "use a multiple of 4096"));
+        }
+        let member = catalog
+            .snapshots
+            .get(&to)
+            .and_then(|it| it.members.get(&volume));
+        let bytes = member.and_then(|it| it.cut).map_or(0, |cut| cut.bytes);
+        let question = ImageQuestion::Changes {
+            volume,
+            to,
+            from,
+            offset,
+        };
+        let (ranges, next_offset) = match from == Some(to) || offset >= bytes {
+            true => (Vec::new(), None),
+            false => ask(api.cluster.as_ref(), &catalog, record, &question).await?,
+        };
+        Ok(ChangedBlocks {
+            volume: name,
+            from: query.from,
+            to: query.to,
+            from_id: from.map(|id| id.0),
+            to_id: to.0,
+            bytes,
+            ranges,
+            next_offset,
+            observed: Observed {
+                at_ms: now_ms(),
+                confirmed: true,
+            },
+        })
     }
-    let offset = wanted.offset;
-    if !offset.is_multiple_of(BLOCK_BYTES) {
-        return Err(HttpError::field("offset", "use a multiple of 4096"));
-    }
-    let member = catalog
-        .snapshots
-        .get(&to)
-        .and_then(|it| it.members.get(&volume));
-    let bytes = member.and_then(|it| it.cut).map_or(0, |cut| cut.bytes);
-    let question = ImageQuestion::Changes {
-        volume,
-        to,
-        from,
-        offset,
-    };
-    let (ranges, next_offset) = match from == Some(to) || offset >= bytes {
-        true => (Vec::new(), None),
-        false => ask(api.cluster.as_ref(), &catalog, record, &question).await?,
-    };
-    Ok(Json(ChangedBlocks {
-        volume: name,
-        from: wanted.from,
-        to: wanted.to,
-        from_id: from.map(|id| id.0),
-        to_id: to.0,
-        bytes,
-        ranges,
-        next_offset,
-        observed: Observed {
-            at_ms: now_ms(),
-            confirmed: true,
-        },
-    }))
 }
 
 /// Asks the volume's nodes in active domains, the nearest first, until one can say.

@@ -2,16 +2,14 @@
 
 use super::holdings;
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::context::{Api, earlier, operator, propose};
+use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
+use crate::handler::{Call, Handler, IdCheck, Input, Reply};
 use crate::{changes, gather, input, room};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
 use isthmus_advice::links;
 use isthmus_advice::snapshots::names;
-use isthmus_api::{ApiError, CloneVolume, LinkAction, VolumeCreated};
+use isthmus_api::endpoint::Parser;
+use isthmus_api::{ApiError, CloneVolume, LinkAction, NewVolume, VolumeCreated, endpoints};
 use isthmus_catalog::{Answer, Catalog, Command, Refusal, SnapshotCommand, VolumePolicy};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -23,28 +21,36 @@ struct Source {
     from_snapshot: Option<IgnoredAny>,
 }
 
-/// POST /v1/volumes
-pub async fn create_volume<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<VolumeCreated>), HttpError> {
-    let source = serde_json::from_slice::<Source>(&bytes).ok();
-    if source.and_then(|it| it.from_snapshot).is_none() {
-        return changes::create_volume(&api, &headers, &bytes).await;
+impl Handler for endpoints::create_volume {
+    const ID: IdCheck = IdCheck::Last;
+
+    fn read(input: &mut Input<'_>) -> Result<Self, HttpError> {
+        // Parsing the one variant that is meant gives errors that name the field.
+        let source = serde_json::from_slice::<Source>(input.bytes).ok();
+        let body = match source.and_then(|it| it.from_snapshot) {
+            Some(_) => NewVolume::Clone(input.body()?),
+            None => {
+                input::request_id(&input.head.headers).and(input.body().map(NewVolume::Empty))?
+            }
+        };
+        Ok(Self { body })
     }
-    let wanted: CloneVolume = input::body(&headers, &bytes)?;
-    let created = clone(&api, &headers, wanted).await?;
-    Ok((StatusCode::CREATED, Json(created)))
+
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        match self.body {
+            NewVolume::Empty(wanted) => changes::create_volume(&api, &call, wanted).await,
+            NewVolume::Clone(wanted) => clone(&api, &call, wanted).await,
+        }
+    }
 }
 
 async fn clone<A: ClusterAccess>(
     api: &Api<A>,
-    headers: &HeaderMap,
+    call: &Call,
     wanted: CloneVolume,
 ) -> Result<VolumeCreated, HttpError> {
-    let (id, cluster) = (api.request_id(headers)?, api.cluster.as_ref());
-    let cause = operator(headers, input::reason(&wanted.reason)?);
+    let (id, cluster) = (call.id, api.cluster.as_ref());
+    let cause = call.cause(&wanted.reason)?;
     let name = wanted.name.clone();
     input::name(&name)?;
     let catalog = cluster.confirmed(DECIDED_WITHIN).await?;

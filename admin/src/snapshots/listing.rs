@@ -3,19 +3,15 @@
 use super::holdings::{self, ARRIVES_WITHIN, LOOK_PERIOD};
 use crate::access::ClusterAccess;
 use crate::context::Api;
-use crate::errors::HttpError;
 use crate::gather;
-use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Path, Query, State};
+use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::facts::Facts;
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::snapshots::held::Holdings;
 use isthmus_advice::snapshots::{names, shown};
-use isthmus_api::{ObservedSnapshot, SnapshotList};
+use isthmus_api::{ObservedSnapshot, SnapshotList, endpoints};
 use isthmus_catalog::{SnapshotRecord, SnapshotState};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
@@ -23,58 +19,50 @@ use tokio::time::{Instant, sleep};
 /// A snapshot of this age has reached every member that will get it without a resync.
 const SETTLED_MS: u64 = 5000;
 
-/// Which snapshots.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Wanted {
-    volume: Option<String>,
-}
-
-/// GET /v1/snapshots
-pub async fn list<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    wanted: Result<Query<Wanted>, QueryRejection>,
-) -> Result<Json<SnapshotList>, HttpError> {
-    let Query(wanted) = wanted.map_err(|error| HttpError::field("query", error.body_text()))?;
-    let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
-    let catalog = &facts.catalog;
-    let (chosen, mut records): (Vec<VolumeId>, Vec<_>) = match &wanted.volume {
-        Some(name) => {
-            let (volume, _) = facts.volume_named(name)?;
-            (vec![volume], catalog.snapshots.of(volume).collect())
-        }
-        None => (
-            catalog.volumes.keys().copied().collect(),
-            catalog.snapshots.iter().map(|(id, it)| (*id, it)).collect(),
-        ),
-    };
-    records.retain(|(_, record)| !record.is_deleted);
-    let holdings = holdings(&api.cluster, &facts, &records, &chosen).await;
-    let items = records.iter();
-    Ok(Json(SnapshotList {
-        items: Vec::from_iter(items.map(|(id, it)| shown::snapshot(&facts, &holdings, *id, it))),
-        reclaiming: shown::reclaiming(&facts, &holdings, &chosen),
-        observed: facts.observed(),
-    }))
-}
-
-/// GET /v1/snapshots/{name}
-pub async fn one<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-) -> Result<Json<ObservedSnapshot>, HttpError> {
-    let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
-    let named = names::snapshot_named(&facts.catalog, &name);
-    if named.is_err() && !facts.confirmed {
-        let unknown = format!("this node knows of no snapshot {name}, but its view may be stale");
-        return Err(Unavailable(unknown).into());
+impl Handler for endpoints::list_snapshots {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
+        let catalog = &facts.catalog;
+        let (chosen, mut records): (Vec<VolumeId>, Vec<_>) = match &self.query.volume {
+            Some(name) => {
+                let (volume, _) = facts.volume_named(name)?;
+                (vec![volume], catalog.snapshots.of(volume).collect())
+            }
+            None => (
+                catalog.volumes.keys().copied().collect(),
+                catalog.snapshots.iter().map(|(id, it)| (*id, it)).collect(),
+            ),
+        };
+        records.retain(|(_, record)| !record.is_deleted);
+        let holdings = holdings(&api.cluster, &facts, &records, &chosen).await;
+        let items = records.iter();
+        Ok(SnapshotList {
+            items: Vec::from_iter(
+                items.map(|(id, it)| shown::snapshot(&facts, &holdings, *id, it)),
+            ),
+            reclaiming: shown::reclaiming(&facts, &holdings, &chosen),
+            observed: facts.observed(),
+        })
     }
-    let (id, record) = named?;
-    let holdings = holdings(&api.cluster, &facts, &[(id, record)], &[]).await;
-    Ok(Json(ObservedSnapshot {
-        snapshot: shown::snapshot(&facts, &holdings, id, record),
-        observed: facts.observed(),
-    }))
+}
+
+impl Handler for endpoints::get_snapshot {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let Self { name } = self;
+        let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
+        let named = names::snapshot_named(&facts.catalog, &name);
+        if named.is_err() && !facts.confirmed {
+            let unknown =
+                format!("this node knows of no snapshot {name}, but its view may be stale");
+            return Err(Unavailable(unknown).into());
+        }
+        let (id, record) = named?;
+        let holdings = holdings(&api.cluster, &facts, &[(id, record)], &[]).await;
+        Ok(ObservedSnapshot {
+            snapshot: shown::snapshot(&facts, &holdings, id, record),
+            observed: facts.observed(),
+        })
+    }
 }
 
 /// What the nodes hold of these snapshots, and of the `chosen` volumes. A snapshot that is on its way to a member is waited for.

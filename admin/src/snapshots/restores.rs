@@ -2,15 +2,12 @@
 
 use super::holdings;
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::context::{Api, Asked, asked, earlier, operator, propose};
+use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
-use crate::{gather, input, room};
-use axum::Json;
-use axum::body::Bytes;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use crate::handler::{Call, Handler, Reply};
+use crate::{gather, room};
 use isthmus_advice::snapshots::{names, restoring};
-use isthmus_api::{ApiError, RestoreBegun, RestoreVolume};
+use isthmus_api::{ApiError, endpoints};
 use isthmus_catalog::Refusal;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,36 +17,28 @@ use tokio::time::{Instant, sleep};
 const LEAVES_WITHIN: Duration = Duration::from_millis(500);
 const LOOK_PERIOD: Duration = Duration::from_millis(20);
 
-/// POST /v1/volumes/{name}/restore
-pub async fn restore<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> Result<(StatusCode, Json<RestoreBegun>), HttpError> {
-    let Asked {
-        id,
-        wanted,
-        catalog,
-        volume,
-    } = asked::<A, RestoreVolume>(&api, &name, &headers, &bytes).await?;
-    let cause = operator(&headers, input::reason(&wanted.reason)?);
-    let cluster = api.cluster.as_ref();
-    if earlier(&catalog, id).is_none() {
-        let snapshot = names::snapshot_of(&catalog, volume, &wanted.snapshot)?;
-        let error = ApiError::new(format!("volume {name} was not restored"));
-        room::for_snapshot(cluster, &catalog, &[volume].into(), error.error.clone()).await?;
-        holdings::check_held(&api.cluster, &catalog, (volume, snapshot), error.clone()).await?;
-        if !wanted.force {
-            check_unused(cluster, &name, error).await?;
+impl Handler for endpoints::restore_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let Self { name, body: wanted } = self;
+        let (catalog, volume) = api.confirmed_volume(&name).await?;
+        let cause = call.cause(&wanted.reason)?;
+        let cluster = api.cluster.as_ref();
+        if earlier(&catalog, call.id).is_none() {
+            let snapshot = names::snapshot_of(&catalog, volume, &wanted.snapshot)?;
+            let error = ApiError::new(format!("volume {name} was not restored"));
+            room::for_snapshot(cluster, &catalog, &[volume].into(), error.error.clone()).await?;
+            holdings::check_held(&api.cluster, &catalog, (volume, snapshot), error.clone()).await?;
+            if !wanted.force {
+                check_unused(cluster, &name, error).await?;
+            }
+            let command = restoring::command(&catalog, (volume, snapshot), wanted.force);
+            propose(&api, call.id, cause, command).await?;
         }
-        let command = restoring::command(&catalog, (volume, snapshot), wanted.force);
-        propose(&api, id, cause, command).await?;
+        let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
+        let begun = restoring::begun(&catalog, volume, wanted.snapshot)
+            .ok_or(Refusal::UnknownVolume(volume))?;
+        Ok(begun)
     }
-    let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
-    let begun = restoring::begun(&catalog, volume, wanted.snapshot)
-        .ok_or(Refusal::UnknownVolume(volume))?;
-    Ok((StatusCode::ACCEPTED, Json(begun)))
 }
 
 async fn check_unused(

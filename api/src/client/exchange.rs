@@ -22,22 +22,6 @@ pub fn is_https(address: &str) -> bool {
     address.trim_start().starts_with("https://")
 }
 
-/// A name as one segment of a path.
-#[must_use]
-pub fn segment(name: &str) -> String {
-    let mut text = String::new();
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => {
-                text.push(char::from(byte));
-            }
-            b'.' if name.len() > 2 => text.push('.'),
-            _ => text.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    text
-}
-
 /// A request that is the same for each node.
 #[derive(Clone)]
 pub(super) struct Question {

@@ -1,12 +1,39 @@
 //! What comes of a request, as values: each program has its own words and codes for them.
 
 use crate::error::ApiError;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fmt;
+use std::marker::PhantomData;
 use ureq::http::StatusCode;
 
 /// What one node, or all, made of a request.
 pub(super) type Outcome = Result<Value, ClientError>;
+
+/// A node's successful response, which should be a `T`.
+#[derive(Debug)]
+pub struct Answer<T> {
+    /// The response as the node sent it.
+    pub json: Value,
+    parsed: PhantomData<fn() -> T>,
+}
+
+impl<T> Answer<T> {
+    pub(super) fn new(json: Value) -> Answer<T> {
+        let parsed = PhantomData;
+        Answer { json, parsed }
+    }
+}
+
+impl<T: DeserializeOwned> Answer<T> {
+    /// Parses the response.
+    ///
+    /// # Errors
+    /// When it is no `T`, as from a node of another version.
+    pub fn parse(self) -> serde_json::Result<T> {
+        serde_json::from_value(self.json)
+    }
+}
 
 /// Why there is no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]

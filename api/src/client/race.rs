@@ -3,12 +3,13 @@
 use super::exchange::Question;
 use super::outcome::{ClientError, Outcome, is_confirmed, is_from_a_node};
 use super::schedule::{Schedule, Sign, Step};
+use crate::endpoint::Endpoint;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// The small question to a node whose answer is late. It takes the way of any read, over kvdb and the other nodes, but asks for no replica's state.
-pub const CHECK_PATH: &str = "/v1/links";
+pub const CHECK_PATH: &str = crate::endpoints::list_links::PATH;
 
 /// What came of a race. Addresses are named by their place in it.
 pub(super) enum Race {

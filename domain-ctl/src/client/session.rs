@@ -3,8 +3,8 @@
 use crate::arguments::Arguments;
 use crate::contexts::{Context, Contexts, LOCAL};
 use crate::failure::Failure;
-use isthmus_api::client::{AUTHORITY_VARIABLE, Client, Proof, Security, is_https};
-use isthmus_api::{ApiEndpointList, ApiError, authority};
+use isthmus_api::client::{AUTHORITY_VARIABLE, Client, Proof, Route, Security, is_https};
+use isthmus_api::{ApiEndpointList, ApiError, authority, endpoints};
 use std::time::{Duration, Instant, SystemTime};
 
 /// How often a command that goes on reading asks for the authority.
@@ -127,8 +127,8 @@ pub(super) fn learn(context: &mut Context, cluster: &Client) {
         .unwrap_or_default()
         .as_secs();
     if now.abs_diff(context.nodes_learned) >= NODES_PERIOD_SECONDS
-        && let Ok(answer) = cluster.read_at_last("/v1/endpoints")
-        && let Ok(ApiEndpointList { items }) = serde_json::from_value(answer)
+        && let Ok(answer) = cluster.call(Route::LastOnly, &endpoints::list_api_endpoints())
+        && let Ok(ApiEndpointList { items }) = answer.parse()
     {
         context.learn(items);
         context.nodes_learned = now;
@@ -141,7 +141,7 @@ pub(super) fn learn(context: &mut Context, cluster: &Client) {
 /// The address, and why it gave none.
 pub fn bundle(address: &str, security: Security) -> Result<String, String> {
     let node = Client::with_security(&[address.to_owned()], super::options(), Some(security))?;
-    let text = node.text_at_first(authority::PATH);
+    let text = node.text_at_first(&endpoints::get_authority().path);
     Ok(authority::only_certificates(
         &text.map_err(|it| it.to_string())?,
     ))

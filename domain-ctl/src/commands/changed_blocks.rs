@@ -1,28 +1,28 @@
 //! `get changed-blocks`: all pages of a difference, joined.
 
 use crate::arguments;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use crate::table::Columns;
-use isthmus_api::{ChangedBlocks, ChangedRange, size};
+use isthmus_api::{ChangedBlocks, ChangedBlocksQuery, ChangedRange, endpoints, size};
 
 const HEADERS: [&str; 3] = ["OFFSET", "LENGTH", "KIND"];
 
 /// `get changed-blocks --volume NAME --to NAME [--from NAME]`.
 pub fn get(client: &Client, wanted: &arguments::ChangedBlocks) -> Result<(), Failure> {
-    let (volume, to) = (segment(&wanted.volume), segment(&wanted.to));
-    let mut path = format!("/v1/volumes/{volume}/changed-blocks?to={to}");
-    if let Some(from) = &wanted.from {
-        path.push_str(&format!("&from={}", segment(from)));
-    }
-    let mut all: ChangedBlocks = client.get(&path)?;
+    let page = |offset| {
+        let (to, from) = (wanted.to.clone(), wanted.from.clone());
+        let query = ChangedBlocksQuery { to, from, offset };
+        client.call(&endpoints::get_changed_blocks(&wanted.volume, &query))
+    };
+    let mut all = page(None)?;
     while let Some(offset) = all.next_offset {
         let (done, total) = (size::format(offset), size::format(all.bytes));
         output::show_progress(&format!("Compared {done} of {total}"));
-        let page = client.get(&format!("{path}&offset={offset}"));
+        let page = page(Some(offset));
         output::show_progress("");
-        let page: ChangedBlocks = page?;
+        let page = page?;
         let is_same = (page.from_id, page.to_id) == (all.from_id, all.to_id);
         if !is_same || page.next_offset.is_some_and(|next| next <= offset) {
             return Err(Failure::Plain(

@@ -1,14 +1,13 @@
 //! `create certificate`. The key is made here and stays here: the cluster gets its public half, and then the certificate's digest.
 
 use crate::arguments::CreateCertificate;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, timestamp};
 use isthmus_api::authority::anchors;
-use isthmus_api::client::Method;
 use isthmus_api::credentials::sha256;
 use isthmus_api::{
-    ApiError, CreateCredential, Credential, CredentialKind, SignCertificate, SignedCertificate,
+    ApiError, CreateCredential, Credential, CredentialKind, SignCertificate, endpoints,
 };
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -61,8 +60,7 @@ fn issue(
         public_key: key.public_key_pem(),
         lifetime_seconds: wanted.expires.unwrap_or(LIFETIME_SECONDS),
     };
-    let path = format!("/v1/credentials/{}/certificate", segment(&wanted.name));
-    let signed: SignedCertificate = client.fetch(&path, &request)?;
+    let signed = client.call_exact(&endpoints::sign_certificate(&wanted.name, &request))?;
     let own = anchors(&signed.certificate).into_iter().next();
     let own = own.ok_or_else(|| Failure::Refused(ApiError::new("the node sent no certificate")))?;
     let is_new = !directory.exists();
@@ -151,5 +149,5 @@ fn register(
         lifetime_seconds,
         reason: wanted.reason.clone(),
     };
-    client.change(Method::POST, "/v1/credentials", Some(&request))
+    client.call(&endpoints::create_credential(&request))
 }

@@ -1,10 +1,10 @@
 //! The NBD clients that have a volume open.
 
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::NOTHING_FOUND;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::{NbdClient, NbdClientList};
+use isthmus_api::{NbdClient, VolumeQuery, endpoints};
 
 const HEADERS: [&str; 7] = [
     "VOLUME", "NODE", "VIA", "ADDRESS", "HOLDER", "SHARED", "SINCE",
@@ -12,8 +12,7 @@ const HEADERS: [&str; 7] = [
 
 /// `get clients [--volume NAME]`.
 pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
-    let query = volume.map_or_else(String::new, |name| format!("?volume={}", segment(name)));
-    let list: NbdClientList = client.get(&format!("/v1/clients{query}"))?;
+    let list = client.call(&endpoints::list_clients(&VolumeQuery::new(volume)))?;
     output::print(&list, |list| match list.items.as_slice() {
         [] => NOTHING_FOUND.to_owned(),
         items => table::render(&HEADERS, &items.iter().map(row).collect::<Vec<_>>()),

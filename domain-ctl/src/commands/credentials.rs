@@ -1,14 +1,13 @@
 //! Creating tokens; listing and revoking credentials.
 
 use crate::arguments::{CreateToken, Revoke, Selection};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::{NOTHING_FOUND, select};
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::client::Method;
 use isthmus_api::credentials::{new_token, sha256};
 use isthmus_api::{
-    ApiError, CreateCredential, Credential, CredentialKind, CredentialList, Identity,
+    ApiError, CreateCredential, Credential, CredentialKind, Identity, RevokeQuery, endpoints,
 };
 use serde::Serialize;
 
@@ -32,7 +31,7 @@ pub fn create_token(client: &Client, wanted: CreateToken) -> Result<(), Failure>
         lifetime_seconds: wanted.expires,
         reason: wanted.reason,
     };
-    let credential: Credential = client.change(Method::POST, "/v1/credentials", Some(&request))?;
+    let credential = client.call(&endpoints::create_credential(&request))?;
     output::complain(&format!(
         "Created token {} for {}, role {}, valid until {}. It is shown only once.",
         credential.id,
@@ -47,7 +46,7 @@ pub fn create_token(client: &Client, wanted: CreateToken) -> Result<(), Failure>
 
 /// `get credentials`.
 pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
-    let mut list: CredentialList = client.get("/v1/credentials")?;
+    let mut list = client.call(&endpoints::list_credentials())?;
     let missing =
         |name: &str| Failure::Refused(ApiError::new(format!("{name} has no credentials")));
     select(&mut list.items, &wanted.names, |it| &it.name, missing)?;
@@ -64,19 +63,16 @@ pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
 
 /// `revoke`.
 pub fn revoke(client: &Client, wanted: &Revoke) -> Result<(), Failure> {
-    let (name, reason) = (segment(&wanted.name), segment(&wanted.reason));
-    let mut path = format!("/v1/credentials/{name}?reason={reason}");
-    if let Some(id) = &wanted.id {
-        path += &format!("&id={}", segment(id));
-    }
-    let revoked: CredentialList = client.change(Method::DELETE, &path, None::<&()>)?;
+    let (reason, id) = (wanted.reason.clone(), wanted.id.clone());
+    let query = RevokeQuery { reason, id };
+    let revoked = client.call(&endpoints::revoke_credentials(&wanted.name, &query))?;
     let line = |it: &Credential| format!("Revoked {} {} of {}\n", it.kind, it.id, it.name);
     output::print(&revoked, |list| list.items.iter().map(line).collect())
 }
 
 /// `whoami`.
 pub fn whoami(client: &Client) -> Result<(), Failure> {
-    output::print(&client.get("/v1/whoami")?, |it: &Identity| {
+    output::print(&client.call(&endpoints::whoami())?, |it: &Identity| {
         let mut text = format!("Name:       {}\nRole:       {}\n", it.who, it.role);
         if let Some(at_ms) = it.expires_ms {
             text += &format!("Expires:    {}\n", timestamp::to_the_second(at_ms));

@@ -1,19 +1,15 @@
 //! Deleting volumes, and bringing them back or erasing them while they are kept.
 
 use crate::arguments::{DeleteVolume, Undelete, Volumes};
-use crate::client::{Client, segment, with_reason};
+use crate::client::Client;
 use crate::commands::labels;
 use crate::commands::listing::Kind;
 use crate::commands::some_of;
 use crate::failure::Failure;
 use crate::{output, timestamp};
-use isthmus_api::client::Method;
 use isthmus_api::{
-    ApiError, DeletedVolume, DeletedVolumeList, NodeRuntime, UndeleteVolume, VolumeCreated,
-    VolumeDeleted, VolumeList, size,
+    ApiError, DeleteVolumeQuery, DeletedVolume, ReasonQuery, UndeleteVolume, endpoints, size,
 };
-
-const PATH: &str = "/v1/deletedvolumes";
 
 const DELETED: Kind<DeletedVolume> = Kind {
     headers: &["NAME", "ID", "SIZE", "DELETED", "KEPT-UNTIL"],
@@ -39,7 +35,7 @@ const DELETED: Kind<DeletedVolume> = Kind {
 /// `get volumes --deleted [NAME]`.
 pub fn get(client: &Client, wanted: &Volumes) -> Result<(), Failure> {
     let names = &wanted.wanted.selection.names;
-    let mut list: DeletedVolumeList = client.get(PATH)?;
+    let mut list = client.call(&endpoints::list_deleted_volumes())?;
     if let Some(name) = names
         .iter()
         .find(|name| list.items.iter().all(|it| it.name != **name))
@@ -66,18 +62,20 @@ pub fn delete(client: &Client, wanted: &DeleteVolume) -> Result<(), Failure> {
     } = wanted;
     // Version 0.1 always erases at once, and knows neither deleted volumes nor the parameter.
     let now = *now && !is_released_version(client);
-    let path = match to_erase(client, name, now, *id)? {
-        Some(id) => with_reason(format!("{PATH}/{id}"), reason),
+    let request = match to_erase(client, name, now, *id)? {
+        Some(id) => endpoints::erase_volume(&id.to_string(), &ReasonQuery::new(reason)),
         None => {
-            let path = with_reason(format!("/v1/volumes/{}", segment(name)), reason);
-            let joint = if reason.is_empty() { '?' } else { '&' };
-            match keep.or(now.then_some(0)) {
-                Some(seconds) => format!("{path}{joint}keep_seconds={seconds}"),
-                None => path,
-            }
+            let (reason, keep_seconds) = (reason.clone(), keep.or(now.then_some(0)));
+            endpoints::delete_volume(
+                name,
+                &DeleteVolumeQuery {
+                    reason,
+                    keep_seconds,
+                },
+            )
         }
     };
-    let gone: VolumeDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
+    let gone = client.call(&request)?;
     output::print(&gone, |gone| {
         format!("Volume {} deleted successfully\n", gone.name)
     })?;
@@ -119,11 +117,7 @@ pub fn undelete(
 ) -> Result<(), Failure> {
     let id = find(client, &name, id)?.ok_or_else(|| (DELETED.missing)(&name))?;
     let wanted = UndeleteVolume { name: r#as, reason };
-    let back: VolumeCreated = client.change(
-        Method::POST,
-        &format!("{PATH}/{id}/undelete"),
-        Some(&wanted),
-    )?;
+    let back = client.call(&endpoints::undelete_volume(&id.to_string(), &wanted))?;
     output::print(&back, |back| {
         format!("Volume {} undeleted successfully\n", back.name)
     })
@@ -131,7 +125,7 @@ pub fn undelete(
 
 fn is_released_version(client: &Client) -> bool {
     client
-        .get::<NodeRuntime>("/v1/node")
+        .call(&endpoints::get_own_node())
         .is_ok_and(|node| node.terms.is_none())
 }
 
@@ -150,7 +144,7 @@ fn to_erase(
         (found, Some(_)) => found,
         (Ok(None), None) => Ok(None),
         (found, None) => {
-            let live: VolumeList = client.get("/v1/volumes")?;
+            let live = client.call(&endpoints::list_volumes())?;
             // An old list may lack the volume that has the name now.
             if !live.observed.confirmed || live.items.iter().any(|it| it.name == name) {
                 Ok(None)
@@ -163,7 +157,7 @@ fn to_erase(
 
 /// The id of the one deleted volume that is meant.
 fn find(client: &Client, name: &str, id: Option<u64>) -> Result<Option<u64>, Failure> {
-    let mut list: DeletedVolumeList = client.get(PATH)?;
+    let mut list = client.call(&endpoints::list_deleted_volumes())?;
     list.items
         .retain(|it| it.name == name && id.is_none_or(|id| it.id == id));
     if list.items.len() > 1 {

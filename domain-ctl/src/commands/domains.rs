@@ -1,20 +1,18 @@
 //! Cluster domains: storkctl's tables, texts and waiting.
 
 use crate::arguments::{Change, Wanted};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::NOTHING_FOUND;
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, timestamp};
-use isthmus_api::client::Method;
 use isthmus_api::{
     ApiError, ClusterDomain, ClusterDomainUpdate, ClusterDomainUpdateList, ClusterDomainsStatus,
     DomainChange, DomainChanged, DomainRole, DomainState, SyncStatus, UpdateAction, UpdateStatus,
+    endpoints,
 };
 use std::time::{Duration, Instant};
 
-/// Where the domains are.
-const DOMAINS_PATH: &str = "/v1/clusterdomains";
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 /// How often a status that did not change is printed again, in polls.
 const POLLS_A_WORD: u32 = 8;
@@ -49,9 +47,9 @@ pub fn get_status(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
             let now_ms = status.observed.at_ms;
             (vec![status], now_ms)
         };
-        return STATUS.follow(client, DOMAINS_PATH, names, parts);
+        return STATUS.follow(client, &endpoints::list_domains(), names, parts);
     }
-    let status: ClusterDomainsStatus = client.get(DOMAINS_PATH)?;
+    let status = client.call(&endpoints::list_domains())?;
     if let Some(name) = names.iter().find(|name| **name != status.name) {
         return Err((STATUS.missing)(name));
     }
@@ -98,12 +96,12 @@ const UPDATES: Kind<ClusterDomainUpdate> = Kind {
 
 /// `get clusterdomainupdate [NAME] [--watch]`.
 pub fn get_updates(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
-    let (path, names) = ("/v1/clusterdomainupdates", &wanted.selection.names);
+    let (request, names) = (endpoints::list_domain_updates(), &wanted.selection.names);
     if wanted.watch {
         let parts = |list: ClusterDomainUpdateList| (list.items, list.observed.at_ms);
-        return UPDATES.follow(client, path, names, parts);
+        return UPDATES.follow(client, &request, names, parts);
     }
-    let mut list: ClusterDomainUpdateList = client.get(path)?;
+    let mut list = client.call(&request)?;
     UPDATES.select(&mut list.items, names)?;
     output::print(&list, |list| {
         UPDATES.table(&list.items, list.observed.at_ms)
@@ -135,9 +133,9 @@ pub fn get_domains(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
     let names = &wanted.selection.names;
     if wanted.watch {
         let parts = |status: ClusterDomainsStatus| (status.domains, status.observed.at_ms);
-        return DOMAINS.follow(client, DOMAINS_PATH, names, parts);
+        return DOMAINS.follow(client, &endpoints::list_domains(), names, parts);
     }
-    let mut status: ClusterDomainsStatus = client.get(DOMAINS_PATH)?;
+    let mut status = client.call(&endpoints::list_domains())?;
     DOMAINS.select(&mut status.domains, names)?;
     output::print(&status.domains, |domains| {
         DOMAINS.table(domains, status.observed.at_ms)
@@ -162,7 +160,7 @@ pub fn activate(
     let names = match (domain, all) {
         (Some(name), false) => vec![name],
         (None, true) => {
-            let status: ClusterDomainsStatus = client.get(DOMAINS_PATH)?;
+            let status = client.call(&endpoints::list_domains())?;
             let inactive = status
                 .domains
                 .into_iter()
@@ -216,8 +214,7 @@ pub fn deactivate(
     if !dry_run {
         return begin(client, &name, UpdateAction::Deactivate, &change, how);
     }
-    let path = path(&name, UpdateAction::Deactivate);
-    let answer: DomainChanged = client.change(Method::POST, &path, Some(&change))?;
+    let answer = client.call(&endpoints::deactivate_domain(&name, &change))?;
     output::print(&answer, |answer| {
         let head =
             format!("Deactivating cluster domain {name} would do this (nothing was changed):\n");
@@ -249,10 +246,6 @@ fn verb(action: UpdateAction) -> &'static str {
     }
 }
 
-fn path(name: &str, action: UpdateAction) -> String {
-    format!("/v1/clusterdomains/{}/{}", segment(name), verb(action))
-}
-
 fn begin(
     client: &Client,
     name: &str,
@@ -260,7 +253,10 @@ fn begin(
     change: &DomainChange,
     how: &Change,
 ) -> Result<(), Failure> {
-    let answer: DomainChanged = client.change(Method::POST, &path(name, action), Some(change))?;
+    let answer = client.call(&match action {
+        UpdateAction::Activate => endpoints::activate_domain(name, change),
+        UpdateAction::Deactivate => endpoints::deactivate_domain(name, change),
+    })?;
     let is_waited_for = how.wait && answer.update.is_some();
     let text = |answer: &DomainChanged| match (&answer.update, action) {
         (Some(_), action) => format!(
@@ -386,7 +382,7 @@ fn done(name: &str, update: &ClusterDomainUpdate) -> String {
 }
 
 fn find(client: &Client, update: &str) -> Result<ClusterDomainUpdate, Failure> {
-    let list: ClusterDomainUpdateList = client.get("/v1/clusterdomainupdates")?;
+    let list = client.call(&endpoints::list_domain_updates())?;
     let found = list.items.into_iter().find(|item| item.name == update);
     found.ok_or_else(|| {
         Failure::Plain(format!(

@@ -19,7 +19,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use check::Check;
-use isthmus_api::{AccessRole, ApiError, Identity};
+use isthmus_api::{AccessRole, ApiError, endpoints};
 use report::Report;
 use run::Run;
 use site::Site;
@@ -59,7 +59,7 @@ pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
 
 /// An operator could make the clones, but not delete them.
 fn check_role(client: &Client) -> Result<(), Failure> {
-    if client.get::<Identity>("/v1/whoami")?.role == AccessRole::Admin {
+    if client.call(&endpoints::whoami())?.role == AccessRole::Admin {
         return Ok(());
     }
     let error = ApiError::new("a drill needs the role admin")

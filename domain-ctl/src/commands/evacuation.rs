@@ -1,11 +1,10 @@
 //! `evacuate node`: asks the cluster for the next steps until the node holds no replica.
 
 use crate::arguments::Evacuate;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::client::Method;
-use isthmus_api::{ApiError, EvacuateNode, Evacuation, MoveState, ReplicaMove, size};
+use isthmus_api::{ApiError, EvacuateNode, Evacuation, MoveState, ReplicaMove, endpoints, size};
 use std::time::{Duration, Instant};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -22,10 +21,12 @@ pub fn run(client: &Client, what: &Evacuate) -> Result<(), Failure> {
         timeout,
         reason,
     } = what;
-    let path = format!("/v1/nodes/{}/evacuate", segment(name));
     let ask = |dry_run| {
         let reason = reason.clone();
-        client.change(Method::POST, &path, Some(&EvacuateNode { dry_run, reason }))
+        client.call(&endpoints::evacuate_node(
+            name,
+            &EvacuateNode { dry_run, reason },
+        ))
     };
     let plan: Evacuation = ask(true)?;
     if *dry_run {

@@ -4,7 +4,7 @@ use crate::client::Client;
 use crate::commands::NOTHING_FOUND;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::{Event, EventList, LinkEvent, SeenEvent, SeenKind};
+use isthmus_api::{Event, EventList, EventsQuery, LinkEvent, SeenEvent, SeenKind, endpoints};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const SHOWN_MAX: usize = 4096;
 
 /// `get events [--follow]`.
 pub fn get(client: &Client, follow: bool) -> Result<(), Failure> {
-    let list: EventList = client.get("/v1/events")?;
+    let list = client.call(&endpoints::list_events(&EventsQuery::default()))?;
     if let Some(revision) = list.broken_at {
         output::complain(&format!(
             "warning: the audit trail is broken: the event of revision {revision} does not \
@@ -58,7 +58,8 @@ pub fn get(client: &Client, follow: bool) -> Result<(), Failure> {
         }
         std::thread::sleep(PERIOD);
         // A moment without an answer is no reason to stop following: what comes meanwhile is shown later.
-        (items, links, seen) = match client.get::<EventList>(&format!("/v1/events?after={last}")) {
+        let request = endpoints::list_events(&EventsQuery { after: Some(last) });
+        (items, links, seen) = match client.call(&request) {
             Ok(list) => (list.items, list.links, list.seen),
             Err(failure) => {
                 output::complain(&failure.to_string());

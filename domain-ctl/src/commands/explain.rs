@@ -1,19 +1,18 @@
 //! Why something is in its state, and what would change it.
 
 use crate::arguments::Explain;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, timestamp};
-use isthmus_api::Explanation;
+use isthmus_api::{Explanation, endpoints};
 
 /// `explain volume NAME`, `explain clusterdomain NAME`.
 pub fn show(client: &Client, what: &Explain) -> Result<(), Failure> {
-    let (path, name) = match what {
-        Explain::Volume { name } => ("volumes", name),
-        Explain::ClusterDomain { name } => ("clusterdomains", name),
+    let request = match what {
+        Explain::Volume { name } => endpoints::explain_volume(name),
+        Explain::ClusterDomain { name } => endpoints::explain_domain(name),
     };
-    let explanation: Explanation = client.get(&format!("/v1/{path}/{}/explain", segment(name)))?;
-    output::print(&explanation, text)
+    output::print(&client.call(&request)?, text)
 }
 
 fn text(explanation: &Explanation) -> String {

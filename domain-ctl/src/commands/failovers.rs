@@ -5,11 +5,11 @@ use crate::client::Client;
 use crate::commands::{NOTHING_FOUND, select};
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::{ApiError, FailoverReport, FailoverReportList, FailoverVolume};
+use isthmus_api::{ApiError, FailoverReport, FailoverVolume, endpoints};
 
 /// `report failover [NAME]`.
 pub fn report(client: &Client, selection: &Selection) -> Result<(), Failure> {
-    let mut list: FailoverReportList = client.get("/v1/failovers")?;
+    let mut list = client.call(&endpoints::list_failovers())?;
     let missing = |name: &str| {
         Failure::Refused(
             ApiError::new(format!("there is no report for failover {name}"))

@@ -1,13 +1,11 @@
 //! Volumes' labels: changing them, and choosing by them.
 
 use crate::arguments::Label;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::LabelVolume;
-use isthmus_api::client::Method;
+use isthmus_api::{LabelVolume, endpoints};
 use isthmus_notation::Selector;
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// `label volume NAME KEY=VALUE… KEY-…`.
@@ -23,8 +21,7 @@ pub fn change(
         labels: changes.into_iter().collect(),
         reason,
     };
-    let path = format!("/v1/volumes/{}/labels", segment(&name));
-    let volume: Value = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::label_volume(&name, &wanted).untyped())?;
     output::print(&volume, |_| format!("Volume {name} labeled successfully\n"))
 }
 

@@ -1,15 +1,14 @@
 //! The latencies of the last hours.
 
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::NOTHING_FOUND;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::{LatencyKind, LatencyList, LatencySeries};
+use isthmus_api::{LatencyKind, LatencySeries, VolumeQuery, endpoints};
 
 /// `get latencies [--volume NAME]`.
 pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
-    let query = volume.map_or_else(String::new, |name| format!("?volume={}", segment(name)));
-    let list: LatencyList = client.get(&format!("/v1/latencies{query}"))?;
+    let list = client.call(&endpoints::list_latencies(&VolumeQuery::new(volume)))?;
     output::print(&list, |list| {
         let rows = list.items.iter();
         let rows: Vec<_> = rows.filter_map(|it| row(it, list.observed.at_ms)).collect();

@@ -5,7 +5,7 @@ use crate::commands::NOTHING_FOUND;
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::timestamp;
-use isthmus_api::{Link, LinkList, LinkState, RoundTrip};
+use isthmus_api::{Link, LinkState, RoundTrip, endpoints};
 use std::io::IsTerminal;
 
 /// A figure that is older than this says how old it is.
@@ -16,7 +16,7 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 
 /// `get links`.
 pub fn get(client: &Client) -> Result<(), Failure> {
-    let list: LinkList = client.get("/v1/links")?;
+    let list = client.call(&endpoints::list_links())?;
     let terminal = std::io::stdout().is_terminal();
     output::print(&list, |list| {
         if list.items.is_empty() {

@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use crate::table::{self, Columns};
+use isthmus_api::endpoint::Request;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -58,11 +59,11 @@ impl<T: Serialize> Kind<T> {
     pub fn follow<L: DeserializeOwned>(
         &self,
         client: &Client,
-        path: &str,
+        request: &Request<L>,
         names: &[String],
         parts: impl Fn(L) -> (Vec<T>, u64),
     ) -> Result<(), Failure> {
-        let (mut things, mut now_ms) = parts(client.get(path)?);
+        let (mut things, mut now_ms) = parts(client.call(request)?);
         self.select(&mut things, names)?;
         let mut columns = Columns::new(self.headers);
         for thing in &things {
@@ -79,7 +80,7 @@ impl<T: Serialize> Kind<T> {
                 return Ok(());
             }
             std::thread::sleep(PERIOD);
-            let answer = client.get(path);
+            let answer = client.call(request);
             if let (Err(failure), true) = (&answer, is_answered) {
                 output::complain(&failure.to_string());
             }

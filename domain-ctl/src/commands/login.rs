@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::output;
 use isthmus_api::authority::{anchors, only_certificates};
 use isthmus_api::client::{AUTHORITY_VARIABLE, Proof, Security, read_text};
-use isthmus_api::{ApiError, Identity};
+use isthmus_api::{ApiError, Identity, endpoints};
 use std::path::{Path, PathBuf};
 
 /// Of the certificates that an unverified server offers, so many are tried.
@@ -25,7 +25,7 @@ pub fn run(wanted: &Login, name: Option<&str>) -> Result<(), Failure> {
     let credential = credential(wanted, before).map_err(failed)?;
     let security = Security::new(&authority, Some(&credential)).map_err(failed)?;
     let client = Client::at(std::slice::from_ref(&wanted.url), Some(security))?;
-    let identity: Identity = client.get("/v1/whoami")?;
+    let identity = client.call(&endpoints::whoami())?;
     let before = before.filter(|it| it.cluster_id == identity.cluster_id);
     let mut context = Context {
         cluster_id: identity.cluster_id.clone(),

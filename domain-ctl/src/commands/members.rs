@@ -1,12 +1,10 @@
 //! Which nodes hold a volume, and which nodes there are.
 
 use crate::arguments::{Add, AddReplica, Remove, RemoveReplica};
-use crate::client::{Client, segment, with_reason};
-use crate::commands::volumes::Described;
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::client::Method;
-use isthmus_api::{ApiError, NodeRemoved, ReplicaState, size};
+use isthmus_api::{ApiError, ObservedVolume, ReasonQuery, ReplicaState, endpoints, size};
 use std::time::{Duration, Instant};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -23,12 +21,11 @@ pub fn add(client: &Client, what: &Add) -> Result<(), Failure> {
                 reason,
             },
     } = what;
-    let path = format!("/v1/volumes/{}/replicas", segment(name));
     let wanted = isthmus_api::AddReplica {
         node: node.clone(),
         reason: reason.clone(),
     };
-    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::add_replica(name, &wanted))?;
     if *wait {
         return wait_until_in_sync(client, volume, node, *timeout);
     }
@@ -42,12 +39,12 @@ pub fn add(client: &Client, what: &Add) -> Result<(), Failure> {
 
 fn wait_until_in_sync(
     client: &Client,
-    mut volume: Described,
+    mut volume: ObservedVolume,
     node: &str,
     timeout: Duration,
 ) -> Result<(), Failure> {
     let begun = Instant::now();
-    let path = format!("/v1/volumes/{}", segment(&volume.name));
+    let request = endpoints::get_volume(&volume.name);
     loop {
         let replica = volume.replicas.iter().find(|replica| replica.node == node);
         let state = replica.map(|replica| &replica.state);
@@ -83,7 +80,7 @@ fn wait_until_in_sync(
             output::show_progress(&format!("{done} of {total} at {rate}/s"));
         }
         std::thread::sleep(POLL_PERIOD);
-        volume = client.get(&path)?;
+        volume = client.call(&request)?;
     }
 }
 
@@ -93,16 +90,14 @@ pub fn remove(client: &Client, what: &Remove) -> Result<(), Failure> {
         Remove::Replica {
             of: RemoveReplica::Volume { name, node, reason },
         } => {
-            let path = format!("/v1/volumes/{}/replicas/{}", segment(name), segment(node));
-            let path = with_reason(path, reason);
-            let volume: Described = client.change(Method::DELETE, &path, None::<&()>)?;
+            let request = endpoints::remove_replica(name, node, &ReasonQuery::new(reason));
+            let volume = client.call(&request)?;
             output::print(&volume, |_| {
                 format!("Volume {name} no longer has a replica on {node}\n")
             })
         }
         Remove::Node { name, reason } => {
-            let path = with_reason(format!("/v1/nodes/{}", segment(name)), reason);
-            let gone: NodeRemoved = client.change(Method::DELETE, &path, None::<&()>)?;
+            let gone = client.call(&endpoints::remove_node(name, &ReasonQuery::new(reason)))?;
             output::print(&gone, |gone| {
                 format!("Node {} is no longer a member\n", gone.name)
             })

@@ -1,12 +1,11 @@
 //! Nodes.
 
 use crate::arguments::{Fence, Wanted};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, timestamp};
-use isthmus_api::client::Method;
-use isthmus_api::{ApiError, FenceNode, Node, NodeFenced, NodeList, size};
+use isthmus_api::{ApiError, FenceNode, Node, NodeList, endpoints, size};
 
 const NODES: Kind<Node> = Kind {
     headers: &[
@@ -20,12 +19,12 @@ const NODES: Kind<Node> = Kind {
 
 /// `get nodes [NAME] [--watch]`.
 pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
-    let (path, names) = ("/v1/nodes", &wanted.selection.names);
+    let (request, names) = (endpoints::list_nodes(), &wanted.selection.names);
     if wanted.watch {
         let parts = |list: NodeList| (list.items, list.observed.at_ms);
-        return NODES.follow(client, path, names, parts);
+        return NODES.follow(client, &request, names, parts);
     }
-    let mut list: NodeList = client.get(path)?;
+    let mut list = client.call(&request)?;
     NODES.select(&mut list.items, names)?;
     output::print(&list, |list| NODES.table(&list.items, list.observed.at_ms))
 }
@@ -71,12 +70,11 @@ pub fn fence(client: &Client, what: &Fence) -> Result<(), Failure> {
         i_know_it_is_off,
         reason,
     } = what;
-    let path = format!("/v1/nodes/{}/fence", segment(name));
     let wanted = FenceNode {
         i_know_it_is_off: *i_know_it_is_off,
         reason: reason.clone(),
     };
-    let fenced: NodeFenced = client.change(Method::POST, &path, Some(&wanted))?;
+    let fenced = client.call(&endpoints::fence_node(name, &wanted))?;
     output::print(&fenced, |fenced| {
         let mut text = format!(
             "Node {} is marked as off; it rejoins after its next start\n",

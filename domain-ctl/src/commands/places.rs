@@ -1,14 +1,12 @@
 //! Where a volume is used: moving its primary, publishing it to a node, and ending its attachments.
 
 use crate::arguments::{Detach, Move, Publish, Unpublish};
-use crate::client::{Client, segment};
-use crate::commands::volumes::Described;
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::client::Method;
 use isthmus_api::{
-    ApiError, DetachVolume, DomainRelocate, DomainRelocated, PublishVolume, Relocate,
-    UnpublishVolume, Volume,
+    ApiError, DetachVolume, DomainRelocate, PublishVolume, Relocate, UnpublishVolume, Volume,
+    endpoints,
 };
 use std::time::{Duration, Instant};
 
@@ -47,8 +45,7 @@ fn relocate_volume(
     wait: Option<Duration>,
 ) -> Result<(), Failure> {
     let begun = Instant::now();
-    let path = format!("/v1/volumes/{}/relocate", segment(name));
-    let mut volume: Described = client.change(Method::POST, &path, Some(wanted))?;
+    let mut volume = client.call(&endpoints::relocate_volume(name, wanted))?;
     let Some(goal) = volume.relocating.as_ref().map(|move_| move_.to.clone()) else {
         return output::print(&volume, |volume| {
             let primary = volume.primary.as_deref().unwrap_or(&wanted.to);
@@ -71,7 +68,7 @@ fn relocate_volume(
             return Err(Failure::Refused(error.next(next)));
         }
         std::thread::sleep(POLL_PERIOD);
-        volume = client.get(&format!("/v1/volumes/{}", segment(name)))?;
+        volume = client.call(&endpoints::get_volume(name))?;
     }
     output::print(&volume, |_| format!("Volume {name} is served by {goal}\n"))
 }
@@ -84,8 +81,7 @@ fn is_open(volume: &Volume) -> bool {
 }
 
 fn relocate_domain(client: &Client, name: &str, wanted: &DomainRelocate) -> Result<(), Failure> {
-    let path = format!("/v1/clusterdomains/{}/relocate", segment(name));
-    let answer: DomainRelocated = client.change(Method::POST, &path, Some(wanted))?;
+    let answer = client.call(&endpoints::relocate_domain(name, wanted))?;
     output::print(&answer, |answer| {
         if answer.moving.is_empty() && answer.refused.is_empty() {
             return format!("No volume is served in cluster domain {name}\n");
@@ -117,12 +113,11 @@ pub fn publish(client: &Client, what: &Publish) -> Result<(), Failure> {
         node,
         read_only,
     } = what;
-    let path = format!("/v1/volumes/{}/publish", segment(name));
     let wanted = PublishVolume {
         node: node.clone(),
         read_only: *read_only,
     };
-    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::publish_volume(name, &wanted))?;
     output::print(&volume, |_| {
         format!("Volume {name} is published to {node}\n")
     })
@@ -131,9 +126,8 @@ pub fn publish(client: &Client, what: &Publish) -> Result<(), Failure> {
 /// `unpublish volume NAME --node …`.
 pub fn unpublish(client: &Client, what: &Unpublish) -> Result<(), Failure> {
     let Unpublish::Volume { name, node } = what;
-    let path = format!("/v1/volumes/{}/unpublish", segment(name));
     let wanted = UnpublishVolume { node: node.clone() };
-    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::unpublish_volume(name, &wanted))?;
     output::print(&volume, |_| {
         format!("Volume {name} is not published to {node}\n")
     })
@@ -142,15 +136,14 @@ pub fn unpublish(client: &Client, what: &Unpublish) -> Result<(), Failure> {
 /// `detach volume NAME --node …`.
 pub fn detach(client: &Client, what: &Detach) -> Result<(), Failure> {
     let Detach::Volume { name, node, force } = what;
-    let path = format!("/v1/volumes/{}", segment(name));
-    let mut volume: Described = client.get(&path)?;
+    let mut volume = client.call(&endpoints::get_volume(name))?;
     let attachments = &volume.attachments;
     if let Some(attachment) = attachments.iter().find(|it| it.node == *node) {
         let wanted = DetachVolume {
             id: attachment.id.clone(),
             force: *force,
         };
-        volume = client.change(Method::POST, &format!("{path}/detach"), Some(&wanted))?;
+        volume = client.call(&endpoints::detach_volume(name, &wanted))?;
     } else if let Some(other) = attachments.iter().find(|it| !it.shared) {
         let error = format!("volume {name} is attached at {}, not at {node}", other.node);
         return Err(Failure::Refused(

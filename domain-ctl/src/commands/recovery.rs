@@ -1,14 +1,14 @@
 //! kvdb's state and copies of it, going on without its majority, and naming the replica that counts.
 
 use crate::arguments::{Kvdb, Recover, Snapshot, Word};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
-use isthmus_api::client::Method;
+use isthmus_api::client::Route;
 use isthmus_api::{
     ApiError, KvdbSnapshot, KvdbStatus, RecoverKvdb, RecoverVolume, Recovery, ReplicaEvidence,
-    Status, VolumeList, VolumeRecovery,
+    VolumeRecovery, endpoints,
 };
 use serde::Serialize;
 use std::fs::File;
@@ -45,7 +45,7 @@ struct Shown {
 }
 
 fn status(client: &Client) -> Result<(), Failure> {
-    let status: Status = client.get("/v1/status")?;
+    let status = client.call(&endpoints::get_status())?;
     let shown = Shown {
         kvdb: status.kvdb,
         confirmed: status.observed.confirmed,
@@ -90,7 +90,7 @@ pub fn strangers(kvdb: &KvdbStatus) -> String {
 }
 
 fn save(client: &Client, file: &Path) -> Result<(), Failure> {
-    let snapshot: KvdbSnapshot = client.get("/v1/kvdb/snapshot")?;
+    let snapshot = client.call(&endpoints::get_kvdb_snapshot())?;
     snapshot.bytes().map_err(|why| wrong(file, &why))?;
     if !snapshot.confirmed {
         output::complain(
@@ -204,14 +204,13 @@ fn file_status(file: &Path) -> Result<(), Failure> {
 
 /// Forces a new generation at the first node that can, and waits until it is there.
 fn go_on(client: &Client, word: &Word, snapshot: Option<KvdbSnapshot>) -> Result<(), Failure> {
-    const PATH: &str = "/v1/kvdb/recover";
     let mut wanted = RecoverKvdb {
         dry_run: true,
         reason: word.reason.clone(),
         snapshot,
         ..RecoverKvdb::default()
     };
-    let planned: Recovery = client.change_in_turn(Method::POST, PATH, Some(&wanted))?;
+    let planned = client.call_at(Route::InTurn, &endpoints::recover_kvdb(&wanted))?;
     let from_file = wanted.snapshot.is_some();
     if word.dry_run {
         return output::print(&planned, |planned| plan(planned, from_file));
@@ -220,11 +219,11 @@ fn go_on(client: &Client, word: &Word, snapshot: Option<KvdbSnapshot>) -> Result
     wanted.dry_run = false;
     wanted.others_are_off = word.others_are_off;
     // At that node alone: two that did it would go apart.
-    let begun: Recovery = client.change_there(Method::POST, PATH, Some(&wanted))?;
+    let begun = client.call_at(Route::LastOnly, &endpoints::recover_kvdb(&wanted))?;
     let generation = begun.generation.clone().unwrap_or_default();
     let since = Instant::now();
     loop {
-        if let Ok(status) = client.look::<Status>("/v1/status")
+        if let Ok(status) = client.call_at(Route::LastOnly, &endpoints::get_status())
             && status.kvdb.generation == generation
             && status.observed.confirmed
         {
@@ -313,13 +312,12 @@ fn recover_one(
     name: &str,
     wanted: &RecoverVolume,
 ) -> Result<VolumeRecovery, Failure> {
-    let path = format!("/v1/volumes/{}/recover", segment(name));
-    client.change(Method::POST, &path, Some(wanted))
+    client.call(&endpoints::recover_volume(name, wanted))
 }
 
 /// Every volume for which no replica was named yet; goes on where one is refused, and says so at the end.
 fn recover_all(client: &Client, wanted: &RecoverVolume) -> Result<(), Failure> {
-    let volumes: VolumeList = client.get("/v1/volumes")?;
+    let volumes = client.call(&endpoints::list_volumes())?;
     let (mut answers, mut refused) = (Vec::new(), Vec::new());
     for volume in &volumes.items {
         let shown = recover_one(client, &volume.name, &RecoverVolume::default())?;

@@ -2,21 +2,11 @@
 
 use super::waiting::{self, Look};
 use crate::arguments::Restore;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::client::Method;
-use isthmus_api::{ApiError, Observed, RestoreBegun, RestoreEnded, RestoreVolume, Restoring};
-use serde::Deserialize;
+use isthmus_api::{ApiError, RestoreBegun, RestoreVolume, endpoints};
 use std::time::Duration;
-
-/// What a volume says of its restores.
-#[derive(Deserialize)]
-struct Restores {
-    restore: Option<Restoring>,
-    last_restore: Option<RestoreEnded>,
-    observed: Observed,
-}
 
 /// `restore volume NAME --snapshot NAME`.
 pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
@@ -29,14 +19,12 @@ pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
         timeout,
         reason,
     } = what;
-    let path = format!("/v1/volumes/{}", segment(&name));
     let wanted = RestoreVolume {
         snapshot,
         force,
         reason,
     };
-    let begun: RestoreBegun =
-        client.change(Method::POST, &format!("{path}/restore"), Some(&wanted))?;
+    let begun = client.call(&endpoints::restore_volume(&name, &wanted))?;
     let RestoreBegun {
         volume,
         snapshot,
@@ -53,29 +41,24 @@ pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
             )
         });
     }
-    follow(client, &path, &begun, timeout)?;
+    follow(client, &begun, timeout)?;
     output::print(&begun, |_| {
         format!("Volume {volume} restored to snapshot {snapshot} successfully\n")
     })
 }
 
-fn follow(
-    client: &Client,
-    path: &str,
-    begun: &RestoreBegun,
-    timeout: Duration,
-) -> Result<(), Failure> {
+fn follow(client: &Client, begun: &RestoreBegun, timeout: Duration) -> Result<(), Failure> {
     let RestoreBegun {
         volume, snapshot, ..
     } = begun;
     let end = waiting::follow("Restoring", timeout, || {
-        let now: Restores = match client.get(path) {
+        let now = match client.call(&endpoints::get_volume(volume)) {
             Err(Failure::Refused(error)) if error.error == format!("volume {volume} not found") => {
                 return Ok(Look::Over(Some("it was deleted meanwhile".to_owned())));
             }
             answer => answer?,
         };
-        Ok(match (now.restore, now.last_restore) {
+        Ok(match (now.volume.restore, now.volume.last_restore) {
             (_, Some(last)) if last.since_ms == begun.since_ms => Look::Over(last.failure),
             (Some(restore), _) if restore.since_ms == begun.since_ms => {
                 Look::UnderWay(restore.progress)

@@ -5,23 +5,21 @@ use crate::client::Client;
 use crate::commands::select;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::ApiError;
 use isthmus_api::authority::only_certificates;
-use isthmus_api::client::{Method, read_text};
+use isthmus_api::client::read_text;
 use isthmus_api::expiry::{
-    self, CertificateKind, CertificateList, CertificateStatus, Rotation, RotationStep,
-    SteerRotation,
+    self, CertificateKind, CertificateStatus, Rotation, RotationStep, SteerRotation,
 };
+use isthmus_api::{ApiError, endpoints};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-const PATH: &str = "/v1/certificates";
 /// How often `--wait` asks.
 const PERIOD: Duration = Duration::from_millis(250);
 
 /// `get certificates`.
 pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
-    let mut list: CertificateList = client.get(PATH)?;
+    let mut list = client.call(&endpoints::list_certificates())?;
     let missing =
         |name: &str| Failure::Refused(ApiError::new(format!("no certificate belongs to {name}")));
     select(&mut list.items, &wanted.names, |it| &it.name, missing)?;
@@ -67,10 +65,10 @@ fn row(it: &CertificateStatus) -> Vec<String> {
 pub fn rotate(client: &Client, what: &Rotate) -> Result<(), Failure> {
     let Rotate::Authority(wanted) = what;
     let reason = wanted.reason.clone();
-    let rotation: Rotation = if wanted.cancel || wanted.go_on {
-        let verb = if wanted.cancel { "cancel" } else { "continue" };
-        let path = format!("/v1/authority/{verb}");
-        client.change(Method::POST, &path, Some(&SteerRotation { reason }))?
+    let rotation: Rotation = if wanted.cancel {
+        client.call(&endpoints::cancel_rotation(&SteerRotation { reason }))?
+    } else if wanted.go_on {
+        client.call(&endpoints::continue_rotation(&SteerRotation { reason }))?
     } else {
         let read =
             |file: &Path| read_text(file).map_err(|why| Failure::Refused(ApiError::new(why)));
@@ -83,7 +81,7 @@ pub fn rotate(client: &Client, what: &Rotate) -> Result<(), Failure> {
             dry_run: wanted.dry_run,
             reason,
         };
-        let begun = client.change(Method::POST, "/v1/authority/rotate", Some(&request))?;
+        let begun = client.call(&endpoints::rotate_authority(&request))?;
         output::tell(&introduction(&begun, wanted));
         begun
     };
@@ -140,7 +138,7 @@ fn wait(client: &Client, mut rotation: Rotation, timeout: Duration) -> Result<Ro
         }
         std::thread::sleep(PERIOD);
         // A node that dies in the meantime does not end the rotation, nor the wait.
-        match client.get::<CertificateList>(PATH) {
+        match client.call(&endpoints::list_certificates()) {
             Ok(list) => {
                 let newer = list.rotation.filter(|it| it.number >= rotation.number);
                 (rotation, silence) = (newer.unwrap_or(rotation), None);

@@ -1,18 +1,16 @@
 //! Schedules of snapshots: making them, and showing what is due, ran, failed or was missed.
 
 use crate::arguments::{self, NamedSchedule, Wanted};
-use crate::client::{Client, segment, with_reason};
+use crate::client::Client;
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, table};
-use isthmus_api::ApiError;
-use isthmus_api::client::Method;
 use isthmus_api::schedules::{
     CreateSchedule, Keep, LocalTime, ObservedSchedule, ReplaceSchedule, RunState, Schedule,
-    ScheduleAction, ScheduleDeleted, ScheduleList, SchedulePlan, ScheduleRun, SwitchSchedule,
+    ScheduleAction, ScheduleList, SchedulePlan, ScheduleRun, SwitchSchedule,
 };
+use isthmus_api::{ApiError, ReasonQuery, endpoints};
 
-const PATH: &str = "/v1/schedules";
 /// Volumes that a line of the table names.
 const NAMED_MAX: usize = 3;
 
@@ -62,9 +60,9 @@ pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
     let names = &wanted.selection.names;
     if wanted.watch {
         let parts = |list: ScheduleList| (list.items, list.observed.at_ms);
-        return SCHEDULES.follow(client, PATH, names, parts);
+        return SCHEDULES.follow(client, &endpoints::list_schedules(), names, parts);
     }
-    let mut list: ScheduleList = client.get(PATH)?;
+    let mut list = client.call(&endpoints::list_schedules())?;
     SCHEDULES.select(&mut list.items, names)?;
     output::print(&list, |list| {
         let mut text = SCHEDULES.table(&list.items, list.observed.at_ms);
@@ -80,7 +78,7 @@ pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
 
 /// `describe schedule NAME`.
 pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
-    let shown: ObservedSchedule = client.get(&format!("{PATH}/{}", segment(name)))?;
+    let shown = client.call(&endpoints::get_schedule(name))?;
     output::print(&shown, |shown| description(&shown.schedule))
 }
 
@@ -102,16 +100,14 @@ pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), 
             monthly: wanted.keep_monthly.unwrap_or(0),
         },
     };
-    let (shown, verb): (ObservedSchedule, _) = if wanted.replace {
-        let (path, body) = (
-            format!("{PATH}/{}/replace", segment(&name)),
-            ReplaceSchedule { plan, reason },
-        );
-        (client.change(Method::POST, &path, Some(&body))?, "set")
+    let (request, verb) = if wanted.replace {
+        let body = ReplaceSchedule { plan, reason };
+        (endpoints::replace_schedule(&name, &body), "set")
     } else {
         let body = CreateSchedule { name, plan, reason };
-        (client.change(Method::POST, PATH, Some(&body))?, "created")
+        (endpoints::create_schedule(&body), "created")
     };
+    let shown = client.call(&request)?;
     output::print(&shown, |ObservedSchedule { schedule, .. }| {
         format!(
             "Schedule {} {verb} successfully\nNext run: {} ({}); keeps {}\n",
@@ -131,8 +127,8 @@ pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), 
 
 /// `delete schedule NAME`.
 pub fn delete(client: &Client, wanted: &NamedSchedule) -> Result<(), Failure> {
-    let path = with_reason(format!("{PATH}/{}", segment(&wanted.name)), &wanted.reason);
-    let gone: ScheduleDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
+    let why = ReasonQuery::new(&wanted.reason);
+    let gone = client.call(&endpoints::delete_schedule(&wanted.name, &why))?;
     output::print(&gone, |gone| {
         format!(
             "Schedule {} deleted successfully; its snapshots stay\n",
@@ -144,13 +140,12 @@ pub fn delete(client: &Client, wanted: &NamedSchedule) -> Result<(), Failure> {
 /// `suspend schedule NAME` and `resume schedule NAME`.
 pub fn switch(client: &Client, wanted: &NamedSchedule, suspends: bool) -> Result<(), Failure> {
     let (name, reason) = (&wanted.name, wanted.reason.clone());
-    let (verb, done) = match suspends {
-        true => ("suspend", "suspended"),
-        false => ("resume", "resumed"),
+    let body = SwitchSchedule { reason };
+    let (request, done) = match suspends {
+        true => (endpoints::suspend_schedule(name, &body), "suspended"),
+        false => (endpoints::resume_schedule(name, &body), "resumed"),
     };
-    let path = format!("{PATH}/{}/{verb}", segment(name));
-    let shown: ObservedSchedule =
-        client.change(Method::POST, &path, Some(&SwitchSchedule { reason }))?;
+    let shown = client.call(&request)?;
     output::print(&shown, |_| format!("Schedule {name} {done} successfully\n"))
 }
 

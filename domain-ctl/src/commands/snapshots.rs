@@ -7,18 +7,16 @@ pub use text::{measured, volume_lines};
 use super::waiting::{self, Look};
 use super::{labels, some_of};
 use crate::arguments::{self, DeleteSnapshot, Snapshots};
-use crate::client::{Client, segment, with_reason};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::client::Method;
 use isthmus_api::{
-    ApiError, CreateSnapshot, ObservedSnapshot, Progress, SnapshotCreated, SnapshotDeleted,
-    SnapshotList, SnapshotState, VolumeList,
+    ApiError, CreateSnapshot, ObservedSnapshot, Progress, ReasonQuery, SnapshotDeleted,
+    SnapshotList, SnapshotState, VolumeQuery, endpoints,
 };
 use std::time::Duration;
 use text::SNAPSHOTS;
 
-const PATH: &str = "/v1/snapshots";
 /// The cluster gives up on a snapshot well before that, if it has a leader.
 const TAKEN_WITHIN: Duration = Duration::from_secs(45);
 
@@ -33,7 +31,7 @@ pub fn create(client: &Client, wanted: arguments::CreateSnapshot) -> Result<(), 
         volumes,
         reason: wanted.reason,
     };
-    let mut made: SnapshotCreated = client.change(Method::POST, PATH, Some(&wanted))?;
+    let mut made = client.call(&endpoints::create_snapshot(&wanted))?;
     if made.state != SnapshotState::Ready {
         made.id = until_ready(client, &wanted.name)?;
         made.state = SnapshotState::Ready;
@@ -47,7 +45,7 @@ fn selected(
     client: &Client,
     selector: &[isthmus_notation::Selector],
 ) -> Result<Vec<String>, Failure> {
-    let mut list: VolumeList = client.get("/v1/volumes")?;
+    let mut list = client.call(&endpoints::list_volumes())?;
     // An old list may lack a volume of the group.
     if !list.observed.confirmed {
         let error = ApiError::new("the cluster can't say now which volumes have these labels");
@@ -66,11 +64,11 @@ fn selected(
 
 /// Gives its id.
 pub fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
-    let path = format!("{PATH}/{}", segment(name));
+    let request = endpoints::get_snapshot(name);
     let untaken = ApiError::new(format!("snapshot {name} was not taken"));
     let mut is_said = false;
     let end = waiting::follow("Taking", TAKEN_WITHIN, || {
-        let ObservedSnapshot { snapshot, observed } = match client.get(&path) {
+        let ObservedSnapshot { snapshot, observed } = match client.call(&request) {
             Err(Failure::Refused(error)) if error.error == format!("snapshot {name} not found") => {
                 return Ok(Look::Over(Err(untaken
                     .clone()
@@ -99,12 +97,13 @@ pub fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
 
 /// `get snapshots [NAME] [--volume NAME] [--watch]`.
 pub fn get(client: &Client, Snapshots { wanted, volume }: &Snapshots) -> Result<(), Failure> {
-    let (path, names) = (list_path(volume.as_deref()), &wanted.selection.names);
+    let request = endpoints::list_snapshots(&VolumeQuery::new(volume.as_deref()));
+    let names = &wanted.selection.names;
     if wanted.watch {
         let parts = |list: SnapshotList| (list.items, list.observed.at_ms);
-        return SNAPSHOTS.follow(client, &path, names, parts);
+        return SNAPSHOTS.follow(client, &request, names, parts);
     }
-    let mut list: SnapshotList = client.get(&path)?;
+    let mut list = client.call(&request)?;
     SNAPSHOTS.select(&mut list.items, names)?;
     output::print(&list, |list| {
         SNAPSHOTS.table(&list.items, list.observed.at_ms) + &text::reclaiming(&list.reclaiming)
@@ -113,19 +112,20 @@ pub fn get(client: &Client, Snapshots { wanted, volume }: &Snapshots) -> Result<
 
 /// `describe snapshot NAME`.
 pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
-    let found: ObservedSnapshot = client.get(&format!("{PATH}/{}", segment(name)))?;
+    let found = client.call(&endpoints::get_snapshot(name))?;
     output::print(&found, text::description)
 }
 
 /// The end of `describe volume`: its snapshots.
 pub fn of_volume(client: &Client, name: &str) -> Result<String, Failure> {
-    Ok(text::of_volume(&client.get(&list_path(Some(name)))?, name))
+    let list = client.call(&endpoints::list_snapshots(&VolumeQuery::new(Some(name))))?;
+    Ok(text::of_volume(&list, name))
 }
 
 /// `delete snapshot NAME [--wait]`.
 pub fn delete(client: &Client, wanted: &DeleteSnapshot) -> Result<(), Failure> {
-    let path = with_reason(format!("{PATH}/{}", segment(&wanted.name)), &wanted.reason);
-    let gone: SnapshotDeleted = client.change(Method::DELETE, &path, None::<&()>)?;
+    let why = ReasonQuery::new(&wanted.reason);
+    let gone = client.call(&endpoints::delete_snapshot(&wanted.name, &why))?;
     output::print(&gone, |gone| {
         format!("Snapshot {} deleted successfully\n", gone.name)
     })?;
@@ -144,7 +144,7 @@ pub fn delete(client: &Client, wanted: &DeleteSnapshot) -> Result<(), Failure> {
 
 fn until_freed(client: &Client, gone: &SnapshotDeleted, timeout: Duration) -> Result<(), Failure> {
     let end = waiting::follow("Freeing space", timeout, || {
-        let list: SnapshotList = client.get(PATH)?;
+        let list = client.call(&endpoints::list_snapshots(&VolumeQuery::default()))?;
         let ours = (list.reclaiming.iter()).filter(|it| gone.volumes.contains(&it.volume));
         let slowest = ours.map(|it| it.progress).max_by_key(Progress::left_bytes);
         Ok(match slowest {
@@ -160,11 +160,4 @@ fn until_freed(client: &Client, gone: &SnapshotDeleted, timeout: Duration) -> Re
         let error = error.because("freeing it makes no progress");
         Failure::Refused(error.next("see domain-ctl get snapshots, and domain-ctl status"))
     })
-}
-
-fn list_path(volume: Option<&str>) -> String {
-    volume.map_or_else(
-        || PATH.to_owned(),
-        |name| format!("{PATH}?volume={}", segment(name)),
-    )
 }

@@ -5,32 +5,19 @@
 mod archive;
 
 use crate::arguments::SupportBundle;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::verdict;
 use crate::failure::Failure;
 use crate::{output, timestamp};
 use archive::Archive;
+use isthmus_api::endpoint::Request;
 use isthmus_api::text::visible;
-use isthmus_api::{Diagnostics, Status, size};
+use isthmus_api::{Diagnostics, EventsQuery, Explanation, Status, VolumeQuery, endpoints, size};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// What is asked of the cluster as a whole: `/v1/NAME` goes to `NAME.json`.
-const LISTS: [&str; 11] = [
-    "nodes",
-    "certificates",
-    "latencies",
-    "volumes",
-    "links",
-    "clients",
-    "clusterdomains",
-    "clusterdomainupdates",
-    "events",
-    "failovers",
-    "upgrade",
-];
 /// Volumes that are explained, and sites.
 const EXPLAINED_MAX: usize = 10;
 /// Without a majority, each answer takes a second.
@@ -109,7 +96,7 @@ pub fn run(client: &Client, wanted: &SupportBundle) -> Result<(), Failure> {
 
 /// Something to ask for.
 struct Item {
-    path: String,
+    request: Request<Value>,
     /// The file that the answer goes to, or the name of the node whose diagnostics it is.
     name: String,
     is_node: bool,
@@ -117,16 +104,37 @@ struct Item {
 
 /// All that is asked for, the most wanted first.
 fn items(client: &Client, status: &Status) -> Vec<Item> {
-    let item = |path, name, is_node| Item {
-        path,
+    let item = |request, name, is_node| Item {
+        request,
         name,
         is_node,
     };
-    let explanation = |kind: &str, name: &str| {
-        let path = format!("/v1/{kind}s/{}/explain", segment(name));
-        item(path, format!("explain/{kind}-{}.json", plain(name)), false)
+    let explanation = |request: Request<Explanation>, kind: &str, name: &str| {
+        item(
+            request.untyped(),
+            format!("explain/{kind}-{}.json", plain(name)),
+            false,
+        )
     };
-    let lists = LISTS.map(|list| item(format!("/v1/{list}"), format!("{list}.json"), false));
+    let all = VolumeQuery::default();
+    let lists = [
+        endpoints::list_nodes().untyped(),
+        endpoints::list_certificates().untyped(),
+        endpoints::list_latencies(&all).untyped(),
+        endpoints::list_volumes().untyped(),
+        endpoints::list_links().untyped(),
+        endpoints::list_clients(&all).untyped(),
+        endpoints::list_domains().untyped(),
+        endpoints::list_domain_updates().untyped(),
+        endpoints::list_events(&EventsQuery::default()).untyped(),
+        endpoints::list_failovers().untyped(),
+        endpoints::get_upgrade().untyped(),
+    ];
+    let lists = lists.map(|request| {
+        let (_, list) = request.path.rsplit_once('/').unwrap_or_default();
+        let file = format!("{list}.json");
+        item(request, file, false)
+    });
     let findings = status.verdict.iter().flat_map(|verdict| &verdict.findings);
     let unwell = findings.flat_map(|finding| finding.volumes.first());
     let more = (status.volume_problems_shared.iter()).flat_map(|problem| &problem.names);
@@ -134,23 +142,21 @@ fn items(client: &Client, status: &Status) -> Vec<Item> {
     let unwell = unwell.chain(more).filter(|name| seen.insert(*name));
     let volumes = unwell
         .take(EXPLAINED_MAX)
-        .map(|name| explanation("volume", name));
+        .map(|name| explanation(endpoints::explain_volume(name), "volume", name));
     let sites = status.domains.iter().take(EXPLAINED_MAX);
-    let sites = sites.map(|site| explanation("clusterdomain", &site.name));
+    let sites = sites.map(|site| &site.name);
+    let sites =
+        sites.map(|name| explanation(endpoints::explain_domain(name), "clusterdomain", name));
     let members = status.domains.iter().flat_map(|domain| &domain.nodes);
     let mut nodes: Vec<String> = members.take(NODES_MAX).cloned().collect();
     if nodes.is_empty() {
         // There is no cluster yet: only the node that answers is known.
-        let own = client.get_exact(&["/v1/node"]).into_iter().flatten();
-        nodes.extend(own.filter_map(|own| own["name"].as_str().map(str::to_owned)));
+        let own = client.call_exact(&endpoints::get_own_node());
+        nodes.extend(own.map(|own| own.name));
     }
-    let nodes = nodes.into_iter().map(|name| {
-        item(
-            format!("/v1/nodes/{}/diagnostics", segment(&name)),
-            name,
-            true,
-        )
-    });
+    let nodes = nodes
+        .into_iter()
+        .map(|name| item(endpoints::get_diagnostics(&name).untyped(), name, true));
     (lists.into_iter().chain(volumes).chain(sites).chain(nodes)).collect()
 }
 
@@ -167,8 +173,8 @@ impl Collection {
                 round * ASKED_AT_ONCE,
                 items.len()
             ));
-            let paths: Vec<&str> = some.iter().map(|item| item.path.as_str()).collect();
-            for (item, answer) in some.iter().zip(client.get_exact(&paths)) {
+            let answers = client.read_all(some.iter().map(|item| &item.request));
+            for (item, answer) in some.iter().zip(answers) {
                 match (item.is_node, answer) {
                     (true, answer) => self.add_node(&item.name, answer)?,
                     (false, Ok(answer)) => self.archive.add(&item.name, &pretty(&answer))?,

@@ -4,17 +4,16 @@ use crate::arguments::Upgrade as What;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::client::Method;
-use isthmus_api::{FinishUpgrade, Upgrade};
+use isthmus_api::{FinishUpgrade, Upgrade, endpoints};
 
 /// `upgrade status|finish`.
 pub fn run(client: &Client, what: &What) -> Result<(), Failure> {
     let upgrade: Upgrade = match what {
-        What::Status => client.get("/v1/upgrade")?,
+        What::Status => client.call(&endpoints::get_upgrade())?,
         What::Finish { reason } => {
             let reason = reason.clone();
             let wanted = FinishUpgrade { reason };
-            let upgrade = client.change(Method::POST, "/v1/upgrade/finish", Some(&wanted))?;
+            let upgrade = client.call(&endpoints::finish_upgrade(&wanted))?;
             if let Some(advice) = answered_by_older_node(&upgrade) {
                 return Err(Failure::Plain(format!(
                     "error: the upgrade is not finished. {advice}"

@@ -5,12 +5,12 @@ use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::timestamp;
 use isthmus_api::VerdictLevel::{self, Down, Warning};
-use isthmus_api::{DomainState, Finding, LinkState, Status, Verdict};
+use isthmus_api::{DomainState, Finding, LinkState, Status, Verdict, endpoints};
 use serde_json::json;
 
 /// The cluster's status, with a verdict even if the node that answers gives none.
 pub fn status(client: &Client) -> Result<Status, Failure> {
-    let mut status: Status = client.get("/v1/status")?;
+    let mut status = client.call(&endpoints::get_status())?;
     if status.verdict.is_none() {
         status.verdict = Some(of_older_node(&status));
     }

@@ -1,17 +1,16 @@
 //! Volumes: listing, making, changing, describing.
 
 use crate::arguments::{self, Durability, OnPeerLoss, Volumes};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::listing::Kind;
 use crate::commands::{labels, snapshots};
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
-use isthmus_api::client::Method;
 use isthmus_api::size;
 use isthmus_api::{
-    ApiError, ChangePolicy, CloneVolume, CreateVolume, ExpandVolume, MendVolume, Replica,
-    ReplicaState, ServiceState, Volume, VolumeCreated, VolumeList,
+    ApiError, ChangePolicy, CloneVolume, CreateVolume, ExpandVolume, MendVolume, NewVolume,
+    Replica, ReplicaState, ServiceState, Volume, VolumeList, endpoints,
 };
 
 const VOLUMES: Kind<Volume> = Kind {
@@ -56,15 +55,15 @@ pub fn get(
     }: &Volumes,
 ) -> Result<(), Failure> {
     let is_selected = |volume: &Volume| labels::selects(selector, &volume.labels);
-    let (path, names) = ("/v1/volumes", &wanted.selection.names);
+    let (request, names) = (endpoints::list_volumes(), &wanted.selection.names);
     if wanted.watch {
         let parts = |mut list: VolumeList| {
             list.items.retain(is_selected);
             (list.items, list.observed.at_ms)
         };
-        return VOLUMES.follow(client, path, names, parts);
+        return VOLUMES.follow(client, &request, names, parts);
     }
-    let mut list: VolumeList = client.get(path)?;
+    let mut list = client.call(&request)?;
     VOLUMES.select(&mut list.items, names)?;
     list.items.retain(is_selected);
     output::print(&list, |list| {
@@ -76,38 +75,33 @@ pub fn get(
 pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Failure> {
     let on_peer_loss = wanted.on_peer_loss.map(OnPeerLoss::wire);
     let durability = wanted.durability.map(Durability::wire);
-    let made: VolumeCreated = match wanted.from_snapshot {
-        Some(from_snapshot) => {
-            let clone = CloneVolume {
-                name: wanted.name,
-                from_snapshot,
-                from_volume: wanted.volume,
-                bytes: wanted.size,
-                on_peer_loss,
-                durability,
-                preferred_domain: wanted.preferred_domain,
-                reason: wanted.reason,
-            };
-            client.change(Method::POST, "/v1/volumes", Some(&clone))?
-        }
-        None => {
-            let empty = CreateVolume {
-                name: wanted.name,
-                bytes: wanted.size.unwrap_or_default(),
-                block_bytes: if wanted.block_size == "512" {
-                    512
-                } else {
-                    4096
-                },
-                on_peer_loss: on_peer_loss.unwrap_or_default(),
-                durability: durability.unwrap_or_default(),
-                preferred_domain: wanted.preferred_domain,
-                replicas_per_domain: wanted.replicas,
-                reason: wanted.reason,
-            };
-            client.change(Method::POST, "/v1/volumes", Some(&empty))?
-        }
+    let volume = match wanted.from_snapshot {
+        Some(from_snapshot) => NewVolume::Clone(CloneVolume {
+            name: wanted.name,
+            from_snapshot,
+            from_volume: wanted.volume,
+            bytes: wanted.size,
+            on_peer_loss,
+            durability,
+            preferred_domain: wanted.preferred_domain,
+            reason: wanted.reason,
+        }),
+        None => NewVolume::Empty(CreateVolume {
+            name: wanted.name,
+            bytes: wanted.size.unwrap_or_default(),
+            block_bytes: if wanted.block_size == "512" {
+                512
+            } else {
+                4096
+            },
+            on_peer_loss: on_peer_loss.unwrap_or_default(),
+            durability: durability.unwrap_or_default(),
+            preferred_domain: wanted.preferred_domain,
+            replicas_per_domain: wanted.replicas,
+            reason: wanted.reason,
+        }),
     };
+    let made = client.call(&endpoints::create_volume(&volume))?;
     output::print(&made, |made| {
         format!("Volume {} created successfully\n", made.name)
     })
@@ -115,9 +109,8 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
 
 /// `expand volume NAME --size …`.
 pub fn expand(client: &Client, name: &str, bytes: u64, reason: String) -> Result<(), Failure> {
-    let path = format!("/v1/volumes/{}/expand", segment(name));
     let wanted = ExpandVolume { bytes, reason };
-    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::expand_volume(name, &wanted))?;
     output::print(&volume, |volume| {
         format!(
             "Volume {} is now {}\n",
@@ -129,9 +122,8 @@ pub fn expand(client: &Client, name: &str, bytes: u64, reason: String) -> Result
 
 /// `mend volume NAME --from NODE`.
 pub fn mend(client: &Client, name: &str, from: String, reason: String) -> Result<(), Failure> {
-    let path = format!("/v1/volumes/{}/mend", segment(name));
     let wanted = MendVolume { from, reason };
-    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::mend_volume(name, &wanted))?;
     output::print(&volume, |_| {
         format!(
             "Blocks of {name} that are known to differ will be overwritten from {}; for \
@@ -155,8 +147,7 @@ pub fn set(
         preferred_domain: preferred_domain.map(|name| Some(name).filter(|name| name != "none")),
         reason,
     };
-    let path = format!("/v1/volumes/{}/policy", segment(name));
-    let volume: Described = client.change(Method::POST, &path, Some(&wanted))?;
+    let volume = client.call(&endpoints::change_policy(name, &wanted))?;
     output::print(&volume, |volume| {
         format!("Volume {} changed successfully\n", volume.name)
     })
@@ -164,7 +155,7 @@ pub fn set(
 
 /// `describe volume NAME`.
 pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
-    let volume: Described = client.get(&format!("/v1/volumes/{}", segment(name)))?;
+    let volume = client.call(&endpoints::get_volume(name))?;
     output::print(&volume, |described| {
         text(&described.volume, described.observed.at_ms)
     })?;
@@ -182,22 +173,6 @@ fn service(volume: &Volume) -> String {
             "Restoring".to_owned()
         }
         service => format!("{service:?}"),
-    }
-}
-
-/// A volume and how far what is said about it can be trusted.
-#[derive(serde::Serialize, serde::Deserialize)]
-pub struct Described {
-    #[serde(flatten)]
-    volume: Volume,
-    observed: isthmus_api::Observed,
-}
-
-impl std::ops::Deref for Described {
-    type Target = Volume;
-
-    fn deref(&self) -> &Volume {
-        &self.volume
     }
 }
 

@@ -3,17 +3,16 @@
 use super::home::Home;
 use super::patience::Setback;
 use super::unit;
-use isthmus_api::client::{Cause, Client, ClientError, Method, Options, Route};
+use isthmus_api::client::{Cause, Client, ClientError, Options, Route};
+use isthmus_api::endpoint::Request;
 use isthmus_api::text::visible;
-use isthmus_api::{AttachVolume, DetachVolume, Node, NodeList, NodeRuntime, Volume};
-use serde::Serialize;
+use isthmus_api::{AttachVolume, DetachVolume, Node, Volume, endpoints};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use std::time::Duration;
 
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// A client. Volumes' names must be valid ones.
+/// A client.
 pub struct Admin {
     client: Client,
     /// A node is known to live here, so one that does not answer may be starting.
@@ -35,46 +34,36 @@ impl Admin {
 
     /// The name of the first node that answers.
     pub fn own_node(&self) -> Result<String, Setback> {
-        let answer = self.client.read_at_first("/v1/node");
-        let node: NodeRuntime = self.decode(answer.or_else(|_| self.client.read("/v1/node")))?;
-        Ok(node.name)
+        let request = endpoints::get_own_node();
+        let first = self.call(Route::FirstOnly, &request);
+        Ok(first.or_else(|_| self.call(Route::InTurn, &request))?.name)
     }
 
     pub fn volume(&self, name: &str) -> Result<Volume, Setback> {
-        self.decode(self.client.read(&format!("/v1/volumes/{name}")))
+        Ok(self
+            .call(Route::InTurn, &endpoints::get_volume(name))?
+            .volume)
     }
 
     pub fn nodes(&self) -> Result<Vec<Node>, Setback> {
-        let list: NodeList = self.decode(self.client.read("/v1/nodes"))?;
-        Ok(list.items)
+        Ok(self.call(Route::InTurn, &endpoints::list_nodes())?.items)
     }
 
     pub fn attach(&self, name: &str, wanted: &AttachVolume) -> Result<Volume, Setback> {
-        self.post(&format!("/v1/volumes/{name}/attach"), wanted)
+        let request = endpoints::attach_volume(name, wanted);
+        Ok(self.call(Route::AwakeFirst, &request)?.volume)
     }
 
     pub fn detach(&self, name: &str, id: &str, force: bool) -> Result<Volume, Setback> {
         let id = id.to_owned();
-        self.post(
-            &format!("/v1/volumes/{name}/detach"),
-            &DetachVolume { id, force },
-        )
+        let request = endpoints::detach_volume(name, &DetachVolume { id, force });
+        Ok(self.call(Route::AwakeFirst, &request)?.volume)
     }
 
-    fn post(&self, path: &str, body: &impl Serialize) -> Result<Volume, Setback> {
-        let body =
-            serde_json::to_string(body).map_err(|error| Setback::Final(error.to_string()))?;
-        self.decode(
-            self.client
-                .change(Route::AwakeFirst, Method::POST, path, Some(body)),
-        )
-    }
-
-    fn decode<T: DeserializeOwned>(
-        &self,
-        answer: Result<Value, ClientError>,
-    ) -> Result<T, Setback> {
-        serde_json::from_value(answer.map_err(|error| self.setback(&error))?).map_err(|error| {
+    fn call<T: DeserializeOwned>(&self, route: Route, request: &Request<T>) -> Result<T, Setback> {
+        let answer = self.client.call(route, request);
+        let answer = answer.map_err(|error| self.setback(&error))?;
+        answer.parse().map_err(|error| {
             Setback::Final(format!(
                 "can't parse the node's response ({error}): check that it runs this version"
             ))

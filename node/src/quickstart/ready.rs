@@ -2,8 +2,9 @@
 
 use crate::quickstart::Volume;
 use anyhow::{Context, bail};
-use isthmus_api::client::{Client, Method, Options, Route};
-use isthmus_api::{CreateVolume, DomainState, Durability, OnPeerLoss, Status, VolumeList};
+use isthmus_api::client::{Client, Options, Route};
+use isthmus_api::endpoint::Request;
+use isthmus_api::{CreateVolume, DomainState, Durability, NewVolume, OnPeerLoss, endpoints};
 use std::time::{Duration, Instant};
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
@@ -27,7 +28,7 @@ pub fn make(addresses: &[String], volumes: &[Volume], within: Duration) -> anyho
         }
     }
     let address = addresses.first().context("there is no node")?;
-    let there: VolumeList = read(address, "/v1/volumes")?;
+    let there = read(address, &endpoints::list_volumes())?;
     for volume in volumes
         .iter()
         .filter(|volume| !there.items.iter().any(|item| item.name == volume.name))
@@ -38,7 +39,7 @@ pub fn make(addresses: &[String], volumes: &[Volume], within: Duration) -> anyho
 }
 
 fn is_ready(address: &str) -> anyhow::Result<()> {
-    let status: Status = read(address, "/v1/status")?;
+    let status = read(address, &endpoints::get_status())?;
     if !status.observed.confirmed {
         bail!("kvdb has no majority yet");
     }
@@ -68,9 +69,10 @@ fn client(address: &str) -> anyhow::Result<Client> {
     Client::new(&[address.to_owned()], options).map_err(anyhow::Error::msg)
 }
 
-fn read<T: serde::de::DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
-    match client(address)?.read(path) {
-        Ok(answer) => Ok(serde_json::from_value(answer)?),
+fn read<T: serde::de::DeserializeOwned>(address: &str, request: &Request<T>) -> anyhow::Result<T> {
+    let path = &request.path;
+    match client(address)?.call(Route::InTurn, request) {
+        Ok(answer) => Ok(answer.parse()?),
         Err(error) => match error.refusal() {
             Some(refusal) => bail!("{address}{path}: HTTP status {}", refusal.status),
             None => Err(error.into()),
@@ -89,9 +91,8 @@ fn create(address: &str, volume: &Volume) -> anyhow::Result<()> {
         replicas_per_domain: 1,
         reason: String::new(),
     };
-    let body = Some(serde_json::to_string(&wanted)?);
-    let Err(error) = client(address)?.change(Route::InTurn, Method::POST, "/v1/volumes", body)
-    else {
+    let request = endpoints::create_volume(&NewVolume::Empty(wanted));
+    let Err(error) = client(address)?.call(Route::InTurn, &request) else {
         return Ok(());
     };
     match error.refusal() {

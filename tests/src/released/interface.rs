@@ -25,7 +25,14 @@ pub fn interface(programs: &Path, source: &Path) -> BTreeSet<String> {
     keys(&said(&isthmusd, &["config", "reference"]), &mut lines);
     metrics(&said(&isthmusd, &["metrics"]), &mut lines);
     let read = |file| std::fs::read_to_string(source.join(file)).expect("it is in the tree");
-    routes(&read("admin/src/openapi.json"), &mut lines);
+    // Up to 0.2 the document is a file. Later versions generate it, so they are asked with their own build of this code.
+    match std::fs::read(source.join("node/src/api/openapi.json")) {
+        Ok(file) => routes(
+            &serde_json::from_slice(&file).expect("it is JSON"),
+            &mut lines,
+        ),
+        Err(_) => routes(&isthmus_api::openapi::DOCUMENT, &mut lines),
+    }
     resources(&read("deploy/kubernetes/crds.yaml"), &mut lines);
     lines
 }
@@ -130,8 +137,7 @@ fn metrics(document: &str, lines: &mut BTreeSet<String>) {
 }
 
 /// Each with its fields, those that a client sends and those that it is sent.
-fn routes(openapi: &str, lines: &mut BTreeSet<String>) {
-    let description: Value = serde_json::from_str(openapi).expect("the API's description is JSON");
+fn routes(description: &Value, lines: &mut BTreeSet<String>) {
     let paths = description["paths"].as_object().expect("it has paths");
     for (path, methods) in paths {
         for method in methods

@@ -88,7 +88,11 @@ fn nothing_is_gone_that_people_write_against_a_release() {
     for release in [FIRST, SECOND] {
         let released = read(&kept(release, "interface.txt"));
         assert!(released.len() > 500, "{} lines", released.len());
-        let gone: Vec<&String> = released.difference(&today).collect();
+        // 0.2 described this field of `NodeRuntime` in the wrong schema; no node ever sent it in a `Node`.
+        let gone = released
+            .difference(&today)
+            .filter(|line| *line != "field Node terms");
+        let gone: Vec<&String> = gone.collect();
         assert!(gone.is_empty(), "gone since {release}: {gone:#?}");
     }
 }

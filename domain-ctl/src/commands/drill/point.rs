@@ -2,13 +2,12 @@
 
 use super::run::Run;
 use crate::arguments::Drill;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::commands::{labels, snapshots};
 use crate::failure::Failure;
-use isthmus_api::client::Method;
 use isthmus_api::{
-    ApiError, CreateSnapshot, ObservedSnapshot, Snapshot, SnapshotCreated, SnapshotList,
-    SnapshotState, Volume, VolumeList,
+    ApiError, CreateSnapshot, ObservedSnapshot, Snapshot, SnapshotState, Volume, VolumeList,
+    VolumeQuery, endpoints,
 };
 
 /// The volumes, and the snapshot if there is one. Nothing was changed yet.
@@ -34,7 +33,7 @@ pub struct Point {
 
 /// What the command line means.
 pub fn choose(client: &Client, wanted: &Drill) -> Result<Choice, Failure> {
-    let VolumeList { items, observed } = client.get("/v1/volumes")?;
+    let VolumeList { items, observed } = client.call(&endpoints::list_volumes())?;
     let refused = |error: String, next: &str| Failure::Refused(ApiError::new(error).next(next));
     if !observed.confirmed {
         let error = "the cluster can't say now which volumes it has".to_owned();
@@ -87,8 +86,7 @@ impl Choice {
                     volumes: self.volumes.iter().map(|it| it.name.clone()).collect(),
                     reason: "drill".to_owned(),
                 };
-                let made: SnapshotCreated =
-                    client.change(Method::POST, "/v1/snapshots", Some(&wanted))?;
+                let made = client.call(&endpoints::create_snapshot(&wanted))?;
                 if made.state != SnapshotState::Ready {
                     snapshots::until_ready(client, &wanted.name)?;
                 }
@@ -106,8 +104,7 @@ impl Choice {
 }
 
 fn ready(client: &Client, name: &str) -> Result<Snapshot, Failure> {
-    let ObservedSnapshot { snapshot, .. } =
-        client.get(&format!("/v1/snapshots/{}", segment(name)))?;
+    let ObservedSnapshot { snapshot, .. } = client.call(&endpoints::get_snapshot(name))?;
     if snapshot.state == SnapshotState::Ready {
         return Ok(snapshot);
     }
@@ -119,8 +116,8 @@ fn ready(client: &Client, name: &str) -> Result<Snapshot, Failure> {
 
 /// Another drill's may go at any moment.
 fn newest(client: &Client, volumes: &[Volume]) -> Result<Option<Snapshot>, Failure> {
-    let path = format!("/v1/snapshots?volume={}", segment(&volumes[0].name));
-    let mut all = client.get::<SnapshotList>(&path)?.items.into_iter();
+    let request = endpoints::list_snapshots(&VolumeQuery::new(Some(&volumes[0].name)));
+    let mut all = client.call(&request)?.items.into_iter();
     Ok(all.rfind(|snapshot| {
         snapshot.state == SnapshotState::Ready
             && Run::named(&snapshot.name).is_none()

@@ -2,12 +2,14 @@
 
 use super::run::Run;
 use super::{device, site};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::client::Method;
-use isthmus_api::{NodeList, SnapshotList, Volume, VolumeList};
-use serde::de::IgnoredAny;
+use isthmus_api::endpoint::Request;
+use isthmus_api::{
+    DeleteVolumeQuery, ReasonQuery, SnapshotList, Volume, VolumeList, VolumeQuery, endpoints,
+};
+use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// Another machine's drill has opened its clones long before they are this old, and an open volume can't be deleted.
@@ -81,8 +83,12 @@ fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> P
             pass.devices.extend(detach(client, volume).err());
         }
         let name = &volume.name;
-        let path = format!("/v1/volumes/{}?keep_seconds=0&reason=drill", segment(name));
-        if !pass.delete(client, format!("volume {name}"), &path) && run != *this {
+        let query = DeleteVolumeQuery {
+            reason: "drill".to_owned(),
+            keep_seconds: Some(0),
+        };
+        let request = endpoints::delete_volume(name, &query);
+        if !pass.delete(client, format!("volume {name}"), &request.untyped()) && run != *this {
             in_use.push(run);
         }
     }
@@ -90,16 +96,18 @@ fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> P
         let name = &snapshot.name;
         let is_over = |run| is_meant(run, age_ms(snapshot.created_ms)) && !in_use.contains(&run);
         if Run::named(name).is_some_and(is_over) {
-            let path = format!("/v1/snapshots/{}?reason=drill", segment(name));
-            pass.delete(client, format!("snapshot {name}"), &path);
+            let request = endpoints::delete_snapshot(name, &ReasonQuery::new("drill"));
+            pass.delete(client, format!("snapshot {name}"), &request.untyped());
         }
     }
     pass
 }
 
 fn lists(client: &Client) -> Result<(VolumeList, SnapshotList), String> {
-    let volumes: VolumeList = client.get("/v1/volumes").map_err(Failure::into_words)?;
-    let snapshots: SnapshotList = client.get("/v1/snapshots").map_err(Failure::into_words)?;
+    let volumes = client.call(&endpoints::list_volumes());
+    let volumes = volumes.map_err(Failure::into_words)?;
+    let snapshots = client.call(&endpoints::list_snapshots(&VolumeQuery::default()));
+    let snapshots = snapshots.map_err(Failure::into_words)?;
     match volumes.observed.confirmed && snapshots.observed.confirmed {
         true => Ok((volumes, snapshots)),
         false => Err("no node reaches a majority of kvdb's voters".to_owned()),
@@ -109,7 +117,7 @@ fn lists(client: &Client) -> Result<(VolumeList, SnapshotList), String> {
 fn detach(client: &Client, clone: &Volume) -> Result<(), String> {
     for attachment in &clone.attachments {
         // Without the list the clone stays attached, and its deletion says so.
-        let nodes = client.get::<NodeList>("/v1/nodes").map(|list| list.items);
+        let nodes = client.call(&endpoints::list_nodes()).map(|list| list.items);
         let mut nodes = nodes.iter().flatten();
         if let Some(node) = nodes.find(|it| it.name == attachment.node && site::is_here(it)) {
             device::detach(&clone.name, node)?;
@@ -119,8 +127,8 @@ fn detach(client: &Client, clone: &Volume) -> Result<(), String> {
 }
 
 impl Pass {
-    fn delete(&mut self, client: &Client, what: String, path: &str) -> bool {
-        let deleted = client.change::<IgnoredAny>(Method::DELETE, path, None::<&()>);
+    fn delete(&mut self, client: &Client, what: String, request: &Request<Value>) -> bool {
+        let deleted = client.call(request);
         let is_deleted = deleted.is_ok();
         match deleted.map_err(Failure::into_words) {
             Ok(_) => self.removed.push(what),

@@ -2,9 +2,7 @@
 
 use crate::client::Client;
 use crate::failure::Failure;
-use isthmus_api::{
-    ApiError, ClusterDomainsStatus, DomainRole, DomainState, Node, NodeList, Volume,
-};
+use isthmus_api::{ApiError, DomainRole, DomainState, Node, Volume, endpoints};
 use std::net::{SocketAddr, UdpSocket};
 
 /// An active data domain.
@@ -17,9 +15,7 @@ pub struct Site {
 impl Site {
     /// The one of this name.
     pub fn find(client: &Client, name: &str) -> Result<Site, Failure> {
-        let mut all = client
-            .get::<ClusterDomainsStatus>("/v1/clusterdomains")?
-            .domains;
+        let mut all = client.call(&endpoints::list_domains())?.domains;
         all.retain(|domain| domain.role == DomainRole::Data);
         let Some(domain) = all.iter().find(|domain| domain.name == name) else {
             let names = Vec::from_iter(all.iter().map(|domain| domain.name.as_str()));
@@ -33,7 +29,7 @@ impl Site {
                 .next(format!("see domain-ctl explain clusterdomain {name}"));
             return Err(Failure::Refused(error));
         }
-        let mut nodes = client.get::<NodeList>("/v1/nodes")?.items;
+        let mut nodes = client.call(&endpoints::list_nodes())?.items;
         nodes.retain(|node| node.domain == name);
         let name = name.to_owned();
         Ok(Site { name, nodes })

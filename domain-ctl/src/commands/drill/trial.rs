@@ -7,13 +7,12 @@ use super::report::Finding;
 use super::run::{LABEL, Run};
 use super::site::Site;
 use super::{device, interruption};
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::client::Method;
 use isthmus_api::{
-    ChangedBlocks, CloneVolume, ImageState, LabelVolume, ObservedSnapshot, OnPeerLoss, Volume,
-    VolumeCreated,
+    ChangedBlocksQuery, CloneVolume, ImageState, LabelVolume, NewVolume, OnPeerLoss, Volume,
+    endpoints,
 };
 use std::time::{Duration, Instant};
 
@@ -80,9 +79,8 @@ impl Trial<'_> {
             ));
         }
         let point = &self.point.snapshot;
-        let path = format!("/v1/snapshots/{}", segment(point));
-        let ObservedSnapshot { snapshot, .. } =
-            self.client.get(&path).map_err(Failure::into_words)?;
+        let found = self.client.call(&endpoints::get_snapshot(point));
+        let snapshot = found.map_err(Failure::into_words)?.snapshot;
         let member = snapshot.volumes.iter().find(|it| it.id == volume.id);
         let held = member.filter(|member| {
             (member.replicas.iter()).any(|it| it.domain == *site && it.state == ImageState::Held)
@@ -132,24 +130,27 @@ impl Trial<'_> {
             reason: reason.clone(),
             ..CloneVolume::default()
         };
-        let _: VolumeCreated = (self.client).change(Method::POST, "/v1/volumes", Some(&wanted))?;
+        let made = (self.client).call(&endpoints::create_volume(&NewVolume::Clone(wanted)))?;
         let labels = [(LABEL.to_owned(), Some(self.run.to_string()))].into();
-        let path = format!("/v1/volumes/{}/labels", segment(&wanted.name));
-        (self.client).change(Method::POST, &path, Some(&LabelVolume { labels, reason }))
+        let request = endpoints::label_volume(&made.name, &LabelVolume { labels, reason });
+        Ok(self.client.call(&request)?.volume)
     }
 
     /// Empty space is not read.
     fn read_all(&self, reader: &mut Reader, volume: &str, bytes: u64) -> Result<(), String> {
-        let (name, to) = (segment(volume), segment(&self.point.snapshot));
-        let mut next = Some(0);
-        while let Some(offset) = next {
-            let path = format!("/v1/volumes/{name}/changed-blocks?to={to}&offset={offset}");
-            let page: ChangedBlocks = self.client.get(&path).map_err(Failure::into_words)?;
+        let mut query = ChangedBlocksQuery {
+            to: self.point.snapshot.clone(),
+            from: None,
+            offset: Some(0),
+        };
+        while query.offset.is_some() {
+            let request = endpoints::get_changed_blocks(volume, &query);
+            let page = self.client.call(&request).map_err(Failure::into_words)?;
             for range in page.ranges.iter().filter(|range| !range.zero) {
                 reader.read_range(range, (volume, bytes))?;
             }
             interruption::heed()?;
-            next = page.next_offset;
+            query.offset = page.next_offset;
         }
         Ok(())
     }
@@ -195,7 +196,7 @@ impl Trial<'_> {
     }
 
     fn look(&self, volume: &str) -> Result<Volume, String> {
-        let path = format!("/v1/volumes/{}", segment(volume));
-        self.client.get(&path).map_err(Failure::into_words)
+        let found = self.client.call(&endpoints::get_volume(volume));
+        Ok(found.map_err(Failure::into_words)?.volume)
     }
 }

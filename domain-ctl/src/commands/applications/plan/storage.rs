@@ -1,10 +1,9 @@
 //! The storage cluster's own plan for a deactivation, if its admin API answers soon.
 
 use crate::arguments::Arguments;
-use crate::client::{Client, segment};
+use crate::client::Client;
 use crate::failure::Failure;
-use isthmus_api::client::Method;
-use isthmus_api::{ClusterDomainsStatus, DomainChange, DomainChanged, VolumeList};
+use isthmus_api::{DomainChange, DomainChanged, VolumeList, endpoints};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -45,7 +44,7 @@ pub fn ask(
 }
 
 fn answer(client: &Client, cluster: &str, deactivating: Option<&str>) -> Result<Answer, Failure> {
-    let status: ClusterDomainsStatus = client.get("/v1/clusterdomains")?;
+    let status = client.call(&endpoints::list_domains())?;
     if status.name != cluster {
         return Err(Failure::Plain(format!(
             "the admin API belongs to storage cluster {}, not to {cluster}",
@@ -56,12 +55,10 @@ fn answer(client: &Client, cluster: &str, deactivating: Option<&str>) -> Result<
         dry_run: true,
         ..DomainChange::default()
     };
-    let deactivation = deactivating.map(|domain| {
-        let path = format!("/v1/clusterdomains/{}/deactivate", segment(domain));
-        client.change(Method::POST, &path, Some(&change))
-    });
+    let deactivation =
+        deactivating.map(|domain| client.call(&endpoints::deactivate_domain(domain, &change)));
     Ok(Answer {
         deactivation: deactivation.transpose()?,
-        volumes: client.get("/v1/volumes")?,
+        volumes: client.call(&endpoints::list_volumes())?,
     })
 }

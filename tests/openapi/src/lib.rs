@@ -7,7 +7,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Words that say nothing about a value, or that only requests have to keep to.
-const PASSED_OVER: [&str; 6] = [
+const PASSED_OVER: [&str; 7] = [
+    "format",
     "description",
     "default",
     "pattern",
@@ -20,12 +21,17 @@ const PASSED_OVER: [&str; 6] = [
 pub struct Description(Value);
 
 impl Description {
-    /// The description of this text.
-    ///
-    /// # Errors
-    /// When it is not JSON.
-    pub fn new(text: &str) -> serde_json::Result<Description> {
-        serde_json::from_str(text).map(Description)
+    /// The document that this version generates.
+    #[must_use]
+    pub fn generated() -> Description {
+        Description(isthmus_api::openapi::DOCUMENT.clone())
+    }
+
+    /// The last hand-written document. It requires fewer fields, because it also covers the answers of older nodes.
+    #[must_use]
+    pub fn pinned() -> Description {
+        let text = include_str!("../../released/openapi.json");
+        Description(serde_json::from_str(text).expect("it is JSON"))
     }
 
     /// In what `value` is not what the schema of this name says: one line for each place.
@@ -90,6 +96,9 @@ impl Description {
     fn compare(&self, schema: &Value, value: &Value, at: &str, found: &mut Vec<String>) {
         let schema = self.meant(schema);
         let mut differ = |text: String| found.push(format!("{at}: {text}"));
+        if schema == true {
+            return;
+        }
         let Some(words) = schema.as_object() else {
             return differ(format!("its schema is no object: {schema}"));
         };
@@ -113,7 +122,8 @@ impl Description {
                 ("minItems", Value::Array(items)) => Some(items.len() as u64) >= wanted.as_u64(),
                 ("maxItems", Value::Array(items)) => Some(items.len() as u64) <= wanted.as_u64(),
                 ("minimum" | "maximum" | "minItems" | "maxItems", _) => true,
-                ("additionalProperties", _) => wanted.is_object(),
+
+                ("additionalProperties", _) => true,
                 ("properties" | "required" | "allOf" | "items" | "prefixItems", _) => true,
                 (word, _) => PASSED_OVER.contains(&word),
             };

@@ -1,0 +1,231 @@
+//! The table of the admin API's endpoints. The router, the role check, the OpenAPI document and the typed client are derived from it.
+//!
+//! ```text
+//! /// The summary. Further lines become the description.
+//! name: Role METHOD "/path/{parameter}" (parameter: DESCRIPTION) query(Type) body(Type)
+//!     => Response [200 "Each status of success"] or [409 "Each unusual status of failure"];
+//! ```
+//!
+//! A row expands to two items with its name: a function, which builds a client's [`Request`], and a struct, which is the request as
+//! the server has parsed it. The server does not compile until it implements its `Handler` for that struct.
+//!
+//! The usual failures need no mention: 400 for a query or a change, 404 for a path parameter, 415 for a body, 409 and 503 for a change.
+
+use crate::endpoint::{Endpoint, Operation, Parser, Request, endpoints};
+use crate::kubectl::*;
+use crate::*;
+
+const CREDENTIAL: &str = "The holder's name";
+const DELETED: &str = "The deleted volume's ID";
+const DOMAIN: &str = "The cluster domain's name";
+const NODE: &str = "The node's name";
+const OBJECT: &str = "The object's name";
+const SCHEDULE: &str = "The schedule's name";
+const SNAPSHOT: &str = "The snapshot's name";
+const VOLUME: &str = "The volume's name";
+
+endpoints! {
+    /// The cluster at a glance
+    get_status: Viewer GET "/v1/status" => Status [200 "OK"];
+    /// The audit trail: who changed what, when and why, oldest first
+    /// With `accept: text/event-stream`, the answer is a stream of server-sent events. Each message is an EventList of the new events;
+    /// its ID is the revision to resume after, with `after` or `last-event-id`. The first message repeats all that the nodes have seen.
+    /// A stream ends after 30 s, so that credentials are checked again.
+    list_events: Viewer GET "/v1/events" query(EventsQuery) => EventList [200 "OK"] or [503 "Too many streams"];
+    /// The latencies of the last six hours, which each reachable node has kept since it started
+    /// Without `volume`, the series are those of the nodes and the links.
+    list_latencies: Viewer GET "/v1/latencies" query(VolumeQuery)
+        => LatencyList [200 "OK"] or [404 "No such volume", 503 "This node does not know the volume, and reaches no majority"];
+    /// The links between the data domains
+    list_links: Viewer GET "/v1/links" => LinkList [200 "OK"];
+    /// The NBD connections that have a volume open
+    list_clients: Viewer GET "/v1/clients" query(VolumeQuery)
+        => NbdClientList [200 "OK"] or [404 "No such volume", 503 "This node does not know the volume, and reaches no majority"];
+    /// This node's metrics in the Prometheus text format; see docs/metrics.md
+    get_metrics: Viewer GET "/metrics" => String [200 "OK"];
+    /// This document
+    get_openapi: Viewer GET "/v1/openapi.json" => Object [200 "OK"];
+
+    /// All cluster domains
+    list_domains: Viewer GET "/v1/clusterdomains" => ClusterDomainsStatus [200 "OK"];
+    /// Why a domain is in its state, which rule applies, and what would change it
+    explain_domain: Viewer GET "/v1/clusterdomains/{name}/explain" (name: DOMAIN) => Explanation [200 "OK"];
+    /// Lets a domain serve again
+    activate_domain: Operator POST "/v1/clusterdomains/{name}/activate" (name: DOMAIN) body(DomainChange)
+        => DomainChanged [202 "Started", 200 "The domain is already active"];
+    /// Stops a domain from serving
+    deactivate_domain: Operator POST "/v1/clusterdomains/{name}/deactivate" (name: DOMAIN) body(DomainChange)
+        => DomainChanged [202 "Started", 200 "A dry run, or the domain is already inactive"];
+    /// Moves all primaries out of a domain before planned downtime
+    /// The header `isthmus-request-id` is ignored.
+    relocate_domain: Operator POST "/v1/clusterdomains/{name}/relocate" (name: DOMAIN) body(DomainRelocate) => DomainRelocated [202 "Started"];
+    /// Activations and deactivations, oldest first
+    list_domain_updates: Viewer GET "/v1/clusterdomainupdates" => ClusterDomainUpdateList [200 "OK"];
+    /// The outcome of recent failovers for each volume, newest first
+    list_failovers: Viewer GET "/v1/failovers" => FailoverReportList [200 "OK"];
+
+    /// All volumes
+    list_volumes: Viewer GET "/v1/volumes" => VolumeList [200 "OK"];
+    /// Creates a thin volume with a replica in each data domain: empty, or a clone of a snapshot
+    create_volume: Operator POST "/v1/volumes" body(NewVolume) => VolumeCreated [201 "Created"] or [404 "No such snapshot"];
+    /// One volume
+    get_volume: Viewer GET "/v1/volumes/{name}" (name: VOLUME) => ObservedVolume [200 "OK"];
+    /// Deletes a volume that has no primary
+    delete_volume: Admin DELETE "/v1/volumes/{name}" (name: VOLUME) query(DeleteVolumeQuery) => VolumeDeleted [200 "Done"];
+    /// Why a volume is in its state, which rule applies, and what would change it
+    explain_volume: Viewer GET "/v1/volumes/{name}/explain" (name: VOLUME) => Explanation [200 "OK"];
+    /// Grows a volume on all replicas, even while it is in use
+    expand_volume: Operator POST "/v1/volumes/{name}/expand" (name: VOLUME) body(ExpandVolume) => ObservedVolume [200 "Done"];
+    /// Sets and removes labels of a volume
+    label_volume: Operator POST "/v1/volumes/{name}/labels" (name: VOLUME) body(LabelVolume) => ObservedVolume [200 "Done"];
+    /// Changes the given settings of a volume
+    change_policy: Operator POST "/v1/volumes/{name}/policy" (name: VOLUME) body(ChangePolicy) => ObservedVolume [200 "Done"];
+    /// Chooses the correct replica for blocks that are known to differ; changes no data if none do
+    mend_volume: Admin POST "/v1/volumes/{name}/mend" (name: VOLUME) body(MendVolume) => ObservedVolume [200 "Done"];
+    /// Publishes a volume to a node for an orchestrator: clients can connect only there
+    publish_volume: Operator POST "/v1/volumes/{name}/publish" (name: VOLUME) body(PublishVolume) => ObservedVolume [200 "Done"];
+    /// Unpublishes a volume from a node; refused until it is proven that the node serves no client
+    unpublish_volume: Operator POST "/v1/volumes/{name}/unpublish" (name: VOLUME) body(UnpublishVolume) => ObservedVolume [200 "Done"];
+    /// Lets a node's machine use the volume as a block device; `isthmusd attach` calls this
+    attach_volume: Operator POST "/v1/volumes/{name}/attach" (name: VOLUME) body(AttachVolume) => ObservedVolume [200 "Done"];
+    /// Ends an attachment: its device can no longer read or write
+    detach_volume: Operator POST "/v1/volumes/{name}/detach" (name: VOLUME) body(DetachVolume) => ObservedVolume [200 "Done"];
+    /// Starts a planned move of a volume's primary
+    relocate_volume: Operator POST "/v1/volumes/{name}/relocate" (name: VOLUME) body(Relocate) => ObservedVolume [202 "Started"];
+    /// For a volume without a valid in-sync set: shows what its replicas hold, or chooses which to keep
+    recover_volume: Admin POST "/v1/volumes/{name}/recover" (name: VOLUME) body(RecoverVolume)
+        => VolumeRecovery [200 "The replicas, and which was chosen"];
+    /// Adds a replica of the volume on a node
+    add_replica: Operator POST "/v1/volumes/{name}/replicas" (name: VOLUME) body(AddReplica)
+        => ObservedVolume [200 "Done; the replica syncs automatically"];
+    /// Removes the volume's replica from a node
+    remove_replica: Admin DELETE "/v1/volumes/{name}/replicas/{node}" (name: VOLUME, node: NODE) query(ReasonQuery) => ObservedVolume [200 "Done"];
+    /// The deleted volumes that can still be undeleted
+    list_deleted_volumes: Viewer GET "/v1/deletedvolumes" => DeletedVolumeList [200 "OK"];
+    /// Erases a deleted volume now
+    erase_volume: Admin DELETE "/v1/deletedvolumes/{id}" (id: DELETED) query(ReasonQuery) => VolumeDeleted [200 "Done"];
+    /// Brings a deleted volume back
+    undelete_volume: Operator POST "/v1/deletedvolumes/{id}/undelete" (id: DELETED) body(UndeleteVolume) => VolumeCreated [200 "Done"];
+
+    /// The snapshots, oldest first
+    list_snapshots: Viewer GET "/v1/snapshots" query(VolumeQuery)
+        => SnapshotList [200 "OK"] or [404 "No such volume", 503 "This node does not know the volume, and reaches no majority"];
+    /// Takes a snapshot of one volume, or of several at one point in time
+    create_snapshot: Operator POST "/v1/snapshots" body(CreateSnapshot)
+        => SnapshotCreated [201 "The snapshot is ready", 202 "The snapshot is still being taken; ask for it by name"] or [404 "No such volume"];
+    /// One snapshot
+    get_snapshot: Viewer GET "/v1/snapshots/{name}" (name: SNAPSHOT)
+        => ObservedSnapshot [200 "OK"] or [503 "This node does not know the snapshot, and reaches no majority"];
+    /// Deletes a snapshot; its space is freed in the background
+    delete_snapshot: Admin DELETE "/v1/snapshots/{name}" (name: SNAPSHOT) query(ReasonQuery) => SnapshotDeleted [200 "Done"];
+    /// Restores a volume to one of its snapshots, after taking another
+    restore_volume: Admin POST "/v1/volumes/{name}/restore" (name: VOLUME) body(RestoreVolume)
+        => RestoreBegun [202 "Started; the volume's `restore` and `last_restore` show the progress"];
+    /// One page of the ranges that were written, zeroed or trimmed between two snapshots
+    get_changed_blocks: Viewer GET "/v1/volumes/{name}/changed-blocks" (name: VOLUME) query(ChangedBlocksQuery)
+        => ChangedBlocks [200 "OK"] or [409 "No replica can list the changes", 503 "No majority of kvdb's voters answers"];
+
+    /// The schedules, with their due, finished, failed and missed runs
+    list_schedules: Viewer GET "/v1/schedules" => ScheduleList [200 "OK"];
+    /// Creates a schedule of snapshots
+    create_schedule: Operator POST "/v1/schedules" body(CreateSchedule) => ObservedSchedule [201 "Created"] or [404 "No such volume"];
+    /// One schedule
+    get_schedule: Viewer GET "/v1/schedules/{name}" (name: SCHEDULE) => ObservedSchedule [200 "OK"];
+    /// Deletes a schedule; its snapshots stay
+    delete_schedule: Operator DELETE "/v1/schedules/{name}" (name: SCHEDULE) query(ReasonQuery) => ScheduleDeleted [200 "Done"];
+    /// Replaces a schedule's plan, or creates the schedule; the new keep rules apply to its older snapshots, too
+    replace_schedule: Admin POST "/v1/schedules/{name}/replace" (name: SCHEDULE) body(ReplaceSchedule) => ObservedSchedule [200 "Done"];
+    /// Stops a schedule from taking and deleting snapshots
+    suspend_schedule: Operator POST "/v1/schedules/{name}/suspend" (name: SCHEDULE) body(SwitchSchedule) => ObservedSchedule [200 "Done"];
+    /// Lets a suspended schedule run again
+    resume_schedule: Operator POST "/v1/schedules/{name}/resume" (name: SCHEDULE) body(SwitchSchedule) => ObservedSchedule [200 "Done"];
+
+    /// All nodes
+    list_nodes: Viewer GET "/v1/nodes" => NodeList [200 "OK"];
+    /// The answering node's own state
+    get_own_node: Viewer GET "/v1/node" => NodeRuntime [200 "OK"];
+    /// Removes a node that holds no replicas
+    remove_node: Admin DELETE "/v1/nodes/{name}" (name: NODE) query(ReasonQuery) => NodeRemoved [200 "Done"];
+    /// Marks a node as off when the cluster can't prove that it is
+    fence_node: Admin POST "/v1/nodes/{name}/fence" (name: NODE) body(FenceNode)
+        => NodeFenced [200 "The node is marked as off"] or [409 "The node answers, or the confirmation is missing"];
+    /// Takes the next steps of moving all replicas off a node; repeat it until no move is left
+    /// The header `isthmus-request-id` is ignored.
+    evacuate_node: Admin POST "/v1/nodes/{name}/evacuate" (name: NODE) body(EvacuateNode)
+        => Evacuation [200 "The replicas that the node still had, and the progress of each move"] or [409 "The cluster is at level 1"];
+    /// A node's configuration, recent log, metrics and machine, for a support bundle
+    get_diagnostics: Operator GET "/v1/nodes/{name}/diagnostics" (name: NODE)
+        => Diagnostics [200 "OK"] or [503 "This node can't reach that node; try another"];
+    /// The progress of an upgrade: each node's version, and what blocks the upgrade
+    get_upgrade: Viewer GET "/v1/upgrade" => Upgrade [200 "OK"];
+    /// Raises the cluster's level; after this, no node can be downgraded
+    finish_upgrade: Admin POST "/v1/upgrade/finish" body(FinishUpgrade) => Upgrade [200 "The level was raised, or had already been reached"]
+        or [409 "A node does not support the next level, or does not answer; the error names it"];
+    /// A snapshot of kvdb's catalog
+    get_kvdb_snapshot: Admin GET "/v1/kvdb/snapshot"
+        => KvdbSnapshot [200 "OK"] or [409 "The catalog is too large", 503 "This node has no kvdb data yet"];
+    /// Recovers from this node after kvdb has permanently lost its majority: the node restarts in a new generation of the cluster
+    /// The header `isthmus-request-id` is ignored.
+    recover_kvdb: Admin POST "/v1/kvdb/recover" body(RecoverKvdb)
+        => Recovery [202 "Started", 200 "A dry run"] or [503 "This node can't do it; try another"];
+
+    /// The caller's name and role
+    whoami: Viewer GET "/v1/whoami" => Identity [200 "OK"];
+    /// Where each node serves HTTPS
+    list_api_endpoints: Viewer GET "/v1/endpoints" => ApiEndpointList [200 "OK"];
+    /// The certificates of the cluster's authority; during a rotation, of both
+    get_authority: Anyone GET "/ca.pem" => String [200 "The certificates, as PEM"] or [503 "This node can't read its authority's file"];
+    /// All tokens and client certificates
+    list_credentials: Admin GET "/v1/credentials" => CredentialList [200 "OK"];
+    /// Registers a token or client certificate by its digest
+    create_credential: Admin POST "/v1/credentials" body(CreateCredential)
+        => Credential [201 "Registered"] or [409 "Refused, for example because the cluster is still at level 1"];
+    /// Revokes a holder's credentials
+    revoke_credentials: Admin DELETE "/v1/credentials/{name}" (name: CREDENTIAL) query(RevokeQuery) => CredentialList [200 "The revoked credentials"];
+    /// Signs a client certificate; it allows nothing until it is registered with `POST /v1/credentials`
+    /// This changes nothing in the cluster, so the header `isthmus-request-id` is ignored.
+    sign_certificate: Admin POST "/v1/credentials/{name}/certificate" (name: CREDENTIAL) body(SignCertificate)
+        => SignedCertificate [200 "Signed"] or [409 "No node that answers has the authority's key"];
+    /// The certificates of nodes, authorities and clients, and the latest rotation
+    list_certificates: Viewer GET "/v1/certificates" => CertificateList [200 "OK"];
+    /// Starts to replace the certificate authority
+    rotate_authority: Admin POST "/v1/authority/rotate" body(RotateAuthority) => Rotation [200 "The rotation's state"];
+    /// Ends the rotation's pause
+    continue_rotation: Admin POST "/v1/authority/continue" body(SteerRotation) => Rotation [200 "The rotation's state"];
+    /// Cancels the rotation; possible until its pause ends
+    cancel_rotation: Admin POST "/v1/authority/cancel" body(SteerRotation) => Rotation [200 "The rotation's state"];
+
+    /// For kubectl: the node's version
+    kubectl_version: Viewer GET "/version" => Object [200 "OK"];
+    /// For kubectl: the two kinds' schemas, as JSON or protocol buffers
+    kubectl_openapi: Viewer GET "/openapi/v2" => Object [200 "OK"];
+    /// For kubectl: the core group, which is empty
+    kubectl_core: Viewer GET "/api" => Object [200 "OK"];
+    /// For kubectl: the API groups
+    kubectl_groups: Viewer GET "/apis" => Object [200 "OK"];
+    /// For kubectl: the group's versions
+    kubectl_group: Viewer GET "/apis/stork.libopenstorage.org" => Object [200 "OK"];
+    /// For kubectl: the group's kinds
+    kubectl_kinds: Viewer GET "/apis/stork.libopenstorage.org/v1alpha1" => Object [200 "OK"];
+    /// For kubectl: lists or watches the ClusterDomainsStatus
+    kubectl_list_domains: Viewer GET "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainsstatuses" query(KubernetesListQuery)
+        => Object [200 "A list, a Table if the client accepts one, or a stream of watch events"];
+    /// For kubectl: the ClusterDomainsStatus, which has the cluster's name
+    kubectl_get_domains: Viewer GET "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainsstatuses/{name}" (name: OBJECT)
+        => KubernetesClusterDomainsStatus [200 "The object, or a Table if the client accepts one"];
+    /// For kubectl: lists or watches the ClusterDomainUpdates
+    kubectl_list_updates: Viewer GET "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates" query(KubernetesListQuery)
+        => Object [200 "A list, a Table if the client accepts one, or a stream of watch events"];
+    /// For kubectl: activates or deactivates a domain; never accepts data loss
+    kubectl_create_update: Operator POST "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates"
+        query(KubernetesChangeQuery) body(KubernetesClusterDomainUpdate)
+        => KubernetesClusterDomainUpdate [201 "Started", 200 "With generateName: an earlier update does or did the same"];
+    /// For kubectl: one ClusterDomainUpdate
+    kubectl_get_update: Viewer GET "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates/{name}" (name: OBJECT)
+        => KubernetesClusterDomainUpdate [200 "The object, or a Table if the client accepts one"];
+    /// For kubectl apply: accepts a patch that leaves the update as it is; a server-side apply creates a missing one
+    kubectl_patch_update: Operator PATCH "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates/{name}" (name: OBJECT)
+        query(KubernetesChangeQuery) body(KubernetesClusterDomainUpdate) => KubernetesClusterDomainUpdate [200 "Unchanged", 201 "Started"];
+    /// For kubectl: says why an update can't be deleted
+    kubectl_delete_update: Operator DELETE "/apis/stork.libopenstorage.org/v1alpha1/clusterdomainupdates/{name}" (name: OBJECT) => Object [];
+}
