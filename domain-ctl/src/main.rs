@@ -17,8 +17,7 @@ use isthmus_api::timestamp;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let arguments = arguments::Arguments::read();
-    match commands::run(arguments).and_then(|()| output::end()) {
+    match commands::run(commands::CommandLine::read()).and_then(|()| output::end()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure::Failure::Code(code)) => ExitCode::from(code),
         Err(failure) => {

@@ -7,30 +7,6 @@ use isthmus_api::size;
 use isthmus_notation::Selector;
 use std::time::Duration;
 
-/// What to create.
-#[derive(Debug, Subcommand)]
-pub enum Create {
-    /// A thin volume with a replica in each data domain: empty, or a clone of a snapshot
-    #[command(
-        after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2\n  domain-ctl create volume db-test --from-snapshot monday"
-    )]
-    Volume(CreateVolume),
-    /// A snapshot of one volume, or of several at one point in time
-    #[command(
-        after_help = "Examples:\n  domain-ctl create snapshot monday --volume vm1\n  domain-ctl create snapshot before-upgrade --volume db --volume db-wal\n  domain-ctl create snapshot shop-1 -l app=shop"
-    )]
-    Snapshot(super::CreateSnapshot),
-    /// A token for the admin API over HTTPS; prints it once
-    Token(super::CreateToken),
-    /// A client certificate, for NBD over TLS or the admin API
-    Certificate(super::CreateCertificate),
-    /// A schedule that takes snapshots at set times, and deletes the old ones
-    Schedule(super::CreateSchedule),
-    /// What Kubernetes holds.
-    #[command(flatten)]
-    Applications(Box<super::applications::Create>),
-}
-
 /// A new volume.
 #[derive(Debug, Args)]
 pub struct CreateVolume {
@@ -63,39 +39,6 @@ pub struct CreateVolume {
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
-}
-
-/// What to describe.
-#[derive(Debug, Subcommand)]
-pub enum Describe {
-    /// A schedule of snapshots, and its last runs
-    #[command(
-        alias = "schedules",
-        display_order = 9,
-        after_help = "Example:\n  domain-ctl describe schedule nightly"
-    )]
-    Schedule {
-        /// The schedule's name
-        name: String,
-    },
-    /// A volume, its replicas, and what to do about it
-    #[command(
-        alias = "volumes",
-        after_help = "Example:\n  domain-ctl describe volume vm1"
-    )]
-    Volume {
-        /// The volume's name
-        name: String,
-    },
-    /// A snapshot: its volumes, which replicas hold it, and where to read it
-    #[command(
-        alias = "snapshots",
-        after_help = "Example:\n  domain-ctl describe snapshot monday"
-    )]
-    Snapshot {
-        /// The snapshot's name
-        name: String,
-    },
 }
 
 /// What to add.
@@ -169,30 +112,6 @@ pub enum RemoveReplica {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
-}
-
-/// What to delete.
-#[derive(Debug, Subcommand)]
-pub enum Delete {
-    /// A volume that no client uses; it can be undeleted for a day, unless its space is needed
-    #[command(
-        after_help = "Examples:\n  domain-ctl delete volume vm1\n  domain-ctl delete volume vm1 --keep 7d\n  domain-ctl delete volume vm1 --now"
-    )]
-    Volume(DeleteVolume),
-    /// A snapshot, for good; its space is freed in the background
-    #[command(
-        after_help = "Examples:\n  domain-ctl delete snapshot monday\n  domain-ctl delete snapshot monday --wait"
-    )]
-    Snapshot(super::DeleteSnapshot),
-    /// What Kubernetes holds.
-    #[command(flatten)]
-    Applications(super::applications::Delete),
-    /// A schedule of snapshots; its snapshots stay
-    #[command(
-        alias = "schedules",
-        after_help = "Example:\n  domain-ctl delete schedule nightly"
-    )]
-    Schedule(super::NamedSchedule),
 }
 
 /// How a volume is deleted.

@@ -19,8 +19,9 @@ mod policies;
 mod schedules;
 mod tables;
 
+use super::{Command, Create, Delete, Get};
 use crate::arguments::applications::{self as grammar, Generate, Perform, Resume, Suspend};
-use crate::arguments::{Activate, Arguments, Command, Create, Deactivate, Delete, Get};
+use crate::arguments::{Activate, Arguments, Deactivate};
 use crate::failure::Failure;
 use isthmus_resources::action::ActionType;
 use isthmus_resources::{
@@ -31,21 +32,21 @@ use listing::Scope;
 use movement::Request;
 use place::Place;
 
-/// Does a command for which [`Arguments::is_for_kubernetes`] holds.
-pub fn run(arguments: &Arguments) -> Result<(), Failure> {
+/// Does a command for which [`super::CommandLine::is_for_kubernetes`] holds.
+pub fn run(arguments: &Arguments, command: &Command) -> Result<(), Failure> {
     let place = Place::new(arguments)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(place::refused)?;
-    let outcome = runtime.block_on(Box::pin(dispatch(arguments, &place)));
+    let outcome = runtime.block_on(Box::pin(dispatch(arguments, command, &place)));
     // A name lookup that hangs must not hold up the end.
     runtime.shutdown_background();
     outcome
 }
 
-async fn dispatch(arguments: &Arguments, place: &Place) -> Result<(), Failure> {
-    match &arguments.command {
+async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Result<(), Failure> {
+    match command {
         Command::Get {
             what: Get::Applications(what),
         } => get(place, what).await,

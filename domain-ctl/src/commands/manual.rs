@@ -1,6 +1,6 @@
 //! What is generated from the grammar: shell completions and manual pages.
 
-use crate::arguments::Arguments;
+use super::CommandLine;
 use crate::failure::Failure;
 use crate::output;
 use clap::CommandFactory;
@@ -9,12 +9,12 @@ use std::path::Path;
 
 /// `completion SHELL`.
 pub fn completion(shell: Shell) {
-    output::say(&isthmus_manual::completion(Arguments::command(), shell));
+    output::say(&isthmus_manual::completion(CommandLine::command(), shell));
 }
 
 /// `manual --all FOLDER`.
 pub fn all(folder: &Path) -> Result<(), Failure> {
-    isthmus_manual::write_all(Arguments::command(), folder).map_err(|error| {
+    isthmus_manual::write_all(CommandLine::command(), folder).map_err(|error| {
         Failure::Plain(format!(
             "error: can't write manual pages into {}: {error}",
             folder.display()
@@ -24,7 +24,7 @@ pub fn all(folder: &Path) -> Result<(), Failure> {
 
 /// `manual [WORD...]`.
 pub fn page(words: &[String]) -> Result<(), Failure> {
-    let page = isthmus_manual::page(Arguments::command(), words);
+    let page = isthmus_manual::page(CommandLine::command(), words);
     output::say(&page.map_err(Failure::Usage)?);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Volumes: listing, making, changing, describing.
 
-use crate::arguments::{self, Durability, OnPeerLoss, Volumes};
+use crate::arguments::{self, Durability, Expand, Mend, OnPeerLoss, Set, Volumes};
 use crate::client::Client;
 use crate::commands::listing::Kind;
 use crate::commands::{labels, snapshots};
@@ -108,9 +108,13 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
 }
 
 /// `expand volume NAME --size …`.
-pub fn expand(client: &Client, name: &str, bytes: u64, reason: String) -> Result<(), Failure> {
-    let wanted = ExpandVolume { bytes, reason };
-    let volume = client.call(&endpoints::expand_volume(name, &wanted))?;
+pub fn expand(client: &Client, what: Expand) -> Result<(), Failure> {
+    let Expand::Volume { name, size, reason } = what;
+    let wanted = ExpandVolume {
+        bytes: size,
+        reason,
+    };
+    let volume = client.call(&endpoints::expand_volume(&name, &wanted))?;
     output::print(&volume, |volume| {
         format!(
             "Volume {} is now {}\n",
@@ -121,9 +125,10 @@ pub fn expand(client: &Client, name: &str, bytes: u64, reason: String) -> Result
 }
 
 /// `mend volume NAME --from NODE`.
-pub fn mend(client: &Client, name: &str, from: String, reason: String) -> Result<(), Failure> {
+pub fn mend(client: &Client, what: Mend) -> Result<(), Failure> {
+    let Mend::Volume { name, from, reason } = what;
     let wanted = MendVolume { from, reason };
-    let volume = client.call(&endpoints::mend_volume(name, &wanted))?;
+    let volume = client.call(&endpoints::mend_volume(&name, &wanted))?;
     output::print(&volume, |_| {
         format!(
             "Blocks of {name} that are known to differ will be overwritten from {}; for \
@@ -134,20 +139,21 @@ pub fn mend(client: &Client, name: &str, from: String, reason: String) -> Result
 }
 
 /// `set volume NAME …`.
-pub fn set(
-    client: &Client,
-    name: &str,
-    (on_peer_loss, durability): (Option<OnPeerLoss>, Option<Durability>),
-    preferred_domain: Option<String>,
-    reason: String,
-) -> Result<(), Failure> {
+pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
+    let Set::Volume {
+        name,
+        on_peer_loss,
+        durability,
+        preferred_domain,
+        reason,
+    } = what;
     let wanted = ChangePolicy {
         on_peer_loss: on_peer_loss.map(OnPeerLoss::wire),
         durability: durability.map(Durability::wire),
         preferred_domain: preferred_domain.map(|name| Some(name).filter(|name| name != "none")),
         reason,
     };
-    let volume = client.call(&endpoints::change_policy(name, &wanted))?;
+    let volume = client.call(&endpoints::change_policy(&name, &wanted))?;
     output::print(&volume, |volume| {
         format!("Volume {} changed successfully\n", volume.name)
     })

@@ -1,4 +1,4 @@
-use super::Arguments;
+use super::CommandLine;
 use clap::{Command, CommandFactory, Parser};
 
 /// The words of a line as a shell has them, up to a pipe or a redirection.
@@ -29,7 +29,7 @@ fn look(path: &str, command: &Command, examples: &mut usize) {
         "{path} has no example"
     );
     for line in lines {
-        if let Err(error) = Arguments::try_parse_from(words(line)) {
+        if let Err(error) = CommandLine::try_parse_from(words(line)) {
             panic!("the example of {path}: {line}\n{error}");
         }
         let mut names = command.get_all_aliases().chain([path]);
@@ -47,7 +47,7 @@ fn look(path: &str, command: &Command, examples: &mut usize) {
 #[test]
 fn each_commands_help_has_examples_that_are_right() {
     let mut examples = 0;
-    look("domain-ctl", &Arguments::command(), &mut examples);
+    look("domain-ctl", &CommandLine::command(), &mut examples);
     assert!(examples > 30, "{examples}");
 }
 
@@ -69,7 +69,7 @@ fn domain_stands_for_clusterdomain_and_many_for_one_wherever_one_is_taken() {
         "describe volumes x",
     ] {
         let line = format!("domain-ctl {line}");
-        Arguments::try_parse_from(words(&line)).unwrap_or_else(|error| panic!("{line}\n{error}"));
+        CommandLine::try_parse_from(words(&line)).unwrap_or_else(|error| panic!("{line}\n{error}"));
     }
 }
 
@@ -80,7 +80,7 @@ fn the_output_format_may_stand_anywhere() {
         "domain-ctl get -o json cds",
         "domain-ctl get cds -o json",
     ] {
-        let arguments = Arguments::try_parse_from(words(line)).unwrap();
+        let CommandLine { arguments, .. } = CommandLine::try_parse_from(words(line)).unwrap();
         assert_eq!(arguments.output, super::Format::Json, "{line}");
     }
 }
