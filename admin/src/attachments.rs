@@ -8,7 +8,6 @@ use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use crate::modify::shown;
-use axum::http::StatusCode;
 use isthmus_advice::facts::{Facts, node_named};
 use isthmus_api::{ApiError, endpoints};
 use isthmus_catalog::{
@@ -25,7 +24,9 @@ impl Handler for endpoints::attach_volume {
         if catalog.level == Level::FIRST {
             let error =
                 ApiError::new("volumes can't be attached until the cluster's upgrade is finished");
-            return Err(conflict(error.next("see domain-ctl upgrade status")));
+            return Err(HttpError::conflict(
+                error.next("see domain-ctl upgrade status"),
+            ));
         }
         let node = node_named(&catalog, &wanted.node)?;
         let named = wanted.replaces.iter().map(|text| parse("replaces", text));
@@ -48,9 +49,9 @@ impl Handler for endpoints::attach_volume {
             && !expects_others
             && let Some(error) = in_use(&facts, volume, record)
         {
-            return Err(conflict(error.next(
-            "disconnect them first; if all are designed to share a disk, attach it with --shared",
-        )));
+            return Err(HttpError::conflict(error.next(
+                "disconnect them first; if all are designed to share a disk, attach it with --shared",
+            )));
         }
         let command = Command::Volume(VolumeCommand::Attach {
             volume,
@@ -64,9 +65,9 @@ impl Handler for endpoints::attach_volume {
             Answer::Refused(Refusal::Attached { volume, nodes }) => Err(taken(&volume, &nodes)),
             Answer::Refused(Refusal::Published { volume, node }) => {
                 let error = ApiError::new(format!("volume {volume} is published to {node}"));
-                Err(conflict(error.next(format!(
-                "stop what uses it there, then run domain-ctl unpublish volume {volume} --node {node}"
-            ))))
+                Err(HttpError::conflict(error.next(format!(
+                    "stop what uses it there, then run domain-ctl unpublish volume {volume} --node {node}"
+                ))))
             }
             Answer::Refused(refusal) => Err(refusal.into()),
             _ => {
@@ -88,10 +89,10 @@ impl Handler for endpoints::detach_volume {
             if let Some(holder) = holder(record, attachment)
                 && let Some(error) = in_use(&facts, volume, record)
             {
-                return Err(conflict(error.next(format!(
-                "unmount and detach it at {}; if that machine is lost or does not use it, add --force",
-                facts.node_name(holder)
-            ))));
+                return Err(HttpError::conflict(error.next(format!(
+                    "unmount and detach it at {}; if that machine is lost or does not use it, add --force",
+                    facts.node_name(holder)
+                ))));
             }
         }
         let command = Command::Volume(VolumeCommand::Detach { volume, attachment });
@@ -132,12 +133,5 @@ fn taken(volume: &str, nodes: &[String]) -> HttpError {
              For a cluster file system, attach it with --shared on every machine",
             nodes.first().map_or("NAME", String::as_str)
         ));
-    conflict(error)
-}
-
-fn conflict(error: ApiError) -> HttpError {
-    HttpError {
-        status: StatusCode::CONFLICT,
-        error,
-    }
+    HttpError::conflict(error)
 }

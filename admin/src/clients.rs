@@ -6,7 +6,6 @@ use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::visitors::errand::{Errand, Outcome};
 use crate::{gather, login};
-use axum::http::StatusCode;
 use isthmus_api::{ApiError, CreateCredential, NbdClientList, SignedCertificate, endpoints};
 use std::sync::Arc;
 
@@ -79,11 +78,9 @@ impl Handler for endpoints::sign_certificate {
             };
             reasons.push(format!("{}: {why}", facts.node_name(node)));
         }
-        Err(HttpError {
-        status: StatusCode::CONFLICT,
-        error: ApiError::new("no node can sign a certificate")
+        let error = ApiError::new("no node can sign a certificate")
             .because(reasons.join("; "))
-            .next("start a node that has the authority's ca-key.pem, or get the certificate from your own authority and register it with domain-ctl create certificate --existing FILE"),
-    })
+            .next("start a node that has the authority's ca-key.pem, or get the certificate from your own authority and register it with domain-ctl create certificate --existing FILE");
+        Err(HttpError::conflict(error))
     }
 }

@@ -29,12 +29,11 @@ impl Handler for endpoints::create_credential {
             .ok_or_else(|| HttpError::field("sha256", "use 64 hex digits"))?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         if catalog.level == Level::FIRST {
-            return Err(HttpError {
-                status: StatusCode::CONFLICT,
-                error: ApiError::new("this cluster can't keep credentials yet")
+            return Err(HttpError::conflict(
+                ApiError::new("this cluster can't keep credentials yet")
                     .because("it is still at level 1")
                     .next("install this version on all nodes, then run domain-ctl upgrade finish"),
-            });
+            ));
         }
         let now_ms = cause.at_ms.max(catalog.access.agreed_ms);
         let credential = Box::new(record(self.body, now_ms)?);

@@ -1,16 +1,15 @@
 //! Deleting volumes, and bringing them back or erasing them while they are kept.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN, SHOWN_WITHIN};
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::deleted::{self, gone, idle_epoch};
 use isthmus_advice::facts::Facts;
-use isthmus_api::{Observed, VolumeDeleted, endpoints};
+use isthmus_api::{VolumeDeleted, endpoints};
 use isthmus_catalog::{Answer, Command, Level, VolumeCommand};
 use isthmus_engine::VolumeId;
-use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -60,12 +59,7 @@ impl Handler for endpoints::delete_volume {
 
 impl Handler for endpoints::list_deleted_volumes {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        let confirmed = api.cluster.confirmed(SHOWN_WITHIN).await.ok();
-        let observed = Observed {
-            at_ms: now_ms(),
-            confirmed: confirmed.is_some(),
-        };
-        let catalog = confirmed.unwrap_or_else(|| api.cluster.local());
+        let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         Ok(deleted::list(&catalog, observed))
     }
 }

@@ -26,6 +26,12 @@ impl HttpError {
         Rejection::conflict(error).into()
     }
 
+    /// 503: this node can't do it now.
+    pub fn unavailable(error: ApiError) -> HttpError {
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        HttpError { status, error }
+    }
+
     /// 404.
     pub fn not_found(error: impl Into<String>) -> HttpError {
         Rejection::not_found(error).into()

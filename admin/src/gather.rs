@@ -2,6 +2,7 @@
 
 use crate::access::{ClusterAccess, SHOWN_WITHIN};
 use isthmus_advice::facts::Facts;
+use isthmus_api::Observed;
 use isthmus_catalog::Catalog;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
@@ -30,12 +31,8 @@ pub async fn facts_of_volume<A: ClusterAccess>(cluster: &A, name: &str) -> Facts
 }
 
 async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
-    let (confirmed, observations) =
-        tokio::join!(cluster.confirmed(SHOWN_WITHIN), cluster.observe_some(span));
-    let (catalog, confirmed) = match confirmed {
-        Ok(catalog) => (catalog, true),
-        Err(_) => (cluster.local(), false),
-    };
+    let ((catalog, Observed { confirmed, .. }), observations) =
+        tokio::join!(catalog(cluster), cluster.observe_some(span));
     let whole_catalog = Arc::clone(&catalog);
     let has_deleted = catalog.volumes.deleted().len() > 0;
     let catalog = match has_deleted {
@@ -51,4 +48,14 @@ async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
         this_node: cluster.this_node(),
         now_ms: now_ms(),
     }
+}
+
+/// The catalog alone: confirmed if a majority answers, else this node's.
+pub async fn catalog<A: ClusterAccess>(cluster: &A) -> (Arc<Catalog>, Observed) {
+    let confirmed = cluster.confirmed(SHOWN_WITHIN).await.ok();
+    let observed = Observed {
+        at_ms: now_ms(),
+        confirmed: confirmed.is_some(),
+    };
+    (confirmed.unwrap_or_else(|| cluster.local()), observed)
 }

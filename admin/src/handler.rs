@@ -139,9 +139,6 @@ pub async fn serve<E: Handler, A: ClusterAccess>(
     }
     let (status, response) = request.handle(api, call).await?.split();
     let usual = || StatusCode::from_u16(E::OPERATION.successes[0].0).ok();
-    Ok((
-        status.or_else(usual).unwrap_or_default(),
-        E::encode(response),
-    )
-        .into_response())
+    let status = status.or_else(usual).unwrap_or_default();
+    Ok((status, E::encode(response)).into_response())
 }

@@ -49,14 +49,15 @@ impl Budget {
             return Ok(None);
         }
         let share = Arc::clone(&self.bytes).try_acquire_many_owned(bytes.min(BUDGET_BYTES) as u32);
-        share.map(Some).map_err(|_| HttpError {
-            status: StatusCode::SERVICE_UNAVAILABLE,
-            error: ApiError::new("this node has no memory for another large request right now")
-                .because(format!(
-                    "other requests are using its budget of {} MiB",
-                    BUDGET_BYTES >> 20
-                ))
-                .next("try again in a few seconds"),
+        share.map(Some).map_err(|_| {
+            HttpError::unavailable(
+                ApiError::new("this node has no memory for another large request right now")
+                    .because(format!(
+                        "other requests are using its budget of {} MiB",
+                        BUDGET_BYTES >> 20
+                    ))
+                    .next("try again in a few seconds"),
+            )
         })
     }
 }

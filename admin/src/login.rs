@@ -5,7 +5,6 @@ use crate::context::Api;
 use crate::errors::HttpError;
 use crate::guard::caller::Caller;
 use crate::handler::{Call, Handler, Reply};
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use isthmus_api::authority::{anchors, only_certificates};
 use isthmus_api::{ApiEndpoint, ApiEndpointList, ApiError, Identity, endpoints};
@@ -60,11 +59,12 @@ impl Handler for endpoints::get_authority {
 
 /// The authority's certificates, as PEM.
 pub fn authority<A: ClusterAccess>(api: &Api<A>) -> Result<String, HttpError> {
-    bundle(api).map_err(|error| HttpError {
-        status: StatusCode::SERVICE_UNAVAILABLE,
-        error: ApiError::new("this node can't read its authority's file")
-            .because(error.to_string())
-            .next("check tls.authority in its configuration"),
+    bundle(api).map_err(|error| {
+        HttpError::unavailable(
+            ApiError::new("this node can't read its authority's file")
+                .because(error.to_string())
+                .next("check tls.authority in its configuration"),
+        )
     })
 }
 

@@ -8,7 +8,6 @@ use crate::handler::{Call, Handler, Reply};
 use crate::modify::shown;
 use crate::snapshots::origins;
 use crate::{gather, room};
-use axum::http::StatusCode;
 use isthmus_advice::facts::{node_named, volume_named};
 use isthmus_advice::links;
 use isthmus_advice::observation::reports;
@@ -73,10 +72,9 @@ impl Handler for endpoints::remove_node {
         };
         if node == api.cluster.this_node() {
             let error = ApiError::new(format!("node {name} can't remove itself"));
-            return Err(HttpError {
-                status: StatusCode::CONFLICT,
-                error: error.next("stop it, then send the request to another node"),
-            });
+            return Err(HttpError::conflict(
+                error.next("stop it, then send the request to another node"),
+            ));
         }
         let command = Command::Node(NodeCommand::Remove { node });
         propose(&api, call.id, cause, command).await?;
@@ -90,13 +88,9 @@ impl Handler for endpoints::fence_node {
         let cause = call.cause(&wanted.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let node = node_named(&catalog, &name)?;
-        let refused = |error: ApiError| HttpError {
-            status: StatusCode::CONFLICT,
-            error,
-        };
         if gather::facts(api.cluster.as_ref()).await.answers(node) {
             let error = ApiError::new(format!("node {name} is not off: it answers"));
-            return Err(refused(error.next(
+            return Err(HttpError::conflict(error.next(
                 "stop it first; to keep a whole site from serving, deactivate its cluster domain",
             )));
         }
@@ -104,11 +98,11 @@ impl Handler for endpoints::fence_node {
             let error = ApiError::new(format!("the cluster can't prove that node {name} is off"));
             let error = error.because(
                 "if it is only unreachable, it may keep serving clients, and \
-            the writes it acknowledges will be discarded",
+                 the writes it acknowledges will be discarded",
             );
-            return Err(refused(error.next(
+            return Err(HttpError::conflict(error.next(
                 "cut its power, or disconnect it from both the cluster and its clients; then \
-             confirm with --i-know-it-is-off",
+                 confirm with --i-know-it-is-off",
             )));
         }
         let command = Command::Node(NodeCommand::Fence { node });

@@ -6,7 +6,7 @@ use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::modify::shown;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
 use isthmus_advice::publications::{check_not_forwarding, way_out};
@@ -96,16 +96,13 @@ async fn place<A: ClusterAccess>(
     match api.cluster.propose(id, cause, command).await? {
         isthmus_catalog::Answer::Refused(
             refusal @ (Refusal::Published { .. } | Refusal::MayServe { .. }),
-        ) => Err(HttpError {
-            status: StatusCode::CONFLICT,
-            error: way_out(
-                ApiError::new(refusal.to_string()),
-                catalog,
-                volume,
-                held_by,
-                now_ms(),
-            ),
-        }),
+        ) => Err(HttpError::conflict(way_out(
+            ApiError::new(refusal.to_string()),
+            catalog,
+            volume,
+            held_by,
+            now_ms(),
+        ))),
         isthmus_catalog::Answer::Refused(refusal) => Err(refusal.into()),
         _ => Ok(()),
     }
@@ -175,8 +172,5 @@ impl Handler for endpoints::relocate_domain {
 }
 
 fn refused(error: &str, reason: String) -> HttpError {
-    HttpError {
-        status: StatusCode::CONFLICT,
-        error: ApiError::new(error).because(reason),
-    }
+    HttpError::conflict(ApiError::new(error).because(reason))
 }

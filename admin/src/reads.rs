@@ -1,6 +1,7 @@
 //! Handlers that change nothing.
 
 use crate::access::ClusterAccess;
+use crate::certificates::expiry;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::gather::{facts, facts_of_nodes, facts_of_volume};
@@ -12,24 +13,26 @@ use isthmus_advice::{domains, explain, failovers, links, nodes, verdict, volumes
 use isthmus_api::{LatencyList, ObservedVolume, endpoints, openapi};
 use std::sync::Arc;
 
-impl Handler for endpoints::list_domains {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(domains::status(&facts(api.cluster.as_ref()).await))
-    }
+/// Answers endpoints that only show a view of the gathered facts.
+macro_rules! views {
+    ($($endpoint:ident => $module:ident::$view:ident($gather:ident),)+) => {$(
+        impl Handler for endpoints::$endpoint {
+            async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+                Ok($module::$view(&$gather(api.cluster.as_ref()).await))
+            }
+        }
+    )+};
 }
 
-impl Handler for endpoints::list_domain_updates {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(domains::updates(
-            &facts_of_nodes(api.cluster.as_ref()).await,
-        ))
-    }
-}
-
-impl Handler for endpoints::list_volumes {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(volumes::list(&facts(api.cluster.as_ref()).await))
-    }
+views! {
+    list_domains => domains::status(facts),
+    list_domain_updates => domains::updates(facts_of_nodes),
+    list_volumes => volumes::list(facts),
+    list_failovers => failovers::list(facts_of_nodes),
+    list_nodes => nodes::list(facts_of_nodes),
+    list_links => links::list(facts_of_nodes),
+    get_status => verdict::status(facts),
+    list_certificates => expiry::list(facts_of_nodes),
 }
 
 impl Handler for endpoints::get_volume {
@@ -83,24 +86,6 @@ impl Handler for endpoints::list_latencies {
     }
 }
 
-impl Handler for endpoints::list_failovers {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(failovers::list(&facts_of_nodes(api.cluster.as_ref()).await))
-    }
-}
-
-impl Handler for endpoints::list_nodes {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(nodes::list(&facts_of_nodes(api.cluster.as_ref()).await))
-    }
-}
-
-impl Handler for endpoints::list_links {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(links::list(&facts_of_nodes(api.cluster.as_ref()).await))
-    }
-}
-
 impl Handler for endpoints::get_own_node {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
         Ok(api.cluster.own_runtime().await.into())
@@ -120,12 +105,6 @@ impl Handler for endpoints::get_metrics {
 impl Handler for endpoints::get_openapi {
     async fn handle<A: ClusterAccess>(self, _: Arc<Api<A>>, _: Call) -> Reply<Self> {
         Ok(openapi::DOCUMENT.as_object().cloned().unwrap_or_default())
-    }
-}
-
-impl Handler for endpoints::get_status {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(verdict::status(&facts(api.cluster.as_ref()).await))
     }
 }
 

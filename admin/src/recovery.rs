@@ -1,7 +1,7 @@
 //! Handlers for when kvdb has lost its majority for good: what it was saved as, going on without the others, and naming the replica of a
 //! volume that counts.
 
-use crate::access::{Change, ClusterAccess, SHOWN_WITHIN};
+use crate::access::{Change, ClusterAccess};
 use crate::context::{Api, operator, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
@@ -9,17 +9,17 @@ use crate::{gather, input};
 use axum::http::StatusCode;
 use isthmus_advice::{kvdb_recovery, volume_recovery};
 use isthmus_api::{ApiError, endpoints};
-use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::random;
 use std::sync::Arc;
 
 impl Handler for endpoints::get_kvdb_snapshot {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        let (catalog, confirmed) = match api.cluster.confirmed(SHOWN_WITHIN).await {
-            Ok(catalog) => (catalog, true),
-            Err(_) => (api.cluster.local(), false),
-        };
-        Ok(kvdb_recovery::save(&catalog, confirmed, now_ms())?)
+        let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
+        Ok(kvdb_recovery::save(
+            &catalog,
+            observed.confirmed,
+            observed.at_ms,
+        )?)
     }
 }
 

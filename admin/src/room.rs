@@ -4,7 +4,6 @@
 use crate::access::{ClusterAccess, Objections, Question};
 use crate::context::earlier;
 use crate::errors::HttpError;
-use axum::http::StatusCode;
 use isthmus_advice::facts::volume_named;
 use isthmus_api::{ApiError, CreateVolume};
 use isthmus_catalog::{Catalog, DomainRole, DomainState, RequestId, VolumeRecord};
@@ -103,10 +102,9 @@ fn heed(objections: Objections, error: String) -> Result<(), HttpError> {
     if reasons.is_empty() {
         return Ok(());
     }
-    Err(HttpError {
-        status: StatusCode::CONFLICT,
-        error: ApiError::new(error)
+    Err(HttpError::conflict(
+        ApiError::new(error)
             .because(reasons.join("; "))
             .next(cures.join("; ")),
-    })
+    ))
 }

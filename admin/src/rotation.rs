@@ -1,4 +1,4 @@
-//! Handlers that list the certificates, and that begin, hasten and cancel a rotation of their authority.
+//! Handlers that begin, hasten and cancel a rotation of the certificate authority.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::certificates::call;
@@ -8,7 +8,6 @@ use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
-use axum::http::StatusCode;
 use isthmus_advice::facts::Facts;
 use isthmus_advice::problems;
 use isthmus_api::expiry::{RotateAuthority, Rotation, RotationStep, SteerRotation};
@@ -28,14 +27,6 @@ const PAUSE_SECONDS_MAX: u64 = 365 * 86_400;
 const TRIED_HOSTS_MAX: usize = 128;
 /// Room for the lines before the certificates.
 const PLAN_BYTES: usize = 128;
-
-impl Handler for endpoints::list_certificates {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(expiry::list(
-            &gather::facts_of_nodes(api.cluster.as_ref()).await,
-        ))
-    }
-}
 
 impl Handler for endpoints::rotate_authority {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
@@ -96,7 +87,7 @@ impl Handler for endpoints::rotate_authority {
                     "{} can't take the new authority's key",
                     facts.node_name(node)
                 );
-                conflict(
+                HttpError::conflict(
                     ApiError::new(what)
                         .because(why)
                         .next("correct that, and try again; nothing has changed"),
@@ -142,7 +133,7 @@ async fn steer<A: ClusterAccess>(
             let error = ApiError::new("the rotation can no longer be cancelled")
                 .because("nodes already get their certificates from the new authority")
                 .next("let it finish: domain-ctl rotate authority --continue --wait");
-            return Err(conflict(error));
+            return Err(HttpError::conflict(error));
         }
     } else if !is_first_step {
         return shown(&facts);
@@ -153,7 +144,7 @@ async fn steer<A: ClusterAccess>(
         } else {
             &wait.next
         };
-        return Err(conflict(error.because(&wait.reason).next(next)));
+        return Err(HttpError::conflict(error.because(&wait.reason).next(next)));
     }
     let number = rotation.number;
     let command = AccessCommand::AdvanceRotation { number, to };
@@ -239,11 +230,13 @@ fn check_turn(facts: &Facts) -> Result<(), HttpError> {
         let error = ApiError::new("this cluster can't rotate its authority yet")
             .because("it is still at level 1")
             .next("install this version on all nodes, then run domain-ctl upgrade finish");
-        return Err(conflict(error));
+        return Err(HttpError::conflict(error));
     }
     if under_way(&facts.catalog).is_some() {
         let error = ApiError::new("the authority is already being rotated");
-        return Err(conflict(error.next("see domain-ctl get certificates")));
+        return Err(HttpError::conflict(
+            error.next("see domain-ctl get certificates"),
+        ));
     }
     Ok(())
 }
@@ -263,7 +256,7 @@ fn holders(facts: &Facts) -> Result<Vec<NodeId>, HttpError> {
             .next(format!(
                 "start {name}, or if it is lost for good: domain-ctl remove node {name}"
             ));
-        return Err(conflict(error));
+        return Err(HttpError::conflict(error));
     }
     let data = catalog.nodes.iter().filter(|(_, node)| {
         let domain = catalog.domains.get(&node.domain);
@@ -278,7 +271,7 @@ fn pause_seconds(wanted: &RotateAuthority, facts: &Facts) -> Result<u64, HttpErr
         Some(seconds @ 0..=PAUSE_SECONDS_MAX) => Ok(seconds),
         Some(_) => Err(HttpError::field("pause_seconds", "a pause lasts at most 365 days")),
         None if clients.is_empty() || wanted.dry_run => Ok(PAUSE_SECONDS),
-        None => Err(conflict(
+        None => Err(HttpError::conflict(
             ApiError::new("clients of NBD over TLS need time to get the new authority")
                 .because(format!("without it, these could not reconnect: {:.500}", clients.join(", ")))
                 .next("add --pause 7d, give them the new ca.pem, then run domain-ctl rotate authority --continue"),
@@ -308,12 +301,7 @@ fn shown(facts: &Facts) -> Result<Rotation, HttpError> {
 }
 
 fn no_rotation() -> HttpError {
-    conflict(
+    HttpError::conflict(
         ApiError::new("the authority is not being rotated").next("see domain-ctl get certificates"),
     )
-}
-
-fn conflict(error: ApiError) -> HttpError {
-    let status = StatusCode::CONFLICT;
-    HttpError { status, error }
 }

@@ -28,11 +28,11 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
     let siblings = Siblings::new(Arc::clone(&cluster), is_https);
     let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
     let api = Arc::new(Api::new(cluster, entrance.authority, client));
-    let routes = isthmus_api::for_each_endpoint!(route, A).into_iter();
-    routes
-        .fold(Router::new(), |router, (path, route)| {
-            router.route(path, route)
-        })
+    let mut router = Router::new();
+    for (path, route) in isthmus_api::for_each_endpoint!(route, A) {
+        router = router.route(path, route);
+    }
+    router
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
@@ -64,10 +64,8 @@ trait Routed: Endpoint {
 
 fn route<E: Routed, A: ClusterAccess>() -> (&'static str, Route<A>) {
     let method = E::OPERATION.method.try_into();
-    (
-        E::PATH,
-        E::route(method.expect("the table has only the usual methods")),
-    )
+    let method = method.expect("the table has only the usual methods");
+    (E::PATH, E::route(method))
 }
 
 impl<E: Handler> Routed for E {
@@ -129,11 +127,7 @@ async fn bounded(request: Request, next: Next) -> Response {
         Err(_) => {
             let error = ApiError::new("the cluster did not answer in time")
                 .next("see domain-ctl status, then try again");
-            HttpError {
-                status: StatusCode::SERVICE_UNAVAILABLE,
-                error,
-            }
-            .into_response()
+            HttpError::unavailable(error).into_response()
         }
     }
 }

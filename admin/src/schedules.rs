@@ -1,8 +1,9 @@
 //! Handlers of schedules. [`plan`] checks what is asked for, and [`view`] words what the catalog has.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN, SHOWN_WITHIN};
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
+use crate::gather;
 use crate::handler::{Call, Handler, IdCheck, Reply};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::schedules::{plan, view};
@@ -10,9 +11,8 @@ use isthmus_api::schedules::{
     CreateSchedule, ObservedSchedule, ReplaceSchedule, ScheduleDeleted, ScheduleList,
     SwitchSchedule,
 };
-use isthmus_api::{ApiError, Observed, endpoints};
-use isthmus_catalog::{Catalog, Command, Level, Refusal, ScheduleCommand, Subjects};
-use isthmusd_data_path::clock::now_ms;
+use isthmus_api::{ApiError, endpoints};
+use isthmus_catalog::{Command, Level, Refusal, ScheduleCommand, Subjects};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
@@ -20,7 +20,7 @@ type Shown = Result<ObservedSchedule, HttpError>;
 
 impl Handler for endpoints::list_schedules {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        let (catalog, observed) = observed(&api).await;
+        let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         let all = catalog.schedules.iter();
         let items =
             all.map(|(name, record)| view::schedule(&catalog, name, record, observed.at_ms));
@@ -138,19 +138,10 @@ async fn switch<A: ClusterAccess>(
 }
 
 async fn shown<A: ClusterAccess>(api: &Api<A>, name: &str) -> Shown {
-    let (catalog, observed) = observed(api).await;
+    let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
     let record = catalog.schedules.get(name).ok_or_else(|| unknown(name))?;
     let schedule = view::schedule(&catalog, name, record, observed.at_ms);
     Ok(ObservedSchedule { schedule, observed })
-}
-
-async fn observed<A: ClusterAccess>(api: &Api<A>) -> (Arc<Catalog>, Observed) {
-    let confirmed = api.cluster.confirmed(SHOWN_WITHIN).await.ok();
-    let observed = Observed {
-        at_ms: now_ms(),
-        confirmed: confirmed.is_some(),
-    };
-    (confirmed.unwrap_or_else(|| api.cluster.local()), observed)
 }
 
 fn unknown(name: &str) -> HttpError {

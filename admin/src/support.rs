@@ -4,7 +4,6 @@ use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
-use axum::http::StatusCode;
 use isthmus_advice::facts::node_named;
 use isthmus_api::{ApiError, endpoints};
 use isthmusd_data_path::pages::Span;
@@ -24,9 +23,10 @@ impl Handler for endpoints::get_diagnostics {
             }
         };
         // Another node may reach it: 503 has the client try there.
-        cluster.diagnostics(node).await.map_err(|why| HttpError {
-            status: StatusCode::SERVICE_UNAVAILABLE,
-            error: ApiError::new(format!("node {name} gives no diagnostics")).because(why),
+        cluster.diagnostics(node).await.map_err(|why| {
+            HttpError::unavailable(
+                ApiError::new(format!("node {name} gives no diagnostics")).because(why),
+            )
         })
     }
 }

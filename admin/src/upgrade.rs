@@ -5,7 +5,6 @@ use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
-use axum::http::StatusCode;
 use isthmus_advice::observation::reports;
 use isthmus_advice::versions::shown;
 use isthmus_api::{ApiError, endpoints};
@@ -27,10 +26,7 @@ impl Handler for endpoints::finish_upgrade {
         if catalog.level < Level::NEWEST {
             // To the newest one or not at all: whoever asks wants to know what is missing.
             let checked = catalog.check_rise(Level::NEWEST, &versions(&catalog, &reports));
-            checked.map_err(|refusal| HttpError {
-                status: StatusCode::CONFLICT,
-                error: ApiError::new(refusal.to_string()),
-            })?;
+            checked.map_err(|refusal| HttpError::conflict(ApiError::new(refusal.to_string())))?;
             propose(&api, call.id, cause, rise(&catalog, &reports)).await?;
         }
         Ok(shown(&gather::facts(api.cluster.as_ref()).await))

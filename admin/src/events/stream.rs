@@ -4,7 +4,7 @@ use crate::access::ClusterAccess;
 use crate::context::{Api, STREAMS_MAX};
 use crate::errors::HttpError;
 use crate::gather;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
@@ -51,11 +51,12 @@ pub fn follow<A: ClusterAccess>(
     after: u64,
 ) -> Result<Response, HttpError> {
     let place = Arc::clone(&api.streams).try_acquire_owned();
-    let place = place.map_err(|_| HttpError {
-        status: StatusCode::SERVICE_UNAVAILABLE,
-        error: ApiError::new("this node can't serve another stream of events")
-            .because(format!("it serves {STREAMS_MAX} already"))
-            .next("use another node, or ask without a stream"),
+    let place = place.map_err(|_| {
+        HttpError::unavailable(
+            ApiError::new("this node can't serve another stream of events")
+                .because(format!("it serves {STREAMS_MAX} already"))
+                .next("use another node, or ask without a stream"),
+        )
     })?;
     let resumed = headers.get("last-event-id");
     let resumed = resumed.and_then(|id| id.to_str().ok()?.parse().ok());
