@@ -153,7 +153,7 @@ macro_rules! endpoints {
     (@schema) => { None };
     (@schema $function:expr) => { Some($function) };
     (@output $response:ty, $status:literal) => { $response };
-    (@output $response:ty $(, $status:literal)*) => { ($crate::client::StatusCode, $response) };
+    (@output $response:ty $(, $status:literal)*) => { (ureq::http::StatusCode, $response) };
     ($(
         $(#[doc = $doc:literal])+
         $name:ident: $role:ident $method:ident $path:literal $(($($parameter:ident: $about:expr),+))?
@@ -180,7 +180,7 @@ macro_rules! endpoints {
             impl Endpoint for $name {
                 const OPERATION: Operation = Operation {
                     id: stringify!($name),
-                    method: $crate::client::Method::$method,
+                    method: ureq::http::Method::$method,
                     path: $path,
                     role: endpoints!(@role $role),
                     doc: &[$($doc),+],
@@ -208,10 +208,10 @@ macro_rules! endpoints {
         /// All rows of the table.
         pub static OPERATIONS: &[Operation] = &[$($name::OPERATION),+];
 
-        /// Calls `function::<Endpoint, Extra>()` for each endpoint, and returns the results as an array.
+        /// Calls `function::<Endpoint, Extra>()` for each endpoint, and returns the results as an array. `endpoints` must be in scope.
         #[macro_export]
         macro_rules! for_each_endpoint {
-            ($function:ident, $extra:ty) => { [$($function::<$crate::endpoints::$name, $extra>()),+] };
+            ($function:ident, $extra:ty) => { [$($function::<endpoints::$name, $extra>()),+] };
         }
     };
 }
