@@ -115,7 +115,7 @@ pub fn is_outside(facts: &Facts, domain: DomainId, node: NodeId) -> bool {
 }
 
 /// The volumes that would lose acknowledged writes with the domain `lost`, or are not known to keep them: a volume keeps its writes where another
-/// active domain has an in-sync replica on a node that answers, and that is able to serve.
+/// active domain has an in-sync replica on a node that answers, and that is able to serve. One that has lost its cache does not count.
 pub fn at_risk(facts: &Facts, lost: DomainId) -> impl Iterator<Item = (VolumeId, &VolumeRecord)> {
     let volumes = facts
         .catalog
@@ -123,7 +123,8 @@ pub fn at_risk(facts: &Facts, lost: DomainId) -> impl Iterator<Item = (VolumeId,
         .iter()
         .map(|(id, volume)| (*id, volume));
     volumes.filter(move |(id, volume)| {
-        let mut in_sync = volume.in_sync.iter().map(|replica| replica.node);
+        let in_sync = volume.in_sync.difference(&volume.rebooted);
+        let mut in_sync = in_sync.map(|replica| replica.node);
         let kept = in_sync.any(|node| {
             is_outside(facts, lost, node)
                 && facts.in_active_domain(node)
