@@ -7,6 +7,7 @@ use crate::rejection::Rejection;
 use isthmus_api::{DomainChange, DomainChanged, UpdateAction};
 use isthmus_catalog::{Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
 
 /// The outcome of planning.
@@ -67,9 +68,10 @@ pub fn activation(
 pub fn deactivation(
     facts: &Facts,
     name: String,
-    change: DomainChange,
+    mut change: DomainChange,
     is_retry: bool,
 ) -> Result<Decision, Rejection> {
+    change.accept_data_loss |= Mutation::AcceptLossUnasked.is_on();
     let domain = find(&facts.catalog, &name)?;
     let planned = facts.plan_deactivation(domain);
     if change.dry_run {

@@ -15,6 +15,7 @@ use isthmus_api::{
 };
 use isthmus_catalog::{DomainRole, DomainState, Level, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Lines of a list that may be as long as there are volumes.
@@ -123,10 +124,11 @@ pub fn at_risk(facts: &Facts, lost: DomainId) -> impl Iterator<Item = (VolumeId,
         .iter()
         .map(|(id, volume)| (*id, volume));
     volumes.filter(move |(id, volume)| {
-        let in_sync = volume.in_sync.difference(&volume.rebooted);
-        let mut in_sync = in_sync.map(|replica| replica.node);
-        let kept = in_sync.any(|node| {
-            is_outside(facts, lost, node)
+        let kept = volume.replicas.iter().any(|&node| {
+            let mut members = volume.in_sync.difference(&volume.rebooted);
+            let is_member = members.any(|it| it.node == node);
+            (is_member || Mutation::CountStaleReplicas.is_on())
+                && is_outside(facts, lost, node)
                 && facts.in_active_domain(node)
                 && facts.is_registered(node)
                 && facts.can_serve(node, *id)

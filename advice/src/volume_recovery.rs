@@ -8,6 +8,7 @@ use isthmus_api::{
 };
 use isthmus_catalog::{Command, Level, Refusal, ReplicaCommand, VolumeRecord};
 use isthmus_engine::{Epoch, NodeId, ReplicaId, VolumeId};
+use isthmus_mutation::Mutation;
 
 /// The evidence, and the command that names the replica if the request chooses one. The answer assumes that the command is applied.
 ///
@@ -72,7 +73,7 @@ pub fn plan(
     } else if !chosen.was_in_sync {
         better.push(format!("{from} was not in the last known in-sync set"));
     }
-    if !better.is_empty() && !wanted.accept_data_loss {
+    if !better.is_empty() && !wanted.accept_data_loss && !Mutation::NameWithoutComparing.is_on() {
         let error = ApiError::new(format!(
             "choosing the replica on {from} may lose acknowledged writes of volume {name}"
         ))

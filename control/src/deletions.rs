@@ -4,6 +4,7 @@ use crate::controller::{Controller, Detail, Findings, View};
 use crate::time::passed_ms;
 use isthmus_catalog::{Catalog, Command, Deletion, VolumeCommand};
 use isthmus_engine::VolumeId;
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -38,7 +39,9 @@ impl Controller for Purger {
         // By the clocks of most nodes: one that runs ahead must not erase anything.
         let now_ms = passed_ms(view.catalog, view.reports).unwrap_or(0);
         let expired: BTreeSet<VolumeId> = pending(view.catalog)
-            .filter(|(_, deletion)| deletion.until_ms <= now_ms)
+            .filter(|(_, deletion)| {
+                deletion.until_ms <= now_ms || Mutation::PurgeBeforeExpiry.is_on()
+            })
             .map(|(id, _)| id)
             .take(BATCH_MAX)
             .collect();

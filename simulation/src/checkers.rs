@@ -9,12 +9,14 @@ mod changes;
 mod copies;
 pub mod currency;
 mod cuts;
+pub mod evacuations;
 mod failing_over;
 mod flushing;
 mod handover;
 pub mod history;
 mod images;
 mod keeping;
+pub mod kvdb_restores;
 pub mod marking;
 mod merging;
 mod moments;
@@ -22,8 +24,10 @@ mod older_copies;
 mod progress;
 mod replicas;
 mod rewinding;
+mod schedules;
 mod sectors;
 mod serving;
+pub mod site_loss;
 mod starvation;
 pub mod versions;
 pub mod votes;
@@ -50,7 +54,7 @@ use cuts::{Member, check_cut};
 use flushing::Flushing;
 pub use flushing::Loss;
 use isthmus_catalog::{Catalog, DomainState};
-use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
+use isthmus_engine::{DomainId, Epoch, NodeId, Seq, VolumeId};
 use sectors::Sectors;
 use serving::Serving;
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +73,8 @@ pub struct Checkers {
     flushing: Flushing,
     /// Losses that count from the next opening of the volume on.
     losing: BTreeMap<VolumeId, Loss>,
+    /// The domains whose deactivation the operator has asked for with `--accept-data-loss`.
+    accepted: BTreeSet<DomainId>,
     serving: Serving,
     /// Whether all clocks keep their bound: only then is a read promised to be fresh.
     clocks_are_good: bool,
@@ -104,6 +110,8 @@ pub struct Checkers {
     pub waiting: Waiting,
     /// Who may write, and what a new connection waits for.
     pub writers: writers::Writers,
+    /// What the schedule has taken and deleted.
+    pub schedules: schedules::Schedules,
     /// Answered well.
     pub answered: u64,
 }
@@ -121,6 +129,8 @@ impl Checkers {
             rewinding: rewinding::Rewinding::default(),
             handover: handover::Handover::default(),
             losing: BTreeMap::new(),
+            accepted: BTreeSet::new(),
+            schedules: schedules::Schedules::default(),
             serving: Serving::default(),
             clocks_are_good,
             rotten: BTreeSet::new(),
@@ -318,14 +328,28 @@ impl Checkers {
         }
     }
 
-    /// kvdb has committed a deactivation: where it puts a replica into a set that was not in it, the operator has accepted a loss. The failover
-    /// policy never does, so there every write must be there.
+    /// The operator asks for a deactivation with `--accept-data-loss`.
+    pub fn accepts_loss(&mut self, domain: DomainId) {
+        self.accepted.insert(domain);
+    }
+
+    /// The writes that a volume must still have; none while a loss is accepted.
+    #[must_use]
+    pub fn acknowledged(&self, volume: VolumeId) -> Option<site_loss::Acknowledged> {
+        let committed = self.progress.committed(volume)?;
+        let held = self.rewinding.last_answered(volume);
+        (!self.losing.contains_key(&volume)).then_some(site_loss::Acknowledged { committed, held })
+    }
+
+    /// kvdb has committed a deactivation: where it puts a replica into a set that was not in it, writes may be lost if the operator has accepted
+    /// that. The failover policy never does, so there every write must be there.
     pub fn deactivating(&mut self, before: &Catalog, after: &Catalog) {
         let by_policy = |name: &String| {
             let mut reports = after.failovers.iter();
             reports.any(|report| report.automatic && report.name == *name)
         };
-        if (after.updates.back()).is_some_and(|update| by_policy(&update.name)) {
+        let update = after.updates.back();
+        if update.is_none_or(|it| by_policy(&it.name) || !self.accepted.contains(&it.domain)) {
             return;
         }
         for (volume, record) in &after.volumes {

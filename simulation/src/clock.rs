@@ -7,6 +7,12 @@ const PARTS: u128 = 1_000_000;
 /// The largest deviation of a good clock from true time, in millionths.
 pub const DRIFT_MILLIONTHS_MAX: u64 = 4_900;
 
+/// The wall clock of all nodes, in ms since 1970, at this true time. A run begins ten seconds before midnight on 31 May 2026, UTC.
+#[must_use]
+pub fn wall_ms(now: u64) -> u64 {
+    1_780_271_990_000 + now / crate::schedule::MILLISECOND
+}
+
 /// One machine's clock between two starts of the machine.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeClock {

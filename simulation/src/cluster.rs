@@ -2,7 +2,7 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `operator` (domains go and come), `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
@@ -11,10 +11,13 @@ mod caches;
 mod clients;
 mod clones;
 mod control;
+mod deletions;
+mod facts;
 mod faults;
 mod generations;
 mod hangs;
 mod images;
+mod jobs;
 mod kvdb;
 mod link;
 mod marks;
@@ -23,10 +26,12 @@ mod nodes;
 mod operator;
 mod outlet;
 mod rollbacks;
+mod schedules;
 mod settling;
 mod snapshots;
 mod starvation;
 mod streams;
+mod verdicts;
 mod versions;
 mod waiting;
 
@@ -74,6 +79,8 @@ enum Event {
     Client(usize),
     /// The operator asks for something.
     Wish(usize),
+    /// The operator cancels a job.
+    Cancel(isthmus_catalog::JobId),
     /// kvdb's leader looks at what is to do.
     Control,
     /// What a controller asked for has come to its end.
@@ -176,6 +183,22 @@ pub struct Summary {
     pub replayed: u64,
     /// Bad blocks that starts found in such slots.
     pub rotted: u64,
+    /// Verdicts that were OK.
+    pub verdicts_ok: u64,
+    /// Requests that a planner refused.
+    pub refused: u64,
+    /// Volumes that were undeleted.
+    pub undeleted: u64,
+    /// Snapshots of a schedule that became ready.
+    pub scheduled: u64,
+    /// Snapshots that keep rules deleted.
+    pub pruned: u64,
+    /// Forced generations that began with a saved catalog.
+    pub kvdb_restored: u64,
+    /// Replicas that evacuations moved.
+    pub evacuated: u64,
+    /// Jobs that ended as cancelled.
+    pub jobs_cancelled: u64,
 }
 
 impl Summary {
@@ -214,6 +237,14 @@ impl Summary {
             (&mut self.volumes_restored, other.volumes_restored),
             (&mut self.images_read, other.images_read),
             (&mut self.changes_listed, other.changes_listed),
+            (&mut self.verdicts_ok, other.verdicts_ok),
+            (&mut self.refused, other.refused),
+            (&mut self.undeleted, other.undeleted),
+            (&mut self.scheduled, other.scheduled),
+            (&mut self.pruned, other.pruned),
+            (&mut self.kvdb_restored, other.kvdb_restored),
+            (&mut self.evacuated, other.evacuated),
+            (&mut self.jobs_cancelled, other.jobs_cancelled),
         ] {
             *sum += more;
         }
@@ -269,6 +300,7 @@ impl Simulation {
         let mut simulation = Simulation {
             snapshots: snapshots::Snapshots::default(),
             reader: images::Reader::new(scenario.seed),
+            operator: Operator::new(scenario.seed),
             random,
             scenario,
             schedule: Schedule::default(),
@@ -276,7 +308,6 @@ impl Simulation {
             links: Links::new(&nodes),
             nodes,
             kvdb,
-            operator: Operator::default(),
             control: None,
             generations: Generations::default(),
             witness_store: Store::new(Incarnation(3), 1),
@@ -368,6 +399,7 @@ impl Simulation {
             Event::Kvdb(event) => self.at_kvdb(event),
             Event::Client(client) => self.client_looks(client),
             Event::Wish(index) => self.wish(index),
+            Event::Cancel(job) => self.cancel_job(job),
             Event::Control => self.look_as_leader(),
             Event::Answered(turn) => self.go_on_with(turn),
             Event::Fault(index) => self.fault(index),

@@ -6,10 +6,9 @@
 //! seeds; in the others it is an atomic stand-in with worse delays ([`cluster`], `kvdb`). quinn, TLS, NBD and the kernel's disk are
 //! replaced; real processes in `tests/` cover these.
 //!
-//! What else stands in for `isthmusd`, by its rules: the operator who names replicas after a forced generation (`cluster/generations.rs`, for `node/src/api/recovery.rs`); and
-//! how a node hears of a newer generation: a moment after its start instead of in the handshake of a connection, and always, since the operator's
-//! word that all others are off is true here. What makes the new generation (`isthmus_kvdb::force`, the catalog, the members that follow) is what
-//! ships. So are the controllers (`cluster/control.rs`). Not in it: nodes without a store, nodes that leave the cluster or come to it.
+//! The controllers, the jobs, the planners of dangerous commands and the verdict are the ones that ship (`cluster/control.rs`, `cluster/facts.rs`).
+//! One more thing is replaced: a node hears of a newer generation a moment after its start instead of in the handshake of a connection, and
+//! always, since the operator's word that all others are off is true here. Not in it: nodes without a store, nodes that leave the cluster or come to it.
 //!
 //! Reading order: [`scenario`] (what a seed decides), [`cluster`] (the simulated world and its loop), [`group`] (kvdb), `operation` (what a client asked for), [`content`] (how a sector tells who
 //! wrote it), [`checkers`] (what must hold), [`timeline`] (what is left for people to read).

@@ -3,12 +3,13 @@
 //!
 //! Written down, so that a failure can be made smaller by leaving things out (`shrink`), and kept as a transcript that people can read
 //! (`scenarios/`). Modules: `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
-//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `streams` (long writes in a row), `attachments`, `text` (as lines of text, and back).
+//! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `streams` (long writes in a row), `attachments`, `operations` (jobs, schedules, undeletions), `text` (as lines of text, and back).
 
 mod attachments;
 mod drawing;
 mod edges;
 mod late;
+mod operations;
 mod rollbacks;
 mod sites;
 mod snapshots;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub use drawing::{Style, UNPINNED_FROM};
+pub use operations::SchedulePlan;
 pub use snapshots::Age;
 pub use text::TextError;
 pub use versions::VersionsPlan;
@@ -112,6 +114,10 @@ pub struct World {
     /// Whether writes are paced to the speed of each link, as in `isthmusd`. Older transcripts do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paces_links: bool,
+    /// Whether the operator asks any node, whose planner may refuse to activate or deactivate. In older transcripts, the best connected node
+    /// plans each such request as a retry, which always reaches kvdb.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub planners_refuse: bool,
     /// What each connection between the sites carries until the faults end, first come, first served. None: anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link_kib_per_second: Option<u64>,
@@ -533,6 +539,28 @@ pub enum Wish {
     CloneVolume { volume: usize, age: Age, to: usize },
     /// `domain-ctl restore volume --force`.
     RestoreVolume { volume: usize, age: Age },
+    /// `domain-ctl restore volume`, which is refused while the volume has clients.
+    RestoreUnusedVolume { volume: usize, age: Age },
+    /// `domain-ctl cancel job`, of the volume's running restore.
+    CancelRestore { volume: usize },
+    /// The same, as soon as a restore of the volume begins to write.
+    CancelRestoreHalfway { volume: usize },
+    /// `domain-ctl evacuate node`.
+    EvacuateNode { node: usize },
+    /// `domain-ctl cancel job`, of the node's running evacuation.
+    CancelEvacuation { node: usize },
+    /// The volume's clients are stopped, and `domain-ctl delete volume` keeps it for so long.
+    DiscardVolume { volume: usize, keep_ms: u64 },
+    /// `domain-ctl undelete volume`; its clients are started again.
+    UndeleteVolume { volume: usize },
+    /// `domain-ctl create schedule`. A run has one.
+    SetSchedule { plan: SchedulePlan },
+    /// Suspends or resumes that schedule.
+    SuspendSchedule { suspended: bool },
+    /// Saves the catalog to a file.
+    SaveKvdb,
+    /// As [`Wish::ForceGeneration`], from the catalog that was saved last.
+    RestoreKvdb { node: usize, off_for_us: Micros },
     /// `domain-ctl upgrade finish`; so long passes between what the nodes say and the change.
     FinishUpgrade { late_us: Micros },
     /// All nodes but this one are switched off, and it is made to go on alone (`domain-ctl kvdb recover --force-new-cluster`); the others
@@ -592,8 +620,36 @@ impl Scenario {
     /// Whether there are two nodes in a site, or a generation is forced.
     #[must_use]
     pub fn is_large(&self) -> bool {
-        let forces = |planned: &PlannedWish| matches!(planned.wish, Wish::ForceGeneration { .. });
-        self.world.nodes() > 3 || self.wishes.iter().any(forces)
+        let forces = |it| matches!(it, Wish::ForceGeneration { .. } | Wish::RestoreKvdb { .. });
+        self.world.nodes() > 3 || self.has_wish(forces)
+    }
+
+    /// Whether the operator asks for such a thing.
+    pub fn has_wish(&self, fits: impl Fn(Wish) -> bool) -> bool {
+        self.wishes.iter().any(|planned| fits(planned.wish))
+    }
+
+    /// Whether there are evacuations, cancelled restores, undeletions, a schedule or a restore of kvdb.
+    #[must_use]
+    pub fn has_operations(&self) -> bool {
+        self.has_wish(|wish| {
+            matches!(
+                wish,
+                Wish::EvacuateNode { .. }
+                    | Wish::CancelRestore { .. }
+                    | Wish::CancelRestoreHalfway { .. }
+                    | Wish::DiscardVolume { .. }
+                    | Wish::SetSchedule { .. }
+                    | Wish::RestoreKvdb { .. }
+            )
+        })
+    }
+
+    /// Whether all nodes go back in time together.
+    fn all_go_back(&self) -> bool {
+        let is_all = |set: NodeSet| Vec::from(set).len() == self.world.nodes();
+        (self.faults.iter())
+            .any(|it| matches!(it.fault, Fault::Restore { nodes, .. } if is_all(nodes)))
     }
 
     /// Whether several volumes have deep queues.
@@ -611,13 +667,18 @@ impl Scenario {
     /// Whether snapshots of volumes are taken.
     #[must_use]
     pub fn has_snapshots(&self) -> bool {
-        (self.wishes.iter()).any(|planned| matches!(planned.wish, Wish::TakeSnapshot { .. }))
+        self.has_wish(|it| matches!(it, Wish::TakeSnapshot { .. } | Wish::SetSchedule { .. }))
     }
 
     /// Whether volumes are restored to snapshots.
     #[must_use]
     pub fn has_restores(&self) -> bool {
-        (self.wishes.iter()).any(|planned| matches!(planned.wish, Wish::RestoreVolume { .. }))
+        self.has_wish(|it| {
+            matches!(
+                it,
+                Wish::RestoreVolume { .. } | Wish::RestoreUnusedVolume { .. }
+            )
+        })
     }
 
     /// Whether a disk does not keep what it was given.

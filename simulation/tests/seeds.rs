@@ -25,6 +25,7 @@ const ROLLBACKS_FROM: u64 = 1_100;
 const SNAPSHOTS_FROM: u64 = 70_000_000;
 const STREAMS_FROM: u64 = 80_000_000;
 const CONTENTION_FROM: u64 = 110_000_000;
+const OPERATIONS_FROM: u64 = 120_000_000;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -208,6 +209,28 @@ fn seeds_with_volumes_that_compete_break_no_rule() {
     let totals = run_all(&scenarios);
     println!("{totals:?}");
     assert!(totals.answered > 200 * count as u64, "{totals:?}");
+}
+
+#[test]
+fn seeds_with_jobs_schedules_undeletions_and_restores_of_kvdb_break_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = (OPERATIONS_FROM..)
+        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
+        .filter(|(_, scenario)| scenario.has_operations())
+        .filter(|(_, scenario)| scenario.length() < short_or_long(1_300, usize::MAX))
+        .take(short_or_long(4, 80))
+        .collect();
+    let totals = run_all(&scenarios);
+    println!("{totals:?}");
+    let reached = [
+        totals.verdicts_ok,
+        totals.refused,
+        totals.undeleted,
+        totals.pruned,
+        totals.kvdb_restored,
+        totals.evacuated,
+        totals.jobs_cancelled,
+    ];
+    assert!(!reached.contains(&0), "{totals:?}");
 }
 
 fn transcripts() -> Vec<PathBuf> {

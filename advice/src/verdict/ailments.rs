@@ -10,6 +10,7 @@ use isthmus_api::{
 };
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_mutation::Mutation;
 
 /// Opening takes milliseconds. After this long, it is stuck.
 const OPENING_MS_MAX: u64 = 2000;
@@ -32,6 +33,7 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
         let outage = case.service().or_else(|| case.out_of_space());
         let is_explained = outage.as_ref().is_some_and(|it| it.level == Down);
         service.add(shown, outage);
+        let is_explained = is_explained || Mutation::IgnoreOverdueRequests.is_on();
         service.add(shown, case.overdue().filter(|_| !is_explained));
         service.add(shown, case.restore());
         safety.add(shown, case.difference());

@@ -4,6 +4,7 @@
 use super::calendar::Calendar;
 use isthmus_catalog::Keep;
 use isthmus_engine::SnapshotId;
+use isthmus_mutation::Mutation;
 use jiff::Zoned;
 use std::collections::BTreeSet;
 
@@ -18,7 +19,10 @@ pub fn surplus(
     taken: &[(SnapshotId, u64)],
 ) -> BTreeSet<SnapshotId> {
     let newest_first = || taken.iter().rev();
-    let older = newest_first().skip(keep.last.max(1).into());
+    let last = keep
+        .last
+        .saturating_sub(Mutation::KeepOneTooFew.is_on().into());
+    let older = newest_first().skip(last.max(1).into());
     let mut surplus: BTreeSet<SnapshotId> = older.map(|(id, _)| *id).collect();
     let rules: [(u16, Period); 4] = [
         (keep.hourly, hour),

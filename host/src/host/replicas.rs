@@ -8,6 +8,7 @@ use crate::replica::Recovering;
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{Epoch, Time, VolumeId};
 use isthmus_journal::Disk;
+use isthmus_mutation::Mutation;
 use std::sync::Arc;
 
 impl<D: Disk, R> Host<D, R> {
@@ -28,7 +29,11 @@ impl<D: Disk, R> Host<D, R> {
             .iter()
             .filter(|volume| self.replicas.contains_key(volume))
             .chain(self.closed.keys())
-            .filter(|volume| catalog.was_deleted(**volume) || self.was_removed(&catalog, **volume))
+            .filter(|volume| {
+                catalog.was_deleted(**volume)
+                    || self.was_removed(&catalog, **volume)
+                    || (Mutation::RemoveDeletedReplicas.is_on() && catalog.is_deleted(**volume))
+            })
             .copied()
             .collect();
         for volume in gone {

@@ -160,11 +160,31 @@ pub enum Mutation {
     ReuseReplayedSuccessor,
     /// A bad block in a replayed stream costs the replica all its records (I18).
     LoseRecordsToBadBlock,
+    /// A deactivation is planned as if the operator had accepted data loss.
+    AcceptLossUnasked,
+    /// `status` takes any replica in the other site for a copy of all writes.
+    CountStaleReplicas,
+    /// The verdict ignores requests that are overdue (I15).
+    IgnoreOverdueRequests,
+    /// Deleted volumes are erased before their time is over.
+    PurgeBeforeExpiry,
+    /// Nodes remove the replicas of a volume that can still be undeleted.
+    RemoveDeletedReplicas,
+    /// A schedule keeps one snapshot less than its rule `last` says.
+    KeepOneTooFew,
+    /// A restore of kvdb forgets the volumes and snapshots that are newer than the saved catalog.
+    RestoreOnlyWhatWasSaved,
+    /// After a forced generation, any whole replica can be chosen without accepting data loss.
+    NameWithoutComparing,
+    /// An evacuation removes the old replica before its successor is in sync.
+    FinishMoveEarly,
+    /// A cancelled restore goes on to its target instead of going back.
+    CancelKeepsRestoring,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 76] = [
+    pub const ALL: [Mutation; 86] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -241,6 +261,16 @@ impl Mutation {
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,
         Mutation::LoseRecordsToBadBlock,
+        Mutation::AcceptLossUnasked,
+        Mutation::CountStaleReplicas,
+        Mutation::IgnoreOverdueRequests,
+        Mutation::PurgeBeforeExpiry,
+        Mutation::RemoveDeletedReplicas,
+        Mutation::KeepOneTooFew,
+        Mutation::RestoreOnlyWhatWasSaved,
+        Mutation::NameWithoutComparing,
+        Mutation::FinishMoveEarly,
+        Mutation::CancelKeepsRestoring,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

@@ -51,6 +51,12 @@ impl Progress {
         self.committed.remove(&volume);
     }
 
+    /// The highest record that was committed when a client was answered.
+    #[must_use]
+    pub fn committed(&self, volume: VolumeId) -> Option<Seq> {
+        self.committed.get(&volume).map(|(seq, _)| *seq)
+    }
+
     /// A primary answers a client well, and has committed everything up to this.
     ///
     /// # Errors

@@ -18,6 +18,11 @@ impl Rewinding {
         *known = last.max(*known);
     }
 
+    /// The last write that was acknowledged from memory since the volume was opened.
+    pub fn last_answered(&self, volume: VolumeId) -> Option<Position> {
+        self.0.get(&volume).copied()
+    }
+
     /// All members have the new primary's log, durably.
     pub fn opened(&mut self, volume: VolumeId) {
         self.0.remove(&volume);

@@ -11,7 +11,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use isthmus_catalog::Durability;
 use isthmus_engine::VolumeId;
 use isthmus_host::{ClientError, ClientRequest, Outcome};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// After so many refusals at a node, a client tries the next one.
@@ -57,6 +57,8 @@ pub(super) struct Clients {
     numbers: u64,
     /// They finish what they do and leave.
     pub go_home: bool,
+    /// The volumes whose clients do the same, until the operator starts them again.
+    pub stopped: BTreeSet<VolumeId>,
 }
 
 impl Clients {
@@ -83,6 +85,7 @@ impl Clients {
             waiting: BTreeMap::new(),
             numbers: 0,
             go_home: false,
+            stopped: BTreeSet::new(),
         }
     }
 
@@ -96,6 +99,12 @@ impl Clients {
     pub fn is_waiting_for(&self, volume: VolumeId) -> bool {
         let mut clients = self.clients.iter().filter(|it| it.volume == volume);
         clients.any(|it| !it.outstanding.is_empty() || matches!(it.place, Place::Attaching(_)))
+    }
+
+    /// Whether a client has the volume open at this process of a node.
+    pub fn has_open(&self, volume: VolumeId, node: usize, life: u64) -> bool {
+        let mut attached = self.clients.iter().filter(|it| it.place == Place::Attached);
+        attached.any(|it| (it.volume, it.node, it.life) == (volume, node, life))
     }
 
     /// The longest time for which one of the volume's clients at these nodes has waited for an answer.
@@ -171,7 +180,7 @@ impl Simulation {
             let client = &self.clients.clients[index];
             let (under_way, depth) = (client.outstanding.len(), visit.depth);
             let all_begun = client.next >= visit.operations.len();
-            if all_begun || self.clients.go_home {
+            if all_begun || self.clients.go_home || self.clients.stopped.contains(&client.volume) {
                 if under_way == 0 || (all_begun && visit.rude) {
                     self.leave(index);
                     if all_begun {
@@ -230,6 +239,15 @@ impl Simulation {
         let tried = self.clients.clients[index].refusals / REFUSALS;
         let node = self.nodes.after(planned, tried as usize);
         let volume = self.clients.clients[index].volume;
+        // A deleted volume has no name to be opened by.
+        let deletion = self.nodes[node]
+            .known
+            .volumes
+            .get(&volume)
+            .and_then(|it| it.deletion);
+        if self.clients.stopped.contains(&volume) || deletion.is_some_and(|it| !it.is_overdue()) {
+            return self.come_back_later(index);
+        }
         if self.nodes[node].host.is_none() || !self.may_open(index, node, volume) {
             self.clients.clients[index].refusals += 1;
             self.come_back_later(index);

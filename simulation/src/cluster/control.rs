@@ -2,6 +2,7 @@
 
 use super::kvdb::Leader;
 use super::{Event, Simulation};
+use crate::clock::wall_ms;
 use crate::schedule::MILLISECOND;
 use isthmus_catalog::{Catalog, Command, DomainCommand};
 use isthmus_control::{Agenda, Findings, Policy, Settings, Topic, Turn, View};
@@ -74,18 +75,20 @@ impl Simulation {
         };
         let turns = control.agenda.begin(catalog, leader.now);
         for turn in &turns {
-            let reports = self.reports(leader.member, turn.detail);
+            let reports = self.reports(catalog, leader.member, turn.detail);
             let view = View {
                 catalog,
                 voters: &leader.voters(catalog, &reports),
                 roster: None,
                 reports: &reports,
                 now: leader.now,
-                now_ms: self.schedule.now() / MILLISECOND,
+                now_ms: wall_ms(self.schedule.now()),
             };
             let findings = control.agenda.look(*turn, &view);
-            if turn.topic == Topic::Sites {
-                self.check_policy(&view, &findings);
+            match turn.topic {
+                Topic::Sites => self.check_policy(&view, &findings),
+                Topic::Deletions => self.check_purges(&view, &findings),
+                _ => {}
             }
             control.commands.insert(*turn, findings.commands.into());
         }

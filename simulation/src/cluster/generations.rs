@@ -13,12 +13,16 @@ use super::kvdb::Event as KvdbEvent;
 use super::node::{Node, SimulatedHost};
 use super::rollbacks::may_settle_by_itself;
 use super::{Event, Simulation};
-use crate::checkers::Loss;
+use crate::checkers::{Loss, kvdb_restores};
 use crate::scenario::{Micros, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
+use isthmus_advice::facts::Facts;
+use isthmus_advice::{kvdb_recovery, older_copies, volume_recovery};
+use isthmus_api::{KvdbSnapshot, RecoverKvdb, RecoverVolume};
 use isthmus_catalog::{Catalog, Command, Durability, ReplicaCommand, VolumeCommand, VolumeRecord};
-use isthmus_engine::{Epoch, NodeId, ReplicaId, Seq, Standing, VolumeId};
+use isthmus_engine::{NodeId, ReplicaId, Seq, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// How soon a node that is put on again hears of the newest generation.
 const MEETING: u64 = 100 * MILLISECOND;
@@ -32,36 +36,54 @@ pub(super) struct Generations {
     complete: BTreeMap<VolumeId, BTreeSet<ReplicaId>>,
     /// Until when the operator waits for better replicas.
     patience_ends: u64,
-}
-
-/// What a replica says of itself.
-struct Evidence {
-    node: NodeId,
-    last: (Epoch, Seq),
-    committed: Seq,
+    /// The catalog that the operator saved last.
+    saved: Option<KvdbSnapshot>,
 }
 
 impl Simulation {
-    /// `domain-ctl kvdb recover --force-new-cluster --others-are-off` at a node, where that is not refused.
-    pub(super) fn force_generation(&mut self, survivor: usize, off_for_us: Micros) {
+    /// `domain-ctl kvdb snapshot save`.
+    pub(super) fn save_kvdb(&mut self) {
+        if let Some(facts) = self.operators_facts() {
+            let saved = kvdb_recovery::save(&facts.whole_catalog, facts.confirmed, facts.now_ms);
+            self.generations.saved = self.unless_refused(saved);
+        }
+    }
+
+    /// `domain-ctl kvdb recover --force-new-cluster --others-are-off` at a node, where that is not refused. With `restores`, the new
+    /// generation begins with the saved catalog, if there is one.
+    pub(super) fn force_generation(&mut self, survivor: usize, off_for_us: Micros, restores: bool) {
         let answers = self.nodes.get(survivor).is_some_and(Node::answers);
         if !answers || !self.may_be_forced_at(survivor) {
             return;
         }
-        let before = std::sync::Arc::clone(self.kvdb.catalog());
+        let before = Arc::clone(self.kvdb.catalog());
         for node in self.nodes.indexes().filter(|node| *node != survivor) {
             let power_lost = self.random.chance(1, 2);
             let off_for_us = off_for_us + self.random.below(off_for_us + 1);
             self.die(node, power_lost, off_for_us);
         }
         self.kill_witness(false, off_for_us * MICROSECOND);
+        let wanted = RecoverKvdb {
+            others_are_off: true,
+            snapshot: self.generations.saved.clone().filter(|_| restores),
+            ..RecoverKvdb::default()
+        };
+        let facts = self.facts(survivor);
+        let planned = kvdb_recovery::plan(&facts, before.cluster_id, &before.lineage, &wanted);
+        let Some((_, saved)) = self.unless_refused(planned) else {
+            return;
+        };
         self.stop(survivor, false);
         self.schedule
             .after(self.random.below(SECOND), Event::Start(survivor));
-        if let Err(refused) = self.force_at(survivor) {
-            self.note("operator", || format!("no generation is forced: {refused}"));
-            return;
+        let held = match self.force_at(survivor, saved.as_deref()) {
+            Ok(held) => held,
+            Err(why) => return self.note("operator", || format!("no generation is forced: {why}")),
+        };
+        if let Err(what) = kvdb_restores::check(&held, &before, self.kvdb.catalog()) {
+            self.fail("kvdb-restore", what);
         }
+        self.summary.kvdb_restored += u64::from(saved.is_some());
         self.summary.forced += 1;
         self.control = None;
         let now = self.schedule.now();
@@ -111,58 +133,59 @@ impl Simulation {
         self.follow_newest(index);
     }
 
-    /// What an operator does while volumes are not proven: `domain-ctl recover volume NAME --from NODE`, by the rules of
-    /// `node/src/api/recovery.rs`.
-    pub(super) fn name_replicas(&mut self, catalog: &Catalog) {
-        let now = self.schedule.now();
-        let accepts_loss = now >= self.generations.patience_ends;
+    /// What an operator does while volumes are not proven: `domain-ctl recover volume NAME --from NODE`, at the leader.
+    pub(super) fn name_replicas(&mut self, catalog: &Arc<Catalog>) {
         for (volume, record) in catalog.volumes.iter().filter(|(_, it)| it.is_set_void) {
-            if may_settle_by_itself(catalog, *volume, record) {
-                continue;
+            if !may_settle_by_itself(catalog, *volume, record)
+                && let Some(leader) = self.leader()
+            {
+                let facts = self.confirmed_facts(leader.member, catalog);
+                self.name_replica(&facts, *volume, record);
             }
-            let said: Vec<Evidence> = (record.replicas.iter())
-                .filter_map(|node| self.evidence(*volume, *node))
-                .collect();
-            let best = said.iter().max_by_key(|said| (said.last, said.node));
-            let Some(best) = best else {
-                if accepts_loss && self.nobody_has_it(*volume, record) {
-                    self.ask_kvdb(Command::Volume(VolumeCommand::Delete {
-                        volume: *volume,
-                        idle: None,
-                    }));
-                }
-                continue;
+        }
+    }
+
+    /// Tries every replica. Once out of patience, accepts the loss with the one that holds the most.
+    fn name_replica(&mut self, facts: &Facts, volume: VolumeId, record: &VolumeRecord) {
+        let plan = |node: NodeId, accept_data_loss| {
+            let wanted = RecoverVolume {
+                from: Some(facts.node_name(node)),
+                accept_data_loss,
+                ..RecoverVolume::default()
             };
-            let all_say = said.len() == record.replicas.len();
-            let was_in_sync = |said: &Evidence| {
-                record.in_sync.iter().any(|replica| {
-                    replica.node == said.node
-                        && catalog.nodes[&said.node].incarnation == Some(replica.incarnation)
-                })
-            };
-            let holds_most = |one: &&Evidence| {
-                let is_less =
-                    |other: &Evidence| other.last <= one.last && other.committed <= one.last.1;
-                was_in_sync(one) && said.iter().all(is_less)
-            };
-            let safe = said.iter().filter(|_| all_say).find(holds_most);
-            let chosen = match (safe, accepts_loss) {
-                (Some(safe), _) => safe,
-                (None, true) => best,
-                (None, false) => continue,
-            };
-            let Some(incarnation) = catalog.nodes[&chosen.node].incarnation else {
-                continue;
-            };
-            let replica = ReplicaId {
-                node: chosen.node,
-                incarnation,
-            };
-            let is_safe = safe.is_some();
+            volume_recovery::plan(facts, record.name.clone(), wanted)
+                .ok()?
+                .1
+        };
+        let holding = |node: &NodeId| {
+            let last = older_copies::last_record(facts, *node, volume)?;
+            let is_whole = facts.runtime(*node, volume)?.whole;
+            facts
+                .is_registered(*node)
+                .then_some((is_whole, last, *node))
+        };
+        let best = record.replicas.iter().filter_map(holding).max();
+        let safe = record.replicas.iter().find_map(|node| plan(*node, false));
+        let is_safe = safe.is_some();
+        let command = match (safe, best) {
+            (None, _) if self.schedule.now() < self.generations.patience_ends => None,
+            (None, Some((_, _, node))) => plan(node, true),
+            (None, None) => (self.nobody_has_it(volume, record)).then_some(Command::Volume(
+                VolumeCommand::Delete { volume, idle: None },
+            )),
+            (safe, _) => safe,
+        };
+        let Some(command) = command else {
+            return;
+        };
+        if let Command::Replica(
+            ReplicaCommand::Name { replica, .. } | ReplicaCommand::AcceptLoss { replica, .. },
+        ) = command
+        {
             self.note("operator", || {
                 format!("names {replica} for {volume}, without loss: {is_safe}")
             });
-            let complete = self.generations.complete.get(volume);
+            let complete = self.generations.complete.get(&volume);
             let holds_all = complete.is_some_and(|complete| complete.contains(&replica));
             let is_flush = record.policy.durability == Durability::Flush;
             let loss = match (holds_all, is_safe && !is_flush) {
@@ -172,13 +195,10 @@ impl Simulation {
                 (false, false) => Some(Loss::Accepted),
             };
             if let Some(loss) = loss {
-                self.checkers.goes_on_without(*volume, loss);
+                self.checkers.goes_on_without(volume, loss);
             }
-            self.ask_kvdb(Command::Replica(ReplicaCommand::Name {
-                volume: *volume,
-                replica,
-            }));
         }
+        self.ask_kvdb(command);
     }
 
     /// Whether all nodes that should hold the volume answer, and none of them holds anything: it was made, and nobody had served it, when the others
@@ -195,22 +215,5 @@ impl Simulation {
             host.is_some_and(|host| is_empty(host))
         };
         record.replicas.iter().all(has_none)
-    }
-
-    /// What a replica says of itself, if it answers, is whole and can take part.
-    fn evidence(&self, volume: VolumeId, id: NodeId) -> Option<Evidence> {
-        let node = self.nodes.by_id(id)?;
-        if !node.answers() || !node.registered {
-            return None;
-        }
-        let now = node.clock.at(self.schedule.now());
-        let status = node.host.as_ref()?.status(now);
-        let status = status.into_iter().find(|status| status.volume == volume)?;
-        let can_tell = !matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_));
-        (can_tell && status.whole).then_some(Evidence {
-            node: id,
-            last: (status.end_epoch, status.end),
-            committed: status.committed,
-        })
     }
 }

@@ -2,7 +2,7 @@
 //! simulation knows this file only.
 //!
 //! Modules: `replicated` (a [`crate::group::Group`] whose data members live and die with the cluster's nodes), `forced` (one goes on alone),
-//! `versions`, `rollbacks`, `stand_in`, `leading` (what the node that leads hears).
+//! `versions`, `rollbacks`, `stand_in`, `leading` (who leads, and what each member knows).
 
 mod forced;
 mod leading;
@@ -193,6 +193,9 @@ impl Simulation {
     fn committed(&mut self, before: &Catalog, after: &Catalog) {
         self.follow_snapshots(before, after);
         self.follow_rollbacks(before, after);
+        self.follow_deletions(before, after);
+        self.follow_schedule(before, after);
+        self.follow_jobs(before, after);
         let newest = |catalog: &Catalog| catalog.failovers.back().cloned();
         if let Some(report) = newest(after).filter(|report| report.automatic)
             && newest(before).is_none_or(|before| before.name != report.name)

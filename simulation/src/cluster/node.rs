@@ -660,6 +660,7 @@ impl Simulation {
         self.look_at_waiting(Duration::from_nanos(LOOK));
         self.look_at_starvation();
         self.look_at_hangs();
+        self.look_at_verdict(self.schedule.now() / LOOK);
         for index in self.nodes.indexes() {
             self.send_marks(index);
             self.look_at_images(index);

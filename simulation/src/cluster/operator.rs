@@ -5,20 +5,45 @@ use super::node::id_of;
 use super::{Event, Simulation};
 use crate::scenario::{WITNESS, Wish};
 use crate::schedule::{MICROSECOND, SECOND};
+use isthmus_advice::domain_changes::{activation, deactivation};
+use isthmus_advice::facts::Facts;
+use isthmus_advice::rejection::Rejection;
+use isthmus_api::DomainChange;
 use isthmus_catalog::{
-    Catalog, Command, DomainCommand, DomainState, ReplicaCommand, VolumeCommand, VolumePolicy,
+    Catalog, Command, DomainRole, DomainState, ReplicaCommand, VolumeCommand, VolumePolicy,
 };
 use isthmus_control::Detail;
 use isthmus_control::places::removal;
-use isthmus_engine::{BLOCK_BYTES, DomainId, Epoch, NodeId, Seq, Standing, VolumeId};
-use isthmus_host::OlderCopy;
+use isthmus_engine::{BLOCK_BYTES, DomainId, NodeId, VolumeId};
+use isthmus_simulated_disk::Random;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The operator's side of the cluster.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Operator {
     /// Faults are over: everything is to be active.
     pub heals: bool,
+    /// When the operator next repeats a request, once faults are over.
+    pub asks_again_at: u64,
+    /// The replicas whose removal was asked for by hand.
+    pub removed: BTreeSet<(VolumeId, NodeId)>,
+    /// The volumes whose next restore is cancelled when it begins to write.
+    pub cancels_halfway: BTreeSet<VolumeId>,
+    /// Chooses the node that is asked.
+    random: Random,
+}
+
+impl Operator {
+    pub fn new(seed: u64) -> Operator {
+        Operator {
+            heals: false,
+            asks_again_at: 0,
+            removed: BTreeSet::new(),
+            cancels_halfway: BTreeSet::new(),
+            random: Random::new(seed ^ 0x6173_6b73),
+        }
+    }
 }
 
 impl Simulation {
@@ -41,10 +66,7 @@ impl Simulation {
         match wish {
             Wish::Deactivate { domain } => self.deactivate(DomainId(domain), false),
             Wish::DeactivateAcceptingLoss { domain } => self.deactivate(DomainId(domain), true),
-            Wish::Activate { domain } => self.ask_kvdb(Command::Domain(DomainCommand::Activate {
-                domain: DomainId(domain),
-                name: None,
-            })),
+            Wish::Activate { domain } => self.activate(DomainId(domain)),
             Wish::DeleteVolume { volume } => {
                 if let Some(volume) = self.volume_numbered(volume) {
                     self.ask_kvdb(Command::Volume(VolumeCommand::Delete {
@@ -80,16 +102,33 @@ impl Simulation {
             Wish::RemoveReplica { volume, node } => {
                 if let Some(volume) = self.volume_numbered(volume) {
                     let asked = self.leader().map_or(WITNESS, |leader| leader.member);
-                    let reports = self.reports(asked, Detail::Replicas);
+                    let reports = self.reports(self.kvdb.catalog(), asked, Detail::Replicas);
+                    self.operator.removed.insert((volume, id_of(node)));
                     self.ask_kvdb(removal(self.kvdb.catalog(), &reports, volume, id_of(node)));
                 }
             }
             Wish::TakeSnapshot { volumes } => self.wish_snapshot(index, volumes),
             Wish::DeleteSnapshot { volume, age } => self.wish_deletion(volume, age),
             Wish::CloneVolume { volume, age, to } => self.wish_clone(volume, age, to),
-            Wish::RestoreVolume { volume, age } => self.wish_restore(index, volume, age),
+            Wish::RestoreVolume { volume, age } => self.wish_restore(volume, age, true),
+            Wish::RestoreUnusedVolume { volume, age } => self.wish_restore(volume, age, false),
+            Wish::CancelRestore { volume } => self.cancel_restore(volume),
+            Wish::CancelRestoreHalfway { volume } => {
+                let volume = self.volume_numbered(volume);
+                self.operator.cancels_halfway.extend(volume);
+            }
+            Wish::EvacuateNode { node } => self.wish_evacuation(node),
+            Wish::CancelEvacuation { node } => self.cancel_evacuation(node),
+            Wish::DiscardVolume { volume, keep_ms } => self.wish_discard(volume, keep_ms),
+            Wish::UndeleteVolume { volume } => self.wish_undeletion(volume),
+            Wish::SetSchedule { plan } => self.wish_schedule(plan),
+            Wish::SuspendSchedule { suspended } => self.wish_suspension(suspended),
+            Wish::SaveKvdb => self.save_kvdb(),
+            Wish::RestoreKvdb { node, off_for_us } => self.force_generation(node, off_for_us, true),
             Wish::FinishUpgrade { late_us } => self.finish_upgrade(late_us),
-            Wish::ForceGeneration { node, off_for_us } => self.force_generation(node, off_for_us),
+            Wish::ForceGeneration { node, off_for_us } => {
+                self.force_generation(node, off_for_us, false)
+            }
             // One that was made on a disk which is gone already can't be served by anybody.
             Wish::CreateVolume { .. } if !self.all_disks_are_known() => {}
             Wish::CreateVolume { blocks } => {
@@ -112,46 +151,78 @@ impl Simulation {
         found.map(|(volume, _)| *volume)
     }
 
-    /// As `isthmusd` asks: where a loss is accepted, it says which of the replicas that are left holds the most.
-    fn deactivate(&mut self, domain: DomainId, accept_data_loss: bool) {
-        let answering = self.answering();
-        let catalog = self.kvdb.catalog();
-        let plan = catalog.plan_deactivation(domain, &answering, |_, _| true);
-        let newest = plan.map(|plan| plan.newest(|node, volume| self.last_record(node, volume)));
-        self.ask_kvdb(Command::Domain(DomainCommand::Deactivate {
-            domain,
-            answering,
-            accepted_loss: accept_data_loss.then(|| newest.unwrap_or_default()),
-            name: None,
-        }));
-    }
-
-    /// The last record that a node's replica holds, if that one is able to serve, and is whole or has an older copy.
-    fn last_record(&self, node: NodeId, volume: VolumeId) -> Option<(Epoch, Seq)> {
-        let node = self.nodes.by_id(node)?;
-        let status = node
-            .host
-            .as_ref()?
-            .status(node.clock.at(self.schedule.now()));
-        let status = status.into_iter().find(|status| status.volume == volume)?;
-        let is_able = !matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_));
-        let last = match status.images.older_copy {
-            Some(OlderCopy::Kept { last, .. }) => Some((last.epoch, last.seq)),
-            _ => status.whole.then_some((status.end_epoch, status.end)),
+    /// The facts at the node that the operator asks, if one reaches a majority.
+    pub(super) fn operators_facts(&mut self) -> Option<Facts> {
+        let members = 0..self.scenario.world.nodes();
+        let asker = if self.scenario.world.planners_refuse {
+            let able = Vec::from_iter(members.filter(|it| self.reaches_majority(*it)));
+            *able.get(self.operator.random.below(able.len().max(1) as u64) as usize)?
+        } else {
+            let reach = |asker: &usize| {
+                members
+                    .clone()
+                    .filter(|it| self.can_ask(*asker, *it))
+                    .count()
+            };
+            members.clone().max_by_key(reach)?
         };
-        last.filter(|_| is_able)
+        Some(self.confirmed_facts(asker, self.kvdb.catalog()))
     }
 
-    /// The nodes that answer, as whoever leads kvdb knows.
-    fn answering(&self) -> BTreeSet<NodeId> {
-        let nodes = self.nodes.iter();
-        let answering = nodes.filter(|node| node.answers() && node.reaches_kvdb && node.registered);
-        let answering = answering.map(|node| node.id);
-        answering.chain([id_of(WITNESS)]).collect()
+    /// A planner's result, unless it is a refusal.
+    pub(super) fn unless_refused<T>(&mut self, planned: Result<T, Rejection>) -> Option<T> {
+        if let Err(rejection) = &planned {
+            self.summary.refused += 1;
+            self.note("operator", || format!("is refused: {:?}", rejection.error));
+        }
+        planned.ok()
+    }
+
+    fn deactivate(&mut self, domain: DomainId, accept_data_loss: bool) {
+        let Some(facts) = self.operators_facts() else {
+            return;
+        };
+        let change = DomainChange {
+            accept_data_loss,
+            ..DomainChange::default()
+        };
+        let is_retry = !self.scenario.world.planners_refuse;
+        let planned = deactivation(&facts, facts.domain_name(domain), change, is_retry);
+        let Some(decision) = self.unless_refused(planned) else {
+            return;
+        };
+        let Some(command) = decision.command else {
+            return;
+        };
+        // Without a plan, kvdb is going to refuse.
+        let is_vouched_for = !is_retry
+            && !decision.answer.plan.is_empty()
+            && facts.catalog.domains[&domain].role == DomainRole::Data;
+        if accept_data_loss {
+            self.checkers.accepts_loss(domain);
+        } else if is_vouched_for && let Err(what) = self.check_site_loss(&facts.catalog, domain) {
+            let what = format!("{domain} is deactivated without an accepted loss, but {what}");
+            self.fail("deactivation", what);
+        }
+        self.ask_kvdb(command);
+    }
+
+    fn activate(&mut self, domain: DomainId) {
+        let (catalog, is_retry) = (self.kvdb.catalog(), !self.scenario.world.planners_refuse);
+        let name = catalog.domains.get(&domain).map(|it| it.name.clone());
+        let planned = activation(
+            catalog,
+            name.unwrap_or_default(),
+            DomainChange::default(),
+            is_retry,
+        );
+        if let Some(command) = self.unless_refused(planned).and_then(|it| it.command) {
+            self.ask_kvdb(command);
+        }
     }
 
     /// Does what the cluster leaves to an operator.
-    pub(super) fn operator_looks(&mut self, catalog: &Catalog) {
+    pub(super) fn operator_looks(&mut self, catalog: &Arc<Catalog>) {
         self.name_replicas(catalog);
         if self.operator.heals {
             self.activate_all(catalog);
@@ -173,10 +244,7 @@ impl Simulation {
             .collect();
         for domain in pending {
             if self.random.below(SECOND) < LOOK {
-                self.ask_kvdb(Command::Domain(DomainCommand::Activate {
-                    domain,
-                    name: None,
-                }));
+                self.activate(domain);
             }
         }
     }

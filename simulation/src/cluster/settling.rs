@@ -1,8 +1,9 @@
 //! The end of a run: faults stop, everything heals, and within a bounded time the cluster must be well again. Every volume is opened
 //! at one replica until all are in sync, and read whole; then at each other replica, and read whole: all must show the same, and
 //! nothing that was acknowledged may be missing (which the reads' checker says). `restoring`: what to do about blocks without a good copy.
-//! `snapshots`: what follows where there are any.
+//! `snapshots`: what follows where there are any. `operations`: what must end first.
 
+mod operations;
 mod restoring;
 mod snapshots;
 
@@ -15,6 +16,7 @@ use isthmus_catalog::VolumeRecord;
 use isthmus_engine::VolumeId;
 use isthmus_host::{ClientError, Outcome};
 use restoring::Restoring;
+pub(super) use snapshots::Awaited;
 use snapshots::Stage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +24,8 @@ use std::sync::Arc;
 const LOOK: u64 = 100 * MILLISECOND;
 /// How long clients have to finish what they do.
 const CLIENTS_TIME_MAX: u64 = 40 * SECOND;
+/// How long jobs and schedules have: they may first wait for a site and its resyncs.
+const OPERATIONS_TIME_MAX: u64 = 60 * SECOND;
 /// How long each visit may take, from the end of the one before to the last byte read.
 const VISIT_TIME_MAX: u64 = 60 * SECOND;
 const READ_SECTORS: u64 = 256;
@@ -147,6 +151,19 @@ impl Simulation {
             return self.look_at_snapshots(stage);
         }
         let is_calm = visits_since.is_some() || self.restores_are_over();
+        if visits_since.is_none() && home && self.scenario.has_operations() {
+            if let Some((rule, what)) = self.settle_operations() {
+                if now - self.scenario.faults_end() > OPERATIONS_TIME_MAX {
+                    self.not_well(rule, &what);
+                }
+                return;
+            }
+            // Volumes have moved, and come back.
+            let inspections = self.plan_inspections();
+            if let Some(settling) = &mut self.settling {
+                settling.inspections = inspections;
+            }
+        }
         let kept = catalog.volumes.keys().copied();
         let kept: BTreeSet<VolumeId> = kept.filter(|it| !self.is_given_up(&catalog, *it)).collect();
         let Some(settling) = &mut self.settling else {

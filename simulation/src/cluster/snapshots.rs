@@ -3,8 +3,9 @@
 use super::Simulation;
 use crate::checkers::{Copying, Image};
 use crate::scenario::{Age, VolumeSet};
+use isthmus_advice::snapshots::restoring;
 use isthmus_catalog::{
-    Catalog, Command, Level, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
+    Catalog, Command, JobOutcome, Level, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
 };
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Snapshots {
     /// The names that were asked for since all nodes last went back. Older snapshots may be committed a second time.
     names: BTreeSet<String>,
+    /// The names whose deletion the operator has asked for.
+    pub deleted: BTreeSet<String>,
     /// The clones that were made, also those that are gone since. No name is used twice.
     clones: BTreeSet<String>,
     /// The images that each running restore has been aimed at.
@@ -27,6 +30,13 @@ pub(super) struct Snapshots {
 impl Simulation {
     /// As `isthmusd`, which refuses this before the level allows it: a voter of the released version could not read it.
     pub(super) fn ask_for_snapshots(&mut self, command: SnapshotCommand) {
+        match &command {
+            SnapshotCommand::Take { name, .. } | SnapshotCommand::Restore { before: name, .. } => {
+                self.snapshots.names.insert(name.clone())
+            }
+            SnapshotCommand::Delete { name } => self.snapshots.deleted.insert(name.clone()),
+            _ => false,
+        };
         if self.kvdb.catalog().level > Level::FIRST {
             self.ask_kvdb(Command::Snapshot(command));
         }
@@ -40,15 +50,9 @@ impl Simulation {
             .filter(|volume| records[volume].deletion.is_none())
             .collect();
         if !volumes.is_empty() {
-            let name = self.name_snapshot(wish);
+            let name = format!("s{wish}");
             self.ask_for_snapshots(SnapshotCommand::Take { name, volumes });
         }
-    }
-
-    fn name_snapshot(&mut self, wish: usize) -> String {
-        let name = format!("s{wish}");
-        self.snapshots.names.insert(name.clone());
-        name
     }
 
     pub(super) fn wish_deletion(&mut self, volume: usize, age: Age) {
@@ -74,15 +78,32 @@ impl Simulation {
         }
     }
 
-    pub(super) fn wish_restore(&mut self, wish: usize, volume: usize, age: Age) {
-        if let Some(Image { volume, snapshot }) = self.choose_known_image(volume, age) {
-            let before = self.name_snapshot(wish);
-            self.ask_for_snapshots(SnapshotCommand::Restore {
-                volume,
-                snapshot,
-                before,
-                force: true,
-            });
+    pub(super) fn wish_restore(&mut self, volume: usize, age: Age, force: bool) {
+        let image = self.choose_known_image(volume, age);
+        let Some((Image { volume, snapshot }, facts)) = image.zip(self.operators_facts()) else {
+            return;
+        };
+        let catalog = &facts.whole_catalog;
+        let record = &catalog.volumes[&volume];
+        let mut obstacle = self
+            .holdings(&facts, volume)
+            .shortfall(catalog, volume, snapshot);
+        if !force && obstacle.is_none() {
+            let Some(user) = self.unless_refused(restoring::user(&facts, &record.name)) else {
+                return;
+            };
+            obstacle = user.map(|it| it.reason);
+            if obstacle.is_none() && record.restore.is_none() {
+                self.check_is_unused("restore", volume);
+            }
+        }
+        if let Some(obstacle) = obstacle {
+            self.summary.refused += 1;
+            self.note("operator", || format!("is refused: {obstacle}"));
+        } else if let Command::Snapshot(command) =
+            restoring::command(catalog, (volume, snapshot), force)
+        {
+            self.ask_for_snapshots(command);
         }
     }
 
@@ -170,7 +191,7 @@ impl Simulation {
             let image = Image { volume, snapshot };
             if old.is_none() {
                 self.checkers.keeping.asked(image);
-                match self.snapshots.names.contains(&record.name) {
+                match record.schedule.is_some() || self.snapshots.names.contains(&record.name) {
                     true => self.checkers.moments.asked(now, image),
                     false => self.checkers.keeping.excuse(|other| *other == image),
                 }
@@ -195,6 +216,16 @@ impl Simulation {
         let mut aims = self.snapshots.aims.remove(&volume).unwrap_or_default();
         let has_begun = (now.snapshots.get(&restore.before)).is_some_and(SnapshotRecord::is_ready);
         let is_done = self.snapshots.restored.remove(&(volume, restore.since_ms));
+        // A job promises that the volume is restored, or as it was, whatever its primary has done.
+        let job = now
+            .jobs
+            .restore_of(volume)
+            .and_then(|(_, job)| job.end.as_ref());
+        let (to, is_done) = match job.map(|end| &end.outcome) {
+            Some(JobOutcome::Succeeded) => (restore.to, true),
+            Some(JobOutcome::Cancelled) => (restore.before, true),
+            Some(JobOutcome::Failed(_)) | None => (restore.to, is_done),
+        };
         let how = match (is_forced, has_begun, is_done) {
             (false, false, _) => return,
             (false, true, true) => Copying::Restored,
@@ -202,11 +233,15 @@ impl Simulation {
         };
         if how == Copying::Restored {
             self.summary.volumes_restored += 1;
-            aims = BTreeSet::from([restore.to]);
+            aims = BTreeSet::from([to]);
         }
         let bytes = now.volumes[&volume].bytes;
         for snapshot in aims {
-            (self.checkers).copied(volume, bytes, Image { volume, snapshot }, how);
+            let image = Image { volume, snapshot };
+            // Going back to the content before is no change, so that image need not have been read.
+            if snapshot != restore.before || self.checkers.images.content(image).is_some() {
+                self.checkers.copied(volume, bytes, image, how);
+            }
         }
     }
 

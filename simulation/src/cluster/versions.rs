@@ -81,7 +81,7 @@ impl Simulation {
             return;
         };
         let catalog = std::sync::Arc::clone(self.kvdb.catalog());
-        let reports = self.reports(asked, Detail::Nodes);
+        let reports = self.reports(&catalog, asked, Detail::Nodes);
         let versions = level::versions(&catalog, &reports);
         if let Err(refusal) = catalog.check_rise(Level::NEWEST, &versions) {
             self.note("operator", || format!("the upgrade goes on: {refusal}"));

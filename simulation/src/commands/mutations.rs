@@ -173,6 +173,20 @@ mod searching {
         )
     }
 
+    /// The value of `search --only` that selects the seeds which can show it.
+    fn kind_of_seeds(mutation: Mutation) -> Option<&'static str> {
+        Some(match mutation {
+            Mutation::FinishMoveEarly => "evacuations",
+            Mutation::CancelKeepsRestoring => "cancelled-restores",
+            Mutation::PurgeBeforeExpiry | Mutation::RemoveDeletedReplicas => "undeletions",
+            Mutation::KeepOneTooFew => "schedules",
+            Mutation::RestoreOnlyWhatWasSaved | Mutation::NameWithoutComparing => "kvdb-restores",
+            Mutation::IgnoreOverdueRequests => "sick-disk",
+            Mutation::AcceptLossUnasked | Mutation::CountStaleReplicas => "operations",
+            _ => return None,
+        })
+    }
+
     /// Pinned seeds have no attachments, no barrier before a connection's first request, and fewer kinds of disk fault.
     fn first_seed(mutation: Mutation, options: &Options) -> u64 {
         match mutation {
@@ -184,6 +198,9 @@ mod searching {
             | Mutation::KeepRoleOnHungDisk
             | Mutation::LoseRecordsToBadBlock
             | Mutation::OvertakeDeadClient => options.from.max(simulation::scenario::UNPINNED_FROM),
+            _ if kind_of_seeds(mutation).is_some() => {
+                options.from.max(simulation::scenario::UNPINNED_FROM)
+            }
             _ => options.from,
         }
     }
@@ -194,6 +211,7 @@ mod searching {
             .arg(mutation.name())
             .args(needs_snapshots(mutation).then_some("--snapshots"))
             .args(needs_streams(mutation).then_some("--streams"))
+            .args(kind_of_seeds(mutation).map(|kind| format!("--only={kind}")))
             .args(["--from", &first_seed(mutation, options).to_string()])
             .args(["--seeds", &options.seeds.to_string()])
             .stderr(Stdio::null())

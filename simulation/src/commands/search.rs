@@ -4,7 +4,7 @@ use super::failures::{self, Found};
 use super::mutations::{break_rule, turn_on};
 use super::run::{describe, style};
 use clap::{Args, ValueEnum};
-use simulation::scenario::{Fault, Scenario};
+use simulation::scenario::{Fault, Scenario, UNPINNED_FROM, Wish};
 use simulation::timeline::Recording;
 use simulation::{Simulation, Summary};
 use std::cell::Cell;
@@ -49,7 +49,7 @@ pub struct Options {
 }
 
 /// What a scenario may have.
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd, ValueEnum)]
 pub enum Only {
     /// Two nodes in a site, or a forced generation.
     Large,
@@ -65,12 +65,32 @@ pub enum Only {
     FullQueue,
     /// Disks that go back in time.
     Rollbacks,
+    /// Any of the following five.
+    Operations,
+    /// Evacuations of nodes.
+    Evacuations,
+    /// Restores of volumes that are cancelled.
+    CancelledRestores,
+    /// Volumes that are deleted and undeleted.
+    Undeletions,
+    /// A snapshot schedule.
+    Schedules,
+    /// Restores of kvdb from a saved catalog.
+    KvdbRestores,
 }
 
 impl Only {
     fn is_in(self, scenario: &Scenario) -> bool {
         match self {
             Only::Rollbacks => scenario.has_rollbacks(),
+            Only::Operations => scenario.has_operations(),
+            Only::Evacuations => scenario.has_wish(|it| matches!(it, Wish::EvacuateNode { .. })),
+            Only::CancelledRestores => {
+                scenario.has_wish(|it| matches!(it, Wish::CancelRestoreHalfway { .. }))
+            }
+            Only::Undeletions => scenario.has_wish(|it| matches!(it, Wish::UndeleteVolume { .. })),
+            Only::Schedules => scenario.has_wish(|it| matches!(it, Wish::SetSchedule { .. })),
+            Only::KvdbRestores => scenario.has_wish(|it| matches!(it, Wish::RestoreKvdb { .. })),
             Only::Contention => scenario.has_contention(),
             Only::Large => scenario.is_large(),
             Only::Failover => scenario.world.failover.is_some(),
@@ -109,9 +129,18 @@ pub fn search(options: &Options) -> ExitCode {
         eprintln!("{error}");
         return ExitCode::from(2);
     }
+    let from = options.from.unwrap_or(now.as_secs() % 1_000_000_000 * 1000);
+    if options.only.is_some_and(|only| only >= Only::Operations)
+        && (options.snapshots || options.streams || from < UNPINNED_FROM)
+    {
+        eprintln!(
+            "only seeds from {UNPINNED_FROM} on have operations, and only without --snapshots and --streams"
+        );
+        return ExitCode::from(2);
+    }
     let search = Search {
         options,
-        from: options.from.unwrap_or(now.as_secs() % 1_000_000_000 * 1000),
+        from,
         begun: Instant::now(),
         next: AtomicU64::new(0),
         begun_runs: AtomicU64::new(0),

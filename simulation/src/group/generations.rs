@@ -3,7 +3,9 @@
 //! between two generations.
 
 use super::{Group, History};
-use isthmus_catalog::{Answer, Catalog, ClusterCommand, Command, Lineage, Request, RequestId};
+use isthmus_catalog::{
+    Answer, Catalog, ClusterCommand, Command, Lineage, Refusal, Request, RequestId,
+};
 use isthmus_engine::Incarnation;
 use isthmus_kvdb::KvdbError;
 use parking_lot::Mutex;
@@ -43,11 +45,12 @@ impl Group {
         self.members[one].lineage == self.members[other].lineage
     }
 
-    /// A member of the newest generation goes on alone in a new one, while no process of it runs.
+    /// A member of the newest generation goes on alone in a new one, while no process of it runs. Returns the catalog that it held.
     ///
     /// # Errors
     /// What `isthmusd` would say: then nothing has changed.
-    pub fn force(&mut self, index: usize) -> Result<(), String> {
+    pub fn force(&mut self, index: usize, saved: Option<&Catalog>) -> Result<Catalog, String> {
+        let cluster_id = self.newest().cluster_id;
         let identity = self.random.next_u64();
         let before = self.members[index].lineage.clone();
         assert!(before == *self.newest_lineage(), "nobody forks a cluster");
@@ -68,13 +71,17 @@ impl Group {
             cause: super::process::cause(),
             command: Command::Cluster(ClusterCommand::ForceGeneration { id: lineage.id() }),
         };
-        let mut begins_with = None;
-        let change = |mut held: Catalog| match held.apply(&request) {
-            Answer::Refused(refusal) => Err(KvdbError::Store(refusal.to_string())),
-            _ => {
-                begins_with = Some(Arc::new(held.clone()));
-                Ok(held)
+        let (mut begins_with, mut was_held) = (None, Catalog::default());
+        let refused = |refusal: Refusal| KvdbError::Store(refusal.to_string());
+        let change = |held: Catalog| {
+            let restored = saved.map(|it| it.clone().restored_over(&held, cluster_id, &before));
+            let restored = restored.transpose().map_err(refused)?;
+            let mut catalog = restored.map_or_else(|| held.clone(), |(catalog, _)| catalog);
+            if let Answer::Refused(refusal) = catalog.apply(&request) {
+                return Err(refused(refusal));
             }
+            (begins_with, was_held) = (Some(Arc::new(catalog.clone())), held);
+            Ok(catalog)
         };
         let made = isthmus_kvdb::force(
             member.disk.clone(),
@@ -91,7 +98,7 @@ impl Group {
         let history = History::from(begins_with.unwrap_or_default());
         self.histories
             .push((lineage, Arc::new(Mutex::new(history))));
-        Ok(())
+        Ok(was_held)
     }
 
     /// A member follows the newest generation, while no process of it runs: as an empty member.

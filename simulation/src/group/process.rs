@@ -106,10 +106,14 @@ pub(super) fn cause() -> Cause {
     }
 }
 
-/// Why a command is given at this time, in nanoseconds. Only those about snapshots get it: two restores are told apart by their times.
+/// Why a command is given at this time, in nanoseconds. Only those get it whose time matters: two restores are told apart by their times,
+/// and a deleted volume expires by the wall clock.
 pub fn cause_of(command: &Command, now: u64) -> Cause {
     let at_ms = match command {
-        Command::Snapshot(_) => now / crate::schedule::MILLISECOND,
+        Command::Snapshot(_) | Command::Job(_) => now / crate::schedule::MILLISECOND,
+        Command::Volume(isthmus_catalog::VolumeCommand::Discard { .. }) => {
+            crate::clock::wall_ms(now)
+        }
         _ => 0,
     };
     Cause { at_ms, ..cause() }

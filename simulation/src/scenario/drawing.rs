@@ -4,8 +4,8 @@
 use super::troubles::Troubles;
 use super::{
     ClientPlan, Fault, KvdbKind, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
-    Visit, VolumePlan, Wish, World, attachments, edges, late, rollbacks, sites, snapshots, streams,
-    versions,
+    Visit, VolumePlan, Wish, World, attachments, edges, late, operations, rollbacks, sites,
+    snapshots, streams, versions,
 };
 use crate::checkers::Kind;
 use crate::clock::DRIFT_MILLIONTHS_MAX;
@@ -85,12 +85,22 @@ impl Scenario {
     /// The scenario of a seed.
     #[must_use]
     pub fn drawn(seed: u64, style: Style) -> Scenario {
-        if style == Style::Snapshots {
-            return Scenario::drawn(seed, Style::Swarm).with_snapshots();
+        match style {
+            Style::Snapshots => Scenario::plain(seed, Style::Swarm).with_snapshots(),
+            Style::Streams => Scenario::plain(seed, Style::Swarm).with_streams(),
+            Style::Swarm if seed >= UNPINNED_FROM => Scenario::plain(seed, style).with_operations(),
+            Style::Swarm | Style::Speed => Scenario::plain(seed, style),
         }
-        if style == Style::Streams {
-            return Scenario::drawn(seed, Style::Swarm).with_streams();
-        }
+    }
+
+    fn with_operations(mut self) -> Scenario {
+        let mut random = Random::new(self.seed ^ 0x6a6f_6273);
+        operations::add(&mut self, &mut random);
+        self
+    }
+
+    /// The scenario of a seed before snapshots, streams or operations are added.
+    fn plain(seed: u64, style: Style) -> Scenario {
         let mut scenario = Scenario::prompt(seed, style);
         if style == Style::Swarm {
             // Numbers of their own, so that all the rest of a seed is as it was.
@@ -240,6 +250,7 @@ impl Scenario {
             scenario.world.keeps_older_copies = seed >= UNPINNED_FROM;
             scenario.world.writes_streams_once = seed >= UNPINNED_FROM;
             scenario.world.paces_links = seed >= UNPINNED_FROM;
+            scenario.world.planners_refuse = seed >= UNPINNED_FROM;
             if Random::new(seed ^ 0x7363_7275).chance(1, 3) {
                 scenario.world.scrub_pause_us = Some(1_000_000);
             }
@@ -287,6 +298,7 @@ fn draw_world(random: &mut Random) -> World {
         admits_clients: false,
         writes_streams_once: false,
         paces_links: false,
+        planners_refuse: false,
         link_kib_per_second: None,
     }
 }

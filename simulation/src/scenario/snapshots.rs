@@ -2,8 +2,7 @@
 //! strikes or while it lasts; and clients write quickly while a group is cut.
 
 use super::{
-    ClientPlan, Fault, Micros, PlannedOperation, PlannedWish, Scenario, Visit, VolumePlan,
-    VolumeSet, Wish,
+    ClientPlan, Micros, PlannedOperation, PlannedWish, Scenario, Visit, VolumePlan, VolumeSet, Wish,
 };
 use crate::checkers::Kind;
 use isthmus_catalog::Level;
@@ -49,10 +48,7 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
         scenario.faults.retain(|_| random.chance(30, count));
     }
     // When all nodes go back together, ids are given out again, and the checkers could not tell whose content a volume should have.
-    let nodes = scenario.world.nodes();
-    let all_go_back = scenario.faults.iter().any(|planned| {
-        matches!(planned.fault, Fault::Restore { nodes: set, .. } if Vec::from(set).len() == nodes)
-    });
+    let all_go_back = scenario.all_go_back();
     // What rots in an image can't be written anew, and a clone keeps that image for ever.
     if !all_go_back && !scenario.has_rot() {
         for _ in 0..pick(random, &[0, 1, 1, 2, 3]) {

@@ -8,6 +8,7 @@ use super::targets::Targets;
 use crate::report::Reports;
 use isthmus_catalog::{Catalog, MoveStep};
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
 
 /// Moves under way at once. They share the targets' pace of resync, so more would only make each take longer.
@@ -114,7 +115,7 @@ impl Case<'_> {
     }
 
     fn under_way(&self, new: NodeId) -> Planned {
-        if !self.is_sound(new) {
+        if !self.is_sound(new) && !Mutation::FinishMoveEarly.is_on() {
             return self.copying(new);
         }
         let waits_for_clones = self.has_clones_on(self.old);

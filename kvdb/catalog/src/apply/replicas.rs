@@ -7,6 +7,7 @@ use super::Outcome;
 use crate::answer::{Answer, Refusal};
 use crate::record::{Catalog, DomainRole, VolumeRecord};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 
 impl Catalog {
@@ -170,7 +171,8 @@ impl Catalog {
                 && answering.contains(&replica.node)
                 && !self.is_rebooted(id, **replica)
         };
-        let is_covered = volume.in_sync.iter().any(|replica| stays(&replica));
+        let is_covered = volume.in_sync.iter().any(|replica| stays(&replica))
+            || (Mutation::FinishMoveEarly.is_on() && volume.successors.contains_key(&node));
         let others = domain.map_or(0, |domain| self.holders_in(volume, domain).count() - 1);
         if others == 0 || (holds_something && !is_covered) {
             let domain = domain.and_then(|domain| self.domains.get(&domain));

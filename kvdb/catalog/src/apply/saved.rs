@@ -6,6 +6,7 @@
 use crate::answer::Refusal;
 use crate::record::{Catalog, Lineage, SnapshotRecord, VolumePolicy, VolumeRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
 
 /// What a restore does beyond going back to the saved catalog, one line for each volume, snapshot or node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +38,8 @@ impl Catalog {
             )));
         }
         let mut differences = Differences::default();
-        if (held.generation, held.revision) > (self.generation, self.revision) {
+        let is_older = (held.generation, held.revision) > (self.generation, self.revision);
+        if is_older && !Mutation::RestoreOnlyWhatWasSaved.is_on() {
             self.keep_data_of(held, &mut differences);
         }
         self.generation = lineage.number();

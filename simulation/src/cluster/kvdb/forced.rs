@@ -2,6 +2,7 @@
 
 use super::super::Simulation;
 use super::replicated::Replicated;
+use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
 
 impl Replicated {
@@ -30,16 +31,20 @@ impl Simulation {
         !votes_alone && !replicated.is_of_earlier_generation(member)
     }
 
-    /// The member, which is stopped, goes on alone.
-    pub(in super::super) fn force_at(&mut self, member: usize) -> Result<(), String> {
+    /// The member, which is stopped, goes on alone. Returns the catalog that it held.
+    pub(in super::super) fn force_at(
+        &mut self,
+        member: usize,
+        saved: Option<&Catalog>,
+    ) -> Result<Catalog, String> {
         let forced = self.with_group(|replicated| {
-            replicated.group.force(member)?;
+            let held = replicated.group.force(member, saved)?;
             replicated.next_revision = replicated.group.newest().revision;
             // Whatever was asked for in the earlier generation is not done in this one.
             replicated.in_doubt.clear();
             replicated.leaders_catalog = None;
             replicated.leader_asked = None;
-            Ok(())
+            Ok(held)
         });
         forced.unwrap_or_else(|| Err("kvdb is a stand-in".to_owned()))
     }

@@ -1,17 +1,19 @@
-//! Which node leads kvdb, and what it hears of the others.
+//! Which node leads kvdb, which members reach each other, and what each knows of kvdb.
 
-use super::super::node::{Node, id_of};
-use super::super::{Event as Happening, Simulation};
+use super::super::node::id_of;
+use super::super::{Event as Happening, NAMES, Simulation};
 use super::Event;
 use super::replicated::Asked;
 use crate::scenario::WITNESS;
-use crate::schedule::MILLISECOND;
+use isthmus_advice::problems::problem;
+use isthmus_advice::telemetry::NodeTelemetry;
+use isthmus_api::{KvdbView, NodeProblemKind};
 use isthmus_catalog::{Catalog, Command, starts_counted};
 use isthmus_control::report::answering;
-use isthmus_control::{Detail, Process, ReplicaReport, Report, Reports, Turn};
-use isthmus_engine::{Epoch, NodeId, Standing, Time, VolumeId};
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use isthmus_control::{Reports, Turn};
+use isthmus_engine::{NodeId, Time};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The node that leads kvdb.
 pub(in super::super) struct Leader {
@@ -58,37 +60,63 @@ impl Simulation {
         })
     }
 
-    /// What those say whom a member can ask.
-    pub(in super::super) fn reports(&self, asker: usize, detail: Detail) -> Reports {
-        let now = self.schedule.now();
-        let members = 0..self.scenario.world.nodes();
-        let said = members
-            .filter(|member| self.can_ask(asker, *member))
-            .map(|member| {
-                let node = self
-                    .nodes
-                    .get(member)
-                    .filter(|_| detail == Detail::Replicas);
-                let report = Report {
-                    process: self.process_of(member),
-                    heard_at_ms: now / MILLISECOND,
-                    // No run lasts the day after which it matters.
-                    uptime: Duration::ZERO,
-                    clock_ms: None,
-                    is_short_of_room: false,
-                    is_at_limit: false,
-                    space: None,
-                    rotation: None,
-                    terms: Some(self.kvdb.version(member).terms()),
-                    sessions: Some(self.peers_of(member)),
-                    replicas: node.map(|node| replicas(node, now)).unwrap_or_default(),
-                };
-                (id_of(member), report)
-            });
-        said.collect()
+    /// Whether a member's process runs and is not paused.
+    pub(in super::super) fn is_running(&self, member: usize) -> bool {
+        match &self.kvdb.replicated {
+            Some(kvdb) => kvdb.group.answers(member),
+            None => self.nodes.get(member).is_none_or(|node| node.answers()),
+        }
     }
 
-    fn can_ask(&self, asker: usize, member: usize) -> bool {
+    /// Whether a linearizable read at this member would succeed now.
+    pub(in super::super) fn reaches_majority(&self, member: usize) -> bool {
+        let Some(leader) = self.leader().filter(|_| self.is_running(member)) else {
+            return false;
+        };
+        let Some(voters) = leader.voters else {
+            return !self.kvdb.is_down && self.can_ask(WITNESS, member);
+        };
+        let members = 0..self.scenario.world.nodes();
+        let reached =
+            members.filter(|it| voters.contains(&id_of(*it)) && self.can_ask(leader.member, *it));
+        self.can_ask(member, leader.member)
+            && !self.kvdb.is_of_earlier_generation(member)
+            && reached.count() * 2 > voters.len()
+    }
+
+    /// The catalog as far as a member has applied it.
+    pub(in super::super) fn catalog_at(&self, member: usize) -> Arc<Catalog> {
+        match (&self.kvdb.replicated, self.nodes.get(member)) {
+            (Some(kvdb), _) => kvdb.group.catalog(member).unwrap_or_default(),
+            (None, Some(node)) => Arc::clone(&node.known),
+            (None, None) => Arc::clone(self.kvdb.catalog()),
+        }
+    }
+
+    /// kvdb as a member sees it.
+    pub(in super::super) fn kvdb_view(&self, member: usize) -> KvdbView {
+        let catalog = self.catalog_at(member);
+        let (leader, voters) = match &self.kvdb.replicated {
+            Some(kvdb) => kvdb
+                .group
+                .metrics(member)
+                .map(|it| (it.leader, it.voters))
+                .unwrap_or_default(),
+            None => {
+                let all = catalog.nodes.keys().copied().collect();
+                (Some(id_of(WITNESS)), catalog.voters(&all, &BTreeSet::new()))
+            }
+        };
+        KvdbView {
+            leader: leader.map(|node| node.0),
+            voters: voters.iter().map(|node| node.0).collect(),
+            revision: catalog.revision,
+            ..KvdbView::default()
+        }
+    }
+
+    /// Whether a member answers another one's questions.
+    pub(in super::super) fn can_ask(&self, asker: usize, member: usize) -> bool {
         match &self.kvdb.replicated {
             Some(kvdb) => asker == member || kvdb.group.can_ask(asker, member),
             None => self
@@ -98,7 +126,8 @@ impl Simulation {
         }
     }
 
-    fn process_of(&self, member: usize) -> Process {
+    /// The part of a member's telemetry that is about its process and its kvdb.
+    pub(in super::super) fn process_of(&self, member: usize) -> NodeTelemetry {
         let node = self.nodes.get(member);
         let store = node.map_or(&self.witness_store, |node| &node.store);
         let ((incarnation, starts), applied, has_kvdb) = match &self.kvdb.replicated {
@@ -115,16 +144,27 @@ impl Simulation {
                     .is_some_and(|it| it.stopped.is_none()),
             ),
         };
-        Process {
-            incarnation: Some(incarnation),
+        let kind = NodeProblemKind::KvdbStopped;
+        let stopped = || {
+            problem(
+                NAMES[member],
+                kind,
+                "its kvdb has stopped".into(),
+                String::new(),
+            )
+        };
+        NodeTelemetry {
+            incarnation: incarnation.to_string(),
             starts: starts_counted(starts),
             acted_on_revision: node.map_or(applied, |node| node.acted_on),
-            has_kvdb,
+            kvdb: self.kvdb_view(member),
+            problems: Vec::from_iter((!has_kvdb).then(stopped)),
+            ..NodeTelemetry::default()
         }
     }
 
     /// Those to which a member believes to have a session.
-    fn peers_of(&self, member: usize) -> BTreeSet<NodeId> {
+    pub(in super::super) fn peers_of(&self, member: usize) -> BTreeSet<NodeId> {
         match (&self.kvdb.replicated, self.nodes.get(member)) {
             (Some(kvdb), _) => kvdb.group.sessions_of(member).map(id_of).collect(),
             (None, Some(node)) => {
@@ -158,37 +198,4 @@ impl Simulation {
         self.schedule.after(delay, Happening::Kvdb(apply));
         self.schedule.after(delay, Happening::Answered(turn));
     }
-}
-
-/// As `node/data-path/src/replicas/report.rs` tells them.
-fn replicas(node: &Node, now: u64) -> BTreeMap<VolumeId, ReplicaReport> {
-    let Some(host) = &node.host else {
-        return BTreeMap::new();
-    };
-    let open = host.status(node.clock.at(now)).into_iter().map(|status| {
-        let report = ReplicaReport {
-            epoch: match status.epoch_is_durable {
-                true => status.epoch,
-                false => Epoch::default(),
-            },
-            committed: status.committed,
-            may_serve: matches!(
-                status.standing,
-                Standing::Promoting { .. } | Standing::Serving { .. }
-            ),
-            welcomed: status.welcomed,
-            is_whole: status.whole,
-            is_broken: matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_)),
-            has_fault: status.fault.is_some(),
-            restored_bytes: (status.images.restoring).map(|it| it.total_bytes - it.left_bytes),
-            ..ReplicaReport::default()
-        };
-        (status.volume, report)
-    });
-    let broken = ReplicaReport {
-        is_broken: true,
-        ..ReplicaReport::default()
-    };
-    let closed = host.closed().keys().map(|volume| (*volume, broken));
-    open.chain(closed).collect()
 }

@@ -12,7 +12,7 @@ use isthmus_host::VolumeStatus;
 use std::sync::Arc;
 
 /// By when what the operator asked for last has been committed, or never will be.
-const WISH_TIME_MAX: u64 = 3 * SECOND;
+pub(super) const WISH_TIME_MAX: u64 = 3 * SECOND;
 /// How often a deletion is asked for again.
 const DELETIONS_EVERY: u64 = SECOND;
 
@@ -29,7 +29,7 @@ pub(super) enum Stage {
 }
 
 /// What is waited for: the rule that is broken if it never comes, and words.
-type Awaited = (&'static str, String);
+pub(in super::super) type Awaited = (&'static str, String);
 
 impl Simulation {
     /// Whether volumes may be inspected: no restore is going to change them.
@@ -46,12 +46,12 @@ impl Simulation {
     }
 
     /// Whether a volume is left alone: it is deleted, or it is a clone and an image below it has been lost by rights.
-    pub(super) fn is_given_up(&self, catalog: &Catalog, volume: VolumeId) -> bool {
+    pub(in super::super) fn is_given_up(&self, catalog: &Catalog, volume: VolumeId) -> bool {
         let record = catalog.volumes.get(&volume);
         record.is_none_or(|record| record.deletion.is_some()) || self.lacks_origin(catalog, volume)
     }
 
-    fn lacks_origin(&self, catalog: &Catalog, volume: VolumeId) -> bool {
+    pub(in super::super) fn lacks_origin(&self, catalog: &Catalog, volume: VolumeId) -> bool {
         let Some(origin) = catalog.volumes.get(&volume).and_then(|it| it.origin) else {
             return false;
         };
@@ -68,9 +68,14 @@ impl Simulation {
             || self.lacks_origin(catalog, origin.volume)
     }
 
-    fn status_at(&self, node: NodeId, volume: VolumeId) -> Option<VolumeStatus> {
-        let mut statuses = self.statuses_at(index_of(node)).into_iter();
-        statuses.find(|status| status.volume == volume)
+    pub(in super::super) fn status_at(
+        &self,
+        node: NodeId,
+        volume: VolumeId,
+    ) -> Option<VolumeStatus> {
+        let node = self.nodes.by_id(node)?;
+        let replica = node.host.as_ref()?.replicas().get(&volume)?;
+        Some(replica.status(node.clock.at(self.schedule.now())))
     }
 
     fn statuses_at(&self, index: usize) -> Vec<VolumeStatus> {

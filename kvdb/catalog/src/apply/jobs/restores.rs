@@ -6,6 +6,7 @@ use crate::apply::{Outcome, cut};
 use crate::command::Cause;
 use crate::record::{Catalog, JobId, JobKind, JobOutcome, JobRecord, JobStage};
 use isthmus_engine::VolumeId;
+use isthmus_mutation::Mutation;
 
 impl Catalog {
     /// Gives the volume's restore a job, if it has none. Returns the text for the audit trail.
@@ -60,7 +61,10 @@ impl Catalog {
         }
         // With the new time, the primary's late word about the earlier target ends nothing.
         let since_ms = at_ms.max(restore.since_ms.saturating_add(1));
-        (restore.to, restore.since_ms) = (restore.before, since_ms);
+        restore.since_ms = since_ms;
+        if !Mutation::CancelKeepsRestoring.is_on() {
+            restore.to = restore.before;
+        }
         self.volumes.edit(id, |it| it.restore = Some(restore));
         self.jobs.edit(job, |it| {
             it.kind = JobKind::Restore {
