@@ -5,9 +5,11 @@ use crate::errors::HttpError;
 use crate::input;
 use axum::http::HeaderMap;
 use isthmus_advice::facts::volume_named;
-use isthmus_catalog::{Answer, Catalog, Cause, Command, RequestId};
-use isthmus_engine::VolumeId;
+use isthmus_catalog::{Answer, Catalog, Cause, Command, JobId, RequestId};
+use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,6 +26,8 @@ pub struct Api<A> {
     pub authority: PathBuf,
     /// Places for streams of events and for watches.
     pub streams: Arc<Semaphore>,
+    /// For each node, its evacuation and the number of finished moves that polling clients were told.
+    pub reported_moves: Mutex<BTreeMap<NodeId, (JobId, usize)>>,
     /// Names the requests of clients that give no id.
     client: u64,
     requests: AtomicU64,
@@ -36,6 +40,7 @@ impl<A> Api<A> {
             cluster,
             authority,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            reported_moves: Mutex::default(),
             client,
             requests: AtomicU64::new(1),
         }

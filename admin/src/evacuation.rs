@@ -1,164 +1,139 @@
-//! Moving all replicas off a node (decision 47). Each request takes the next steps; what is under way is in the catalog.
-//!
-//! ```text
-//! Waiting ──Replace──▶ Copying ──in sync──▶ Switching ──Relocate, Remove──▶ Done
-//!                      ▲     │
-//!                      └─────┘ its target failed, and another node takes it
-//! ```
-//!
-//! The old replica goes only in a commit that finds its successor in the in-sync set. A clone reads its origin on the same node, so it
-//! follows it there once that is in sync, and leaves the old node before it. Modules: [`targets`], [`families`], [`plan`] (all pure).
+//! Moving all replicas off a node (decision 47). From level 3 on, a request begins or joins a job. Below, it takes the next [`steps`] itself.
+
+mod steps;
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, operator, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::{gather, input};
-use axum::http::{HeaderMap, StatusCode};
-use isthmus_advice::evacuation::families;
-use isthmus_advice::evacuation::plan::{self, Step};
+use isthmus_advice::evacuation;
 use isthmus_advice::facts::{Facts, node_named};
 use isthmus_advice::rejection::Unavailable;
-use isthmus_api::{ApiError, Evacuation, MoveState, endpoints};
-use isthmus_catalog::{Cause, Command, Level, ReplicaCommand, VolumeCommand};
-use isthmus_engine::{NodeId, VolumeId};
+use isthmus_api::{ApiError, Evacuation, ReplicaMove, endpoints};
+use isthmus_catalog::{Catalog, Level};
+use isthmus_engine::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// How long a request waits for a primary to move. After that, the next request goes on.
-const MOVED_WITHIN: Duration = Duration::from_secs(1);
-const LOOK_PERIOD: Duration = Duration::from_millis(5);
 const STARTED_WITHIN: Duration = Duration::from_secs(3);
 const START_LOOK_PERIOD: Duration = Duration::from_millis(100);
+/// How long a request that has begun a job waits for its first step.
+const FIRST_STEP_WITHIN: Duration = Duration::from_secs(1);
+/// How long a job's last moves are reported after its end.
+const REPORTED_FOR_MS: u64 = 10_000;
 
 impl Handler for endpoints::evacuate_node {
     const ID: IdCheck = IdCheck::Never;
 
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
-        let why = match input::reason(&wanted.reason)? {
-            reason if reason.is_empty() => format!("evacuate node {name}"),
-            reason => reason,
-        };
+        let why = input::reason(&wanted.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let node = node_named(&catalog, &name)?;
         if catalog.level == Level::FIRST && catalog.volumes.replicas_on(node) > 0 {
             let error = ApiError::new(format!("node {name} can't be evacuated yet"))
                 .because("the cluster is still at level 1")
                 .next("run domain-ctl upgrade finish, or use add replica and remove replica");
-            let status = StatusCode::CONFLICT;
-            return Err(HttpError { status, error });
+            return Err(HttpError::conflict(error));
         }
-        let facts = families::facts(settled(api.cluster.as_ref()).await);
-        if !facts.confirmed {
-            return Err(Unavailable("it has just lost its leader".to_owned()).into());
+        let mut facts = settled(api.cluster.as_ref()).await?;
+        let mut planned = evacuation::moves(&facts, node);
+        let (has_jobs, mut has_begun) = (facts.catalog.level >= Level::THIRD, false);
+        if has_jobs
+            && !wanted.dry_run
+            && let Some(command) =
+                evacuation::begin(&facts, node, &planned, wanted.after_job.as_deref())?
+        {
+            let before = facts.catalog.jobs.evacuation_of(node).map(|(id, _)| id);
+            propose(&api, call.id, operator(&call.headers, why.clone()), command).await?;
+            let has_stepped = move |catalog: &Catalog| {
+                let job = catalog
+                    .jobs
+                    .evacuation_of(node)
+                    .filter(|it| Some(it.0) != before);
+                job.is_some_and(|(_, job)| {
+                    job.end.is_some()
+                        || catalog
+                            .volumes
+                            .values()
+                            .any(|it| it.successors.contains_key(&node))
+                })
+            };
+            api.cluster.awaited(FIRST_STEP_WITHIN, &has_stepped).await;
+            facts = confirmed(gather::facts(api.cluster.as_ref()).await)?;
+            (planned, has_begun) = (evacuation::moves(&facts, node), true);
         }
-        let (mut moves, mut steps) = (Vec::new(), JoinSet::new());
-        for (place, planned) in plan::moves(&facts, node).into_iter().enumerate() {
-            if let Some(step) = planned.step.filter(|_| !wanted.dry_run) {
-                let (api, cause) = (Arc::clone(&api), operator(&call.headers, why.clone()));
-                steps.spawn(
-                    async move { (place, take(&api, cause, planned.volume, node, step).await) },
-                );
+        let mut moves =
+            Vec::from_iter(planned.iter().map(|it| evacuation::shown(&facts, node, it)));
+        match (wanted.dry_run, has_jobs) {
+            (true, _) => {}
+            (false, true) => moves.extend(newly_done(&api, &facts, node, has_begun)),
+            (false, false) => {
+                let why = if why.is_empty() {
+                    format!("evacuate node {name}")
+                } else {
+                    why
+                };
+                steps::take_all(
+                    &api,
+                    operator(&call.headers, why),
+                    node,
+                    planned,
+                    &mut moves,
+                )
+                .await;
             }
-            moves.push(planned.shown);
         }
-        for (place, outcome) in steps.join_all().await {
-            match outcome {
-                Ok(state) => moves[place].state = state,
-                Err(refused) => moves[place].reason = refused.error.to_string(),
-            }
-        }
+        let job = facts.catalog.jobs.evacuation_of(node);
+        let job = job.filter(|(_, job)| has_begun || job.end.is_none());
         Ok(Evacuation {
             node: name,
             moves,
+            job: job.map(|(id, _)| id.to_string()),
+            cancelled_job: evacuation::cancelled_job(&facts, node).map(|id| id.to_string()),
             observed: facts.observed(),
         })
     }
 }
 
+/// The job's moves that have finished since the last request. A client that polls expects each as `Done` in exactly one answer.
+fn newly_done<A>(api: &Api<A>, facts: &Facts, node: NodeId, has_begun: bool) -> Vec<ReplicaMove> {
+    let job = facts.catalog.jobs.evacuation_of(node).filter(|(_, job)| {
+        (job.end.as_ref()).is_none_or(|it| facts.now_ms.saturating_sub(it.at_ms) < REPORTED_FOR_MS)
+    });
+    let Some((id, moved)) = job.and_then(|(id, job)| Some((id, &job.evacuation()?.moved))) else {
+        return Vec::new();
+    };
+    let from = match api.reported_moves.lock().insert(node, (id, moved.len())) {
+        Some((known, count)) if known == id => count,
+        _ if has_begun => 0,
+        _ => moved.len(),
+    };
+    moved
+        .iter()
+        .skip(from)
+        .map(|it| evacuation::done(facts, it))
+        .collect()
+}
+
 /// The facts, once kvdb has noted the start of each node that answers: a target has often been started just before.
-async fn settled(cluster: &impl ClusterAccess) -> Facts {
+async fn settled(cluster: &impl ClusterAccess) -> Result<Facts, Unavailable> {
     let begun = Instant::now();
     loop {
         let facts = gather::facts(cluster).await;
         let is_starting = |node: &NodeId| facts.answers(*node) && !facts.is_registered(*node);
         if !facts.catalog.nodes.keys().any(is_starting) || begun.elapsed() >= STARTED_WITHIN {
-            return facts;
+            return confirmed(facts);
         }
         sleep(START_LOOK_PERIOD).await;
     }
 }
 
-/// Takes one step for the replica on `old`. Gives the state that it leads to.
-async fn take<A: ClusterAccess>(
-    api: &Api<A>,
-    cause: Cause,
-    volume: VolumeId,
-    old: NodeId,
-    step: Step,
-) -> Result<MoveState, HttpError> {
-    let commit = async |command| {
-        let id = api.request_id(&HeaderMap::new())?;
-        propose(api, id, cause.clone(), command).await
-    };
-    // kvdb refuses this unless `stays` is in the set when it is applied.
-    let removal = |node, stays: Option<NodeId>| {
-        Command::Replica(ReplicaCommand::Remove {
-            volume,
-            node,
-            answering: stays.into_iter().collect(),
-        })
-    };
-    let replacement = |new| Command::Replica(ReplicaCommand::Replace { volume, old, new });
-    match step {
-        Step::Begin(new) => {
-            commit(replacement(new)).await?;
-            Ok(MoveState::Copying)
-        }
-        Step::Abandon {
-            target,
-            stays,
-            other,
-        } => {
-            commit(removal(target, stays)).await?;
-            commit(replacement(other)).await?;
-            Ok(MoveState::Copying)
-        }
-        Step::Withdraw { target, stays } => {
-            commit(removal(target, stays)).await?;
-            Ok(MoveState::Waiting)
-        }
-        Step::HandOver { to, has_clients } => {
-            commit(Command::Volume(VolumeCommand::Relocate { volume, to })).await?;
-            // Clients are refused at the old node until its replica is gone; then it forwards them. So that is not left to the next request.
-            if !has_moved(api.cluster.as_ref(), volume, to).await {
-                return Ok(MoveState::Switching);
-            }
-            commit(removal(old, Some(to))).await?;
-            if !has_clients {
-                // If this fails, the move ends by time.
-                let _ = commit(Command::Volume(VolumeCommand::EndRelocation { volume, to })).await;
-            }
-            Ok(MoveState::Done)
-        }
-        Step::Finish(new) => {
-            commit(removal(old, Some(new))).await?;
-            Ok(MoveState::Done)
-        }
+fn confirmed(facts: Facts) -> Result<Facts, Unavailable> {
+    match facts.confirmed {
+        true => Ok(facts),
+        false => Err(Unavailable("it has just lost its leader".to_owned())),
     }
-}
-
-async fn has_moved(cluster: &impl ClusterAccess, volume: VolumeId, to: NodeId) -> bool {
-    let begun = Instant::now();
-    while begun.elapsed() < MOVED_WITHIN {
-        let catalog = cluster.local();
-        if (catalog.volumes.get(&volume)).is_some_and(|it| plan::is_served_by(it, to)) {
-            return true;
-        }
-        sleep(LOOK_PERIOD).await;
-    }
-    false
 }

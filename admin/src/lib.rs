@@ -26,6 +26,7 @@ pub mod guard;
 mod handler;
 mod input;
 pub mod intake;
+mod jobs;
 mod kubernetes;
 mod login;
 mod members;

@@ -6,6 +6,7 @@ mod credentials;
 mod deactivating;
 mod evacuating;
 mod explaining;
+mod jobs;
 mod judging;
 mod kubernetes;
 mod links;

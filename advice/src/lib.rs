@@ -3,7 +3,7 @@
 //! Reading order:
 //!
 //! * Input: [`telemetry`] (the peer message), [`observation`] (what the nodes said), [`reports`] (the same for the controllers), [`facts`].
-//! * State: [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`snapshots`], [`failovers`], [`timeline`], [`versions`].
+//! * State: [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`snapshots`], [`failovers`], [`timeline`], [`jobs`], [`versions`].
 //! * Diagnosis: [`causes`], [`majority`], then [`verdict`] and [`explain`].
 //! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`].
 //!   A planner refuses with a [`rejection`].
@@ -17,6 +17,7 @@ pub mod evacuation;
 pub mod explain;
 pub mod facts;
 pub mod failovers;
+pub mod jobs;
 pub mod kvdb_recovery;
 pub mod last_copy;
 pub mod links;

@@ -18,6 +18,7 @@ use crate::*;
 const CREDENTIAL: &str = "The holder's name";
 const DELETED: &str = "The deleted volume's ID";
 const DOMAIN: &str = "The cluster domain's name";
+const JOB: &str = "The job's ID";
 const NODE: &str = "The node's name";
 const OBJECT: &str = "The object's name";
 const SCHEDULE: &str = "The schedule's name";
@@ -140,6 +141,12 @@ endpoints! {
     /// Lets a suspended schedule run again
     resume_schedule: Operator POST "/v1/schedules/{name}/resume" (name: SCHEDULE) body(SwitchSchedule) => ObservedSchedule [200 "Done"];
 
+    /// The running jobs, and the last ones that ended
+    list_jobs: Viewer GET "/v1/jobs" => JobList [200 "OK"] or [409 "The cluster is below level 3"];
+    /// One job
+    get_job: Viewer GET "/v1/jobs/{id}" (id: JOB)
+        => ObservedJob [200 "OK"] or [409 "The cluster is below level 3", 503 "This node does not know the job, and reaches no majority"];
+
     /// All nodes
     list_nodes: Viewer GET "/v1/nodes" => NodeList [200 "OK"];
     /// The answering node's own state
@@ -149,10 +156,11 @@ endpoints! {
     /// Marks a node as off when the cluster can't prove that it is
     fence_node: Admin POST "/v1/nodes/{name}/fence" (name: NODE) body(FenceNode)
         => NodeFenced [200 "The node is marked as off"] or [409 "The node answers, or the confirmation is missing"];
-    /// Takes the next steps of moving all replicas off a node; repeat it until no move is left
+    /// Moves all replicas off a node
+    /// This begins or joins a job. Below level 3, it takes the next steps; repeat it until no move is left.
     /// The header `isthmus-request-id` is ignored.
     evacuate_node: Admin POST "/v1/nodes/{name}/evacuate" (name: NODE) body(EvacuateNode)
-        => Evacuation [200 "The replicas that the node still had, and the progress of each move"] or [409 "The cluster is at level 1"];
+        => Evacuation [200 "The replicas that the node still had, and the progress of each move"] or [409 "The cluster is at level 1, or the node's job was just cancelled"];
     /// A node's configuration, recent log, metrics and machine, for a support bundle
     get_diagnostics: Operator GET "/v1/nodes/{name}/diagnostics" (name: NODE)
         => Diagnostics [200 "OK"] or [503 "This node can't reach that node; try another"];

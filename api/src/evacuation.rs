@@ -4,7 +4,7 @@ use crate::observed::Observed;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Takes the next steps of an evacuation. Repeat the request until no move is left.
+/// Begins or joins an evacuation. Below level 3, repeat the request until no move is left.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct EvacuateNode {
@@ -12,6 +12,9 @@ pub struct EvacuateNode {
     pub dry_run: bool,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
+    /// The `cancelled_job` of an earlier answer, to begin again despite that cancellation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_job: Option<String>,
 }
 
 /// The progress of one replica's move.
@@ -55,6 +58,12 @@ pub struct Evacuation {
     pub node: String,
     /// One move for each replica; empty once the node holds no replica.
     pub moves: Vec<ReplicaMove>,
+    /// The job that evacuates the node; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    /// The node's last job, if it was cancelled within the last minute. Until then, only a request that names it begins another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancelled_job: Option<String>,
     /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

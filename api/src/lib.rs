@@ -6,7 +6,7 @@
 //! The doc comments of the types become the descriptions in the [`openapi`] document, so they are written for the API's users.
 //!
 //! Reading order: [`endpoints`], [`observed`], [`domains`], [`volumes`], [`snapshots`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
-//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`].
+//! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`jobs`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`].
 
 mod attachments;
 pub mod authority;
@@ -28,6 +28,7 @@ pub mod expiry;
 pub mod explain;
 pub mod failovers;
 mod images;
+pub mod jobs;
 pub mod kubectl;
 pub mod latencies;
 pub mod links;
@@ -66,6 +67,7 @@ pub use expiry::*;
 pub use explain::*;
 pub use failovers::*;
 pub use images::*;
+pub use jobs::*;
 pub use latencies::*;
 pub use links::*;
 pub use nodes::*;

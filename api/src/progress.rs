@@ -19,6 +19,21 @@ pub struct Progress {
 }
 
 impl Progress {
+    /// The progress of work that has done `recent_bytes` in the last `ms`.
+    #[must_use]
+    pub fn after(done_bytes: u64, total_bytes: u64, recent_bytes: u64, ms: u64) -> Progress {
+        let rate = (u128::from(recent_bytes) * 1000).checked_div(u128::from(ms));
+        let bytes_per_second = u64::try_from(rate.unwrap_or(0)).unwrap_or(u64::MAX);
+        Progress {
+            done_bytes,
+            total_bytes,
+            bytes_per_second,
+            seconds_left: total_bytes
+                .saturating_sub(done_bytes)
+                .checked_div(bytes_per_second),
+        }
+    }
+
     /// Bytes that still need work.
     #[must_use]
     pub fn left_bytes(&self) -> u64 {

@@ -29,6 +29,9 @@ pub struct RestoreBegun {
     pub before: String,
     /// When the restore began, in ms since 1970. This identifies it among the volume's restores.
     pub since_ms: u64,
+    /// The restore's job; left out below level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
 }
 
 /// A restore that is under way. The volume takes no clients meanwhile.

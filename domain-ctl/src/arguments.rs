@@ -3,6 +3,7 @@
 mod access;
 pub mod applications;
 mod drill;
+mod jobs;
 mod labels;
 mod recovery;
 mod rotation;
@@ -14,6 +15,7 @@ mod volumes;
 
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use drill::Drill;
+pub use jobs::NamedJob;
 pub use labels::Label;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};

@@ -13,6 +13,7 @@ mod evacuation;
 mod events;
 mod explain;
 mod failovers;
+mod jobs;
 mod labels;
 mod latencies;
 mod links;
@@ -131,7 +132,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Create,
     },
-    /// Show everything about a volume or a snapshot
+    /// Show everything about a volume, a snapshot or a job
     Describe {
         /// What to describe.
         #[command(subcommand)]
@@ -383,6 +384,12 @@ pub enum Get {
         after_help = "Examples:\n  domain-ctl get schedules\n  domain-ctl get schedules nightly -o json"
     )]
     Schedules(Wanted),
+    /// Evacuations and restores: those that run, and the last ones that ended
+    #[command(
+        alias = "job",
+        after_help = "Examples:\n  domain-ctl get jobs\n  domain-ctl get jobs 7 -o json"
+    )]
+    Jobs(Wanted),
     /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,
@@ -472,6 +479,12 @@ pub enum Describe {
         /// The snapshot's name
         name: String,
     },
+    /// A job: its stage and progress, or what it waits for
+    #[command(
+        alias = "jobs",
+        after_help = "Examples:\n  domain-ctl describe job 7\n  domain-ctl describe job 7 --wait"
+    )]
+    Job(NamedJob),
 }
 
 /// What to delete.
@@ -537,6 +550,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Nodes(wanted) => nodes::get(&client, &wanted),
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
             Get::Schedules(wanted) => schedules::get(&client, &wanted),
+            Get::Jobs(wanted) => jobs::get(&client, &wanted),
             Get::Links => links::get(&client),
             Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
             Get::Events { follow } => events::get(&client, follow),
@@ -589,6 +603,9 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Delete {
             what: Delete::Snapshot(wanted),
         } => snapshots::delete(&client, &wanted),
+        Command::Describe {
+            what: Describe::Job(wanted),
+        } => jobs::describe(&client, &wanted),
         Command::Restore { what } => restores::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),

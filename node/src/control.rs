@@ -5,6 +5,7 @@
 
 mod proposer;
 
+use crate::job_progress::JobProgress;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_advice::observation::reports;
 use isthmus_catalog::Catalog;
@@ -37,6 +38,7 @@ pub async fn run<A: ClusterAccess>(
     settings: Settings,
     client: u64,
     waiting: UpdatesWaiting,
+    job_progress: JobProgress,
 ) {
     let proposer = Arc::new(Proposer::new(Arc::clone(&cluster), client));
     let mut tasks = JoinSet::new();
@@ -60,6 +62,7 @@ pub async fn run<A: ClusterAccess>(
         if metrics.leader != Some(cluster.this_node()) {
             (leading, pause) = (None, to_beat(PAUSE_MAX));
             waiting.set(&BTreeMap::new());
+            job_progress.lock().clear();
             continue;
         }
         let agenda = leading.get_or_insert_with(|| Agenda::new(settings));
@@ -107,6 +110,7 @@ pub async fn run<A: ClusterAccess>(
             }
         }
         waiting.set(agenda.waits(Topic::Domains));
+        job_progress.lock().clone_from(agenda.job_progress());
         pause = agenda.pause(clock::now());
     }
 }

@@ -18,6 +18,7 @@ mod diagnosis;
 mod diagnostics;
 mod founding;
 mod generation;
+mod job_progress;
 mod kvdb_recovery;
 mod latencies;
 mod limits;

@@ -6,6 +6,7 @@ use crate::certificates::report;
 use crate::diagnosis;
 use crate::founding::meeting::Founding;
 use crate::generation::Generation;
+use crate::job_progress::JobProgress;
 use crate::latencies::Ledger;
 use crate::limits::needs::Needs;
 use crate::links::Links;
@@ -60,6 +61,8 @@ pub struct OwnState {
     pub data_path: Arc<dyn DataPath>,
     /// What its domain updates wait for, while it leads kvdb.
     pub waiting: UpdatesWaiting,
+    /// How far the jobs are, while it leads kvdb.
+    pub job_progress: JobProgress,
     /// What it needs of its machine.
     pub needs: Needs,
     /// Its data directory.

@@ -14,6 +14,7 @@ use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
 use crate::founding::record::Record;
 use crate::generation::{self, Generation};
+use crate::job_progress::JobProgress;
 use crate::limits::needs::Needs;
 use crate::limits::{open_files, threads};
 use crate::links::{Actions, Limits, Links};
@@ -166,7 +167,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         data_path.cache_id().unwrap_or(boot),
         boot::lock_id(&config.data_dir, boot)?,
     );
-    let waiting = UpdatesWaiting::default();
+    let (waiting, job_progress) = (UpdatesWaiting::default(), JobProgress::default());
     let generation = Generation::new(store.lineage.clone());
     let neighbours = Neighbours::new(config, &kvdb);
     let own = Arc::new(OwnState {
@@ -185,6 +186,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         kvdb: kvdb.clone(),
         data_path: Arc::clone(&data_path),
         waiting: waiting.clone(),
+        job_progress: job_progress.clone(),
         space: StoreSpace::follow(&config.data_dir),
         links: Links::new(
             &outlet,
@@ -272,6 +274,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
             control_settings(config),
             random::number()?,
             waiting,
+            job_progress,
         ),
     );
 

@@ -142,6 +142,10 @@ series! {
     SCHEDULE_FAILING = Gauge "isthmus_schedule_failing" ["node", "schedule"], "1 while the last run of a schedule has failed, unless it is suspended.";
     SCHEDULE_RUNS = Counter "isthmus_schedule_runs_total" ["node", "schedule", "result"], "Times that were due since the schedule was created, by result: succeeded, failed or missed. All nodes report the same.";
 
+    JOBS = Gauge "isthmus_jobs" ["node", "kind", "state"], "Jobs that run or are among the last that ended, by state: running, blocked, cancelling, succeeded, cancelled or failed. All nodes report the same.";
+    JOB_DONE = Gauge "isthmus_job_done_bytes" ["node", "id", "kind"], "Bytes that a running job has done. Only kvdb's leader reports it.";
+    JOB_TOTAL = Gauge "isthmus_job_size_bytes" ["node", "id", "kind"], "Bytes that a running job has to do in all. Only kvdb's leader reports it.";
+
     EVENTS = Counter (counters::EVENTS) ["node", "kind"], "Events that this node observed on other nodes and its own replicas. See the log for details.";
     LOG_LEFT_OUT = Counter "isthmus_log_lines_left_out_total" NODE, "Log lines suppressed as repeats.";
 }

@@ -1,12 +1,12 @@
-//! Where an evacuation puts replicas, and when it begins none.
+//! Where an evacuation puts replicas, and when it begins none. At level 2, where each request takes the next steps.
 
 use super::*;
 use isthmus_api::{Evacuation, MoveState};
 
-const MIB: u64 = 1 << 20;
+pub const MIB: u64 = 1 << 20;
 
 /// Ten volumes of 100 MiB on a1; a2 and a3 have so many bytes free beyond their reserve.
-async fn with_room(room: [u64; 2]) -> Arc<Memory> {
+pub async fn with_room(room: [u64; 2]) -> Arc<Memory> {
     let memory = Memory::new();
     for number in 1..=10 {
         let wanted = json!({"name": format!("vm{number}"), "bytes": 100 * MIB});
@@ -24,7 +24,7 @@ async fn with_room(room: [u64; 2]) -> Arc<Memory> {
             ..runtime(1)
         };
         catalog.nodes.insert(NodeId(node), record);
-        catalog.level = Level::NEWEST;
+        catalog.level = Level::SECOND;
         memory.observations.lock().insert(NodeId(node), heard(said));
     }
     memory

@@ -4,7 +4,7 @@ use super::names::volume_name;
 use crate::facts::Facts;
 use crate::rejection::Rejection;
 use isthmus_api::RestoreBegun;
-use isthmus_catalog::{Catalog, Command, SnapshotCommand};
+use isthmus_catalog::{Catalog, Command, JobKind, SnapshotCommand};
 use isthmus_engine::{SnapshotId, VolumeId};
 
 /// Something that uses a volume, so that a restore needs `--force`.
@@ -89,10 +89,13 @@ pub fn begun(catalog: &Catalog, volume: VolumeId, snapshot: String) -> Option<Re
     let record = catalog.volumes.get(&volume)?;
     let restore = (record.restore).or(record.last_restore.as_ref().map(|it| it.restore))?;
     let before = catalog.snapshots.get(&restore.before);
+    let (job, since_ms) = (catalog.jobs.restore_of(volume), restore.since_ms);
+    let job = job.filter(|(_, job)| job.kind == JobKind::Restore { volume, since_ms });
     Some(RestoreBegun {
         volume: record.name.clone(),
         snapshot,
         before: before.map(|it| it.name.clone()).unwrap_or_default(),
-        since_ms: restore.since_ms,
+        since_ms,
+        job: job.map(|(id, _)| id.to_string()),
     })
 }

@@ -3,7 +3,7 @@
 use super::ailments;
 use super::silence::{self, Silences};
 use crate::facts::Facts;
-use crate::{causes, domains, majority};
+use crate::{causes, domains, jobs, majority};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     DiskNoticeKind, Finding, LinkState, NodeProblem, NodeProblemKind, ServiceState, Status,
@@ -61,6 +61,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
         findings.extend(unsafe_sites(status));
     }
     findings.extend(full_disks(facts, status));
+    findings.extend(jobs::findings(facts));
     findings.extend(failing_schedules(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));
     Verdict::of(findings)

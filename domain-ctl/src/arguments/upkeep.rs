@@ -14,8 +14,8 @@ pub enum Evacuate {
             Each volume gets a new replica first. The old one is removed only once the new one is \
             in sync, so no volume ever has fewer copies than before. Where the node is a volume's \
             primary, clients are disconnected once, and can reconnect at the same address.\n\n\
-            If any replica can't be moved, nothing is changed. You can interrupt the command, \
-            and run it again to continue.",
+            If any replica can't be moved, nothing is changed. The evacuation is a job: if you \
+            interrupt the command, it goes on. See `domain-ctl get jobs`.",
         after_help = "Examples:\n  domain-ctl evacuate node a1 --dry-run\n  domain-ctl evacuate node a1 --reason 'old hardware'"
     )]
     Node {
@@ -24,7 +24,10 @@ pub enum Evacuate {
         /// Show where each replica would go, without changing anything
         #[arg(long)]
         dry_run: bool,
-        /// Give up after this long without progress, e.g. 60s or 5m
+        /// Return once it has begun
+        #[arg(long, conflicts_with = "dry_run")]
+        no_wait: bool,
+        /// Stop waiting after this long without progress, e.g. 60s or 5m
         #[arg(long, value_parser = duration, default_value = "5m")]
         timeout: Duration,
         /// Reason to record in the audit trail

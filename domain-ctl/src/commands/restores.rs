@@ -1,11 +1,12 @@
 //! `restore volume`: begins a restore, and follows it to its end.
 
+use super::jobs;
 use super::waiting::{self, Look};
 use crate::arguments::Restore;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::{ApiError, RestoreBegun, RestoreVolume, endpoints};
+use isthmus_api::{ApiError, JobState, RestoreBegun, RestoreVolume, endpoints};
 use std::time::Duration;
 
 /// `restore volume NAME --snapshot NAME`.
@@ -36,8 +37,10 @@ pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
     ));
     if no_wait {
         return output::print(&begun, |_| {
+            let job = begun.job.as_ref().map(|id| jobs::going_on(id) + "\n");
             format!(
-                "Volume {volume} is being restored to snapshot {snapshot}; for progress: domain-ctl describe volume {volume}\n"
+                "Volume {volume} is being restored to snapshot {snapshot}; for progress: domain-ctl describe volume {volume}\n{}",
+                job.unwrap_or_default()
             )
         });
     }
@@ -51,6 +54,21 @@ fn follow(client: &Client, begun: &RestoreBegun, timeout: Duration) -> Result<()
     let RestoreBegun {
         volume, snapshot, ..
     } = begun;
+    let not_restored = ApiError::new(format!(
+        "volume {volume} was not restored to snapshot {snapshot}"
+    ));
+    if let Some(id) = &begun.job {
+        let job = jobs::follow(client, id, Some("Restoring"), timeout)?.job;
+        return match job.state {
+            JobState::Failed => Err(Failure::Refused(
+                not_restored
+                    .because(job.reason)
+                    .next(format!("see domain-ctl explain volume {volume}")),
+            )),
+            _ => jobs::check_end(&job, JobState::Succeeded),
+        };
+    }
+    // Below level 3, only the volume shows its restore.
     let end = waiting::follow("Restoring", timeout, || {
         let now = match client.call(&endpoints::get_volume(volume)) {
             Err(Failure::Refused(error)) if error.error == format!("volume {volume} not found") => {
@@ -70,10 +88,7 @@ fn follow(client: &Client, begun: &RestoreBegun, timeout: Duration) -> Result<()
     })?;
     let error = match end {
         Some(None) => return Ok(()),
-        Some(Some(why)) => ApiError::new(format!(
-            "volume {volume} was not restored to snapshot {snapshot}"
-        ))
-        .because(why),
+        Some(Some(why)) => not_restored.because(why),
         None => ApiError::new(format!("the restore of volume {volume} makes no progress"))
             .because("it has not ended, and goes on by itself when it can"),
     };

@@ -3,6 +3,7 @@
 
 use crate::metrics::sample::{Row, Sample};
 use crate::series::{self, ALL, Kind, Series};
+use isthmus_api::{JobKind, JobState};
 use isthmus_host::{EpochChange, Histogram};
 use isthmus_transport::PeerStats;
 use metrics::{Key, KeyName, Label, Level, Metadata, Recorder};
@@ -26,6 +27,7 @@ pub fn text(sample: &Sample) -> String {
     page.kvdb(sample);
     page.certificates(sample);
     page.schedules(sample);
+    page.jobs(sample);
     page.finish()
 }
 
@@ -288,6 +290,31 @@ impl Page {
                 ("missed", it.missed),
             ] {
                 self.counter(series::SCHEDULE_RUNS, &[&sample.node, name, result], count);
+            }
+        }
+    }
+
+    fn jobs(&self, sample: &Sample) {
+        let word = |it: &dyn std::fmt::Debug| format!("{it:?}").to_lowercase();
+        for kind in JobKind::ALL {
+            for state in JobState::ALL {
+                let count = sample
+                    .jobs
+                    .iter()
+                    .filter(|it| it.1 == (kind, state))
+                    .count();
+                self.gauge(
+                    series::JOBS,
+                    &[&sample.node, &word(&kind), &word(&state)],
+                    count as f64,
+                );
+            }
+        }
+        for (id, (kind, _), progress) in &sample.jobs {
+            if let Some(progress) = progress {
+                let labels = [sample.node.as_str(), &id.to_string(), &word(kind)];
+                self.bytes(series::JOB_DONE, &labels, progress.done_bytes);
+                self.bytes(series::JOB_TOTAL, &labels, progress.total_bytes);
             }
         }
     }

@@ -4,7 +4,9 @@ use crate::certificates::report;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
 use crate::store::space::Space;
-use isthmus_catalog::{Catalog, ScheduleRecord, VolumeRecord};
+use isthmus_api::{JobKind, JobState};
+use isthmus_catalog::{Catalog, JobId, ScheduleRecord, VolumeRecord};
+use isthmus_control::Progress;
 use isthmus_engine::{NodeId, Standing, VolumeId};
 use isthmus_host::{Figures, VolumeFigures};
 use isthmus_kvdb::KvdbMetrics;
@@ -46,6 +48,8 @@ pub struct Sample {
     pub certificates: report::Figures,
     /// The cluster's schedules, by name.
     pub schedules: Vec<(String, ScheduleRecord)>,
+    /// The cluster's jobs, with their progress if this node knows it.
+    pub jobs: Vec<(JobId, (JobKind, JobState), Option<Progress>)>,
 }
 
 /// A volume, or several together.
@@ -151,6 +155,18 @@ pub async fn take(own: &OwnState, volumes_max: usize) -> Sample {
         kvdb: own.kvdb.metrics(),
         revision: catalog.revision,
         certificates: report::figures(&own.keeper),
+        jobs: {
+            let progress = own.job_progress.lock();
+            let jobs = catalog.jobs.iter();
+            jobs.map(|(id, job)| {
+                (
+                    id,
+                    isthmus_advice::jobs::recorded(job),
+                    progress.get(&id).copied(),
+                )
+            })
+            .collect()
+        },
         schedules: catalog.schedules.clone().into_iter().collect(),
         ..Sample::default()
     };

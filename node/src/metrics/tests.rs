@@ -8,7 +8,8 @@ use crate::metrics::sample::{OTHERS, Row, Sample};
 use crate::series::{self, ALL, Series};
 use crate::store::space::Space;
 use isthmus_api::LinkState;
-use isthmus_catalog::{Keep, Pace, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects};
+use isthmus_api::{JobKind, JobState};
+use isthmus_catalog::{JobId, Keep, Pace, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects};
 use isthmus_host::Figures;
 use isthmus_transport::PeerStats;
 use std::collections::BTreeSet;
@@ -67,6 +68,11 @@ fn sample() -> Sample {
         roles: [("primary", 1)].into(),
         rows: vec![row("demo")],
         links: vec![("b1".to_owned(), link, stats)],
+        jobs: vec![(
+            JobId(1),
+            (JobKind::Restore, JobState::Running),
+            Some(Default::default()),
+        )],
         schedules: vec![("nightly".to_owned(), schedule())],
         certificates: report::Figures {
             certificates: vec![Default::default()],

@@ -1,0 +1,266 @@
+//! Jobs in words: their state, their progress, and what a blocked one waits for.
+
+use crate::evacuation;
+use crate::facts::Facts;
+use crate::observation::reports;
+use crate::rejection::{Rejection, Unavailable};
+use crate::snapshots::names::volume_name;
+use isthmus_api::{
+    ApiError, Finding, Job, JobKind, JobList, JobState, MoveState, ObservedJob, Progress,
+    VerdictLevel,
+};
+use isthmus_catalog::{
+    Catalog, EvacuationJob, JobId, JobKind as Kind, JobOutcome, JobRecord, Level, Refusal,
+};
+use isthmus_control::Reports;
+use isthmus_control::jobs::evacuation::moves_left;
+use isthmus_control::jobs::{Runner, restore};
+use isthmus_engine::VolumeId;
+
+/// Volumes that a reason names.
+const NAMED_MAX: usize = 5;
+
+/// All jobs, oldest first.
+///
+/// # Errors
+/// Below level 3.
+pub fn list(facts: &Facts) -> Result<JobList, Rejection> {
+    check_level(&facts.catalog)?;
+    let reports = reports(&facts.whole_catalog, &facts.observations);
+    let mut jobs = Vec::from_iter(facts.catalog.jobs.iter());
+    jobs.sort_by_key(|(id, _)| *id);
+    let items = jobs.into_iter().map(|(id, record)| Job {
+        moves: Vec::new(),
+        ..job(facts, &reports, id, record)
+    });
+    Ok(JobList {
+        items: items.collect(),
+        observed: facts.observed(),
+    })
+}
+
+/// The job with this ID.
+///
+/// # Errors
+/// See [`named`]. Without a majority, an unknown job may only be new.
+pub fn one(facts: &Facts, id: &str) -> Result<ObservedJob, Rejection> {
+    let (id, record) = named(&facts.catalog, id).map_err(|error| match facts.confirmed {
+        true => error,
+        false => Unavailable(format!(
+            "this node knows of no job {id}, but its view may be stale"
+        ))
+        .into(),
+    })?;
+    let reports = reports(&facts.whole_catalog, &facts.observations);
+    Ok(ObservedJob {
+        job: job(facts, &reports, id, record),
+        observed: facts.observed(),
+    })
+}
+
+/// The record of the job with this ID.
+///
+/// # Errors
+/// Below level 3, or if there is no such job.
+pub fn named<'a>(catalog: &'a Catalog, id: &str) -> Result<(JobId, &'a JobRecord), Rejection> {
+    check_level(catalog)?;
+    let unknown =
+        |_| Rejection::not_found(format!("job {id} does not exist: see domain-ctl get jobs"));
+    let id = JobId(id.parse().map_err(unknown)?);
+    Ok((id, catalog.jobs.get(id).ok_or(Refusal::UnknownJob(id))?))
+}
+
+/// A warning for each blocked job.
+pub fn findings(facts: &Facts) -> Vec<Finding> {
+    if facts.catalog.jobs.running().next().is_none() {
+        return Vec::new();
+    }
+    let reports = reports(&facts.whole_catalog, &facts.observations);
+    let jobs = (facts.catalog.jobs.running()).map(|(id, record)| job(facts, &reports, id, record));
+    let findings = jobs.filter(|it| it.state == JobState::Blocked).map(|job| {
+        let text = format!("job {} ({}) is blocked: {}", job.id, job.title, job.reason);
+        Finding {
+            since_ms: job.blocked_since_ms,
+            ..Finding::new(VerdictLevel::Warning, text, job.next)
+        }
+    });
+    findings.collect()
+}
+
+/// The job's kind, and its state as the catalog records it.
+pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
+    let kind = match job.kind {
+        Kind::Evacuation(_) => JobKind::Evacuation,
+        Kind::Restore { .. } => JobKind::Restore,
+    };
+    let state = match job.end.as_ref().map(|it| &it.outcome) {
+        Some(JobOutcome::Succeeded) => JobState::Succeeded,
+        Some(JobOutcome::Cancelled) => JobState::Cancelled,
+        Some(JobOutcome::Failed(_)) => JobState::Failed,
+        None if job.blocked_since_ms.is_some() || job.fault.is_some() => JobState::Blocked,
+        None if job.cancelled_by.is_some() => JobState::Cancelling,
+        None => JobState::Running,
+    };
+    (kind, state)
+}
+
+fn check_level(catalog: &Catalog) -> Result<(), Rejection> {
+    if catalog.level >= Level::THIRD {
+        return Ok(());
+    }
+    let error = ApiError::new("this cluster has no jobs yet")
+        .because(format!(
+            "they need level 3, and it is at level {}",
+            catalog.level
+        ))
+        .next("upgrade all nodes, then run domain-ctl upgrade finish");
+    Err(Rejection::conflict(error))
+}
+
+fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
+    let (kind, state) = recorded(record);
+    let mut job = Job {
+        id: id.to_string(),
+        kind,
+        title: record.title.clone(),
+        state,
+        stage: record.stage.to_string(),
+        worker: record.worker.map(|node| facts.node_name(node)),
+        who: record.who.clone(),
+        why: record.why.clone(),
+        begun_ms: record.begun_ms,
+        cancelled_by: record.cancelled_by.clone(),
+        blocked_since_ms: record.blocked_since_ms,
+        ended_ms: record.end.as_ref().map(|it| it.at_ms),
+        progress: None,
+        reason: String::new(),
+        next: String::new(),
+        moves: Vec::new(),
+    };
+    match &record.kind {
+        Kind::Evacuation(it) => add_evacuation(facts, reports, record, it, &mut job),
+        Kind::Restore { volume, .. } => add_restore(facts, reports, record, *volume, &mut job),
+    }
+    match &record.end {
+        Some(end) => {
+            if let JobOutcome::Failed(why) = &end.outcome {
+                job.reason.clone_from(why);
+            }
+        }
+        None => {
+            let survey = Runner::survey(&facts.whole_catalog, reports, id, record);
+            job.stage = survey.stage.to_string();
+            if survey.is_obstructed {
+                job.state = JobState::Blocked;
+            }
+            // The mean says nothing about a job that stands still, or goes back.
+            let ms = match job.state {
+                JobState::Running => facts.now_ms.saturating_sub(record.begun_ms),
+                _ => 0,
+            };
+            job.progress = survey
+                .progress
+                .map(|it| Progress::after(it.done_bytes, it.total_bytes, it.done_bytes, ms));
+        }
+    }
+    job
+}
+
+fn add_evacuation(
+    facts: &Facts,
+    reports: &Reports,
+    record: &JobRecord,
+    it: &EvacuationJob,
+    job: &mut Job,
+) {
+    let catalog = &facts.whole_catalog;
+    job.moves
+        .extend(it.moved.iter().map(|moved| evacuation::done(facts, moved)));
+    if record.end.is_some() {
+        if !it.kept.is_empty() {
+            let named = Vec::from_iter(
+                it.kept
+                    .iter()
+                    .take(NAMED_MAX)
+                    .map(|id| volume_name(catalog, *id)),
+            );
+            let more = if it.kept.len() > NAMED_MAX {
+                ", and more"
+            } else {
+                ""
+            };
+            job.reason = format!(
+                "these volumes kept both the old and the new replica: {}{more}",
+                named.join(", ")
+            );
+            job.next = "keep both, or remove one with domain-ctl remove replica".to_owned();
+        }
+        return;
+    }
+    let left = moves_left(catalog, reports, record, it.node);
+    job.moves.extend(
+        left.iter()
+            .map(|planned| evacuation::shown(facts, it.node, planned)),
+    );
+    let left = &job.moves[it.moved.len()..];
+    let blocked = left.iter().find(|it| it.state == MoveState::Blocked);
+    let stalled = left
+        .iter()
+        .find(|it| it.state != MoveState::Waiting)
+        .or(left.first());
+    if let Some(one) = blocked {
+        job.reason = format!("volume {}: {}", one.volume, one.reason);
+        job.next.clone_from(&one.next);
+    } else if let Some(one) = stalled.filter(|_| job.state == JobState::Blocked) {
+        job.reason = without_progress(&one.volume, &one.reason);
+        job.next = format!("domain-ctl explain volume {}", one.volume);
+    }
+}
+
+fn add_restore(facts: &Facts, reports: &Reports, record: &JobRecord, id: VolumeId, job: &mut Job) {
+    let Some(volume) = facts.catalog.volumes.get(&id) else {
+        return;
+    };
+    let name = &volume.name;
+    let explain = format!("domain-ctl explain volume {name}");
+    let obstacle = restore::obstacle(&facts.whole_catalog, reports, record, id);
+    (job.reason, job.next) = match obstacle.filter(|_| record.end.is_none()) {
+        Some(restore::Obstacle::Fault) => (
+            format!(
+                "volume {name} is half restored, and can't go back: {}",
+                record.fault.as_deref().unwrap_or_default()
+            ),
+            format!(
+                "repair that and repeat domain-ctl cancel job {}, or restore the volume to another snapshot",
+                job.id
+            ),
+        ),
+        Some(restore::Obstacle::NoSpace(node)) => {
+            let node = facts.node_name(node);
+            (
+                format!("the disk of {node} is full"),
+                format!("make room on the disk of {node}, or grow it"),
+            )
+        }
+        Some(restore::Obstacle::Unserved) => (
+            format!("no node that answers can serve volume {name}"),
+            explain,
+        ),
+        None if job.state == JobState::Blocked => {
+            let said = volume.primary.and_then(|it| facts.runtime(it.node, id));
+            (
+                without_progress(name, said.map_or("", |it| &it.reason)),
+                explain,
+            )
+        }
+        None if job.state == JobState::Failed => (String::new(), explain),
+        None => return,
+    };
+}
+
+fn without_progress(volume: &str, detail: &str) -> String {
+    match detail {
+        "" => format!("volume {volume} makes no progress"),
+        detail => format!("volume {volume} makes no progress ({detail})"),
+    }
+}

@@ -1,0 +1,108 @@
+//! Jobs: long operations that the cluster finishes by itself.
+
+use crate::evacuation::ReplicaMove;
+use crate::observed::Observed;
+use crate::progress::Progress;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The kind of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum JobKind {
+    /// Moves all replicas off a node.
+    Evacuation,
+    /// Restores a volume to one of its snapshots.
+    Restore,
+}
+
+/// The state of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum JobState {
+    /// The job is at work.
+    Running,
+    /// The job waits for something, or makes no progress. It continues by itself when it can.
+    Blocked,
+    /// The job was cancelled, and is undoing its unfinished work.
+    Cancelling,
+    /// The job did all its work.
+    Succeeded,
+    /// The job was cancelled, and has undone its unfinished work.
+    Cancelled,
+    /// The job gave up.
+    Failed,
+}
+
+/// A job, running or ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Job {
+    /// The job's ID, which is never reused.
+    pub id: String,
+    /// The job's kind.
+    pub kind: JobKind,
+    /// What the job does, such as `evacuate node a1`.
+    pub title: String,
+    /// The job's state.
+    pub state: JobState,
+    /// The current stage, in words; the last one if the job has ended.
+    pub stage: String,
+    /// The node that moves the data; null if no single node does.
+    pub worker: Option<String>,
+    /// Who began the job.
+    pub who: String,
+    /// Their reason; may be empty.
+    pub why: String,
+    /// When the job began, in ms since 1970.
+    pub begun_ms: u64,
+    /// Who cancelled the job; null if nobody did.
+    pub cancelled_by: Option<String>,
+    /// Since when the job is blocked, in ms since 1970; null if it is not, or only for a few seconds.
+    pub blocked_since_ms: Option<u64>,
+    /// When the job ended, in ms since 1970; null while it runs.
+    pub ended_ms: Option<u64>,
+    /// The job's progress, with its mean rate; null if it has ended, or no node reports it.
+    pub progress: Option<Progress>,
+    /// Why the job is blocked or failed, or what it left behind; otherwise empty.
+    pub reason: String,
+    /// What to do about it; empty if no action is needed.
+    pub next: String,
+    /// An evacuation's finished moves, then the remaining ones. Left out in the list of jobs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<ReplicaMove>,
+}
+
+/// The running jobs, and the last ones that ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JobList {
+    /// The jobs, oldest first.
+    pub items: Vec<Job>,
+    /// When this was observed, and whether a majority confirmed it.
+    pub observed: Observed,
+}
+
+/// One job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ObservedJob {
+    /// The job.
+    #[serde(flatten)]
+    pub job: Job,
+    /// When this was observed, and whether a majority confirmed it.
+    pub observed: Observed,
+}
+
+impl JobKind {
+    /// All kinds.
+    pub const ALL: [JobKind; 2] = [JobKind::Evacuation, JobKind::Restore];
+}
+
+impl JobState {
+    /// All states.
+    pub const ALL: [JobState; 6] = [
+        JobState::Running,
+        JobState::Blocked,
+        JobState::Cancelling,
+        JobState::Succeeded,
+        JobState::Cancelled,
+        JobState::Failed,
+    ];
+}
