@@ -1,11 +1,12 @@
 //! The handlers for jobs.
 
-use crate::access::ClusterAccess;
-use crate::context::Api;
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, propose};
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::jobs;
 use isthmus_api::endpoints;
+use isthmus_catalog::{Command, JobCommand};
 use std::sync::Arc;
 
 impl Handler for endpoints::list_jobs {
@@ -16,6 +17,23 @@ impl Handler for endpoints::list_jobs {
 
 impl Handler for endpoints::get_job {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let facts = gather::facts(api.cluster.as_ref()).await;
+        Ok(jobs::one(&facts, &self.id)?)
+    }
+}
+
+impl Handler for endpoints::cancel_job {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let (job, _) = jobs::named(&catalog, &self.id)?;
+        propose(
+            &api,
+            call.id,
+            cause,
+            Command::Job(JobCommand::Cancel { job }),
+        )
+        .await?;
         let facts = gather::facts(api.cluster.as_ref()).await;
         Ok(jobs::one(&facts, &self.id)?)
     }

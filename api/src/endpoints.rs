@@ -146,6 +146,9 @@ endpoints! {
     /// One job
     get_job: Viewer GET "/v1/jobs/{id}" (id: JOB)
         => ObservedJob [200 "OK"] or [409 "The cluster is below level 3", 503 "This node does not know the job, and reaches no majority"];
+    /// Cancels a job; it then undoes its unfinished work
+    cancel_job: Admin POST "/v1/jobs/{id}/cancel" (id: JOB) body(CancelJob)
+        => ObservedJob [202 "The job is being cancelled, or was already"] or [409 "The job has succeeded or failed, or the cluster is below level 3"];
 
     /// All nodes
     list_nodes: Viewer GET "/v1/nodes" => NodeList [200 "OK"];

@@ -90,6 +90,14 @@ pub struct ObservedJob {
     pub observed: Observed,
 }
 
+/// Cancels a job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct CancelJob {
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
 impl JobKind {
     /// All kinds.
     pub const ALL: [JobKind; 2] = [JobKind::Evacuation, JobKind::Restore];

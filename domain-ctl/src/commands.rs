@@ -174,6 +174,12 @@ pub enum Command {
         #[command(subcommand)]
         what: Restore,
     },
+    /// Cancel a job
+    Cancel {
+        /// What to cancel.
+        #[command(subcommand)]
+        what: Cancel,
+    },
     /// Set or remove a volume's labels
     Label {
         /// What to label.
@@ -487,6 +493,24 @@ pub enum Describe {
     Job(NamedJob),
 }
 
+/// What to cancel.
+#[derive(Debug, Subcommand)]
+pub enum Cancel {
+    /// An evacuation, which removes its unfinished copies; or a restore, which goes back to the content before
+    #[command(
+        alias = "jobs",
+        after_help = "Examples:\n  domain-ctl cancel job 7\n  domain-ctl cancel job 7 --wait --reason 'wrong node'"
+    )]
+    Job {
+        /// Which job.
+        #[command(flatten)]
+        job: NamedJob,
+        /// Reason to record in the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
+}
+
 /// What to delete.
 #[derive(Debug, Subcommand)]
 pub enum Delete {
@@ -606,6 +630,9 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Describe {
             what: Describe::Job(wanted),
         } => jobs::describe(&client, &wanted),
+        Command::Cancel {
+            what: Cancel::Job { job, reason },
+        } => jobs::cancel(&client, &job, reason),
         Command::Restore { what } => restores::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),

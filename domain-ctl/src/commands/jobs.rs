@@ -7,8 +7,8 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
 use isthmus_api::{
-    ApiError, Job, JobList, JobState, MoveState, ObservedJob, Progress, ReplicaMove, endpoints,
-    size,
+    ApiError, CancelJob, Job, JobList, JobState, MoveState, ObservedJob, Progress, ReplicaMove,
+    endpoints, size,
 };
 use std::time::Duration;
 
@@ -79,6 +79,26 @@ pub fn describe(client: &Client, wanted: &NamedJob) -> Result<(), Failure> {
         true => check_end(&shown.job, JobState::Succeeded),
         false => Ok(()),
     }
+}
+
+/// `cancel job ID [--wait]`.
+pub fn cancel(client: &Client, wanted: &NamedJob, reason: String) -> Result<(), Failure> {
+    let id = &wanted.id;
+    let request = endpoints::cancel_job(id, &CancelJob { reason });
+    let mut shown = client.call(&request).map_err(from_older_node)?;
+    if wanted.wait {
+        shown = follow(client, id, None, wanted.timeout)?;
+        check_end(&shown.job, JobState::Cancelled)?;
+    }
+    output::print(&shown, |ObservedJob { job, .. }| {
+        match (job.ended_ms, job.reason.as_str()) {
+            (None, _) => format!(
+                "Job {id} is being cancelled; to follow it: domain-ctl cancel job {id} --wait\n"
+            ),
+            (Some(_), "") => format!("Job {id} cancelled successfully\n"),
+            (Some(_), left) => format!("Job {id} cancelled; {left}; {}\n", job.next),
+        }
+    })
 }
 
 /// Shows the job's progress until it ends, or makes none for `patience`. Returns its last state. `what` replaces the name of its stage.
