@@ -52,7 +52,7 @@ pub fn run(client: &Client, what: &Evacuate) -> Result<(), Failure> {
     if !end.moves.is_empty() {
         if *no_wait {
             // Fails before the first step if the cluster has no jobs.
-            jobs::list(client)?;
+            client.call(&endpoints::list_jobs())?;
         }
         let bytes = size::format(end.moves.iter().map(|it| it.bytes).sum());
         let count = replicas(end.moves.len());

@@ -41,11 +41,9 @@ pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
     let ids = &wanted.selection.names;
     if wanted.watch {
         let parts = |list: JobList| (list.items, list.observed.at_ms);
-        return JOBS
-            .follow(client, &endpoints::list_jobs(), ids, parts)
-            .map_err(from_older_node);
+        return JOBS.follow(client, &endpoints::list_jobs(), ids, parts);
     }
-    let mut list = list(client)?;
+    let mut list = client.call(&endpoints::list_jobs())?;
     JOBS.select(&mut list.items, ids)?;
     output::print(&list, |list| {
         let mut text = JOBS.table(&list.items, list.observed.at_ms);
@@ -59,18 +57,9 @@ pub fn get(client: &Client, wanted: &Wanted) -> Result<(), Failure> {
     })
 }
 
-/// All jobs.
-pub fn list(client: &Client) -> Result<JobList, Failure> {
-    client
-        .call(&endpoints::list_jobs())
-        .map_err(from_older_node)
-}
-
 /// `describe job ID [--wait]`.
 pub fn describe(client: &Client, wanted: &NamedJob) -> Result<(), Failure> {
-    let mut shown = client
-        .call(&endpoints::get_job(&wanted.id))
-        .map_err(from_older_node)?;
+    let mut shown = client.call(&endpoints::get_job(&wanted.id))?;
     if wanted.wait {
         shown = follow(client, &wanted.id, None, wanted.timeout)?;
     }
@@ -85,7 +74,7 @@ pub fn describe(client: &Client, wanted: &NamedJob) -> Result<(), Failure> {
 pub fn cancel(client: &Client, wanted: &NamedJob, reason: String) -> Result<(), Failure> {
     let id = &wanted.id;
     let request = endpoints::cancel_job(id, &CancelJob { reason });
-    let mut shown = client.call(&request).map_err(from_older_node)?;
+    let mut shown = client.call(&request)?;
     if wanted.wait {
         shown = follow(client, id, None, wanted.timeout)?;
         check_end(&shown.job, JobState::Cancelled)?;
@@ -188,20 +177,6 @@ fn standing(job: &Job, what: Option<&str>) -> Standing {
             .progress
             .map(|it| Progress::after(it.done_bytes, it.total_bytes, 0, 0)),
         obstacle,
-    }
-}
-
-/// A node of version 0.2 does not know these routes.
-fn from_older_node(failure: Failure) -> Failure {
-    match failure {
-        Failure::Refused(error) if error.error.starts_with("there is no /v1/jobs") => {
-            Failure::Refused(
-                ApiError::new("this cluster has no jobs yet")
-                    .because("the node that answered runs an older version")
-                    .next("upgrade all nodes, then run domain-ctl upgrade finish"),
-            )
-        }
-        failure => failure,
     }
 }
 
