@@ -10,9 +10,9 @@ use tests::patience::wait_until;
 use tests::{Node, verify};
 
 const SECTORS: u64 = (16 << 20) / 512;
-const EVACUATE: [&str; 3] = ["evacuate", "node", "a1"];
+pub const EVACUATE: [&str; 3] = ["evacuate", "node", "a1"];
 
-fn add_store(cluster: &mut Cluster) -> usize {
+pub fn add_store(cluster: &mut Cluster) -> usize {
     let store = cluster.add_store(Node::A1);
     wait_until("the node has come", SOON, || {
         let nodes: NodeList = cluster.get(&["get", "nodes"])?;
@@ -23,9 +23,23 @@ fn add_store(cluster: &mut Cluster) -> usize {
     store
 }
 
-fn holders(cluster: &Cluster, name: &str) -> Vec<String> {
+pub fn holders(cluster: &Cluster, name: &str) -> Vec<String> {
     let volume = wait_until("it is shown", SOON, || cluster.volume(name));
     volume.replicas.into_iter().map(|it| it.node).collect()
+}
+
+/// Kills b1 while the volume is idle. With the policy `suspend`, nobody can open it, so no copy of it finishes until b1 is back.
+pub fn hold_copies(cluster: &mut Cluster, name: &str) {
+    wait_until("it is idle", SOON, || {
+        cluster.volume(name).filter(|it| it.primary.is_none())
+    });
+    cluster.kill(Node::B1);
+}
+
+pub fn until_copying(cluster: &Cluster, name: &str, target: &str) {
+    wait_until("its copy has begun", SOON, || {
+        holders(cluster, name).into_iter().find(|it| it == target)
+    });
 }
 
 #[test]
@@ -60,7 +74,13 @@ fn a_node_is_evacuated_under_a_writer_through_an_interruption_and_a_dead_target(
     assert_eq!(plan.moves.len(), 2, "{plan:?}");
     assert_eq!(holders(&cluster, DEMO), ["a1", "b1"]);
 
-    // One step is taken, as by a command that is interrupted. Then a target dies.
+    // The job begins without a command that follows it. Then a target dies: that of `full` only, as `demo` has a replica there.
+    cluster.done(&[
+        "add", "replica", "volume", DEMO, "--node", "store-3", "--wait",
+    ]);
+    cluster.done(&["set", "volume", "full", "--on-peer-loss", "suspend"]);
+    hold_copies(&mut cluster, "full");
+    verify::open(&cluster.nbd(Node::A1), DEMO, SOON).close();
     let load = Load::start_reconnecting(
         &cluster.nbd(Node::A1),
         DEMO,
@@ -71,7 +91,7 @@ fn a_node_is_evacuated_under_a_writer_through_an_interruption_and_a_dead_target(
     .unwrap();
     let url = format!(
         "http://{}/v1/nodes/a1/evacuate",
-        cluster.addresses(Node::B1).api()
+        cluster.addresses(Node::A1).api()
     );
     let step = [
         "-sf",
@@ -89,9 +109,13 @@ fn a_node_is_evacuated_under_a_writer_through_an_interruption_and_a_dead_target(
             .status
             .success()
     );
-    assert_eq!(
-        holders(&cluster, "full"),
-        ["a1", "b1", "store-1", "store-2", "store-3"]
+    until_copying(&cluster, "full", "store-3");
+    wait_until("demo has moved", SOON, || {
+        (!holders(&cluster, DEMO).contains(&"a1".to_owned())).then_some(())
+    });
+    cluster.until_done(
+        &["remove", "replica", "volume", DEMO, "--node", "store-3"],
+        SOON,
     );
     cluster.kill_worker(stores[2]);
     let said = cluster.refused(&EVACUATE);
@@ -102,6 +126,7 @@ fn a_node_is_evacuated_under_a_writer_through_an_interruption_and_a_dead_target(
     assert!(holders(&cluster, "full").contains(&"a1".to_owned()));
 
     // Another node takes its place.
+    cluster.start_node(Node::B1);
     add_store(&mut cluster);
     cluster.until_done(&EVACUATE, SOON);
     load.until_more(100, SOON);
@@ -112,6 +137,7 @@ fn a_node_is_evacuated_under_a_writer_through_an_interruption_and_a_dead_target(
         ["b1", "store-1", "store-2", "store-4"]
     );
     cluster.start_worker(stores[2]);
+    cluster.until_in_sync(SOON);
     cluster.done(&["create", "volume", "later", "--size", "4MiB"]);
     let volumes: VolumeList = cluster.get(&["get", "volumes"]).unwrap();
     for volume in volumes.items {

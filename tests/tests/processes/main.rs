@@ -22,6 +22,7 @@ mod events;
 mod founding;
 mod installing;
 mod intake;
+mod jobs;
 mod kubectl;
 mod limits;
 mod members;
