@@ -226,6 +226,17 @@ groups:
           description: "Its newest snapshot is older than planned. The older ones stay."
           runbook: docs/runbook.md#isthmusschedulefailing
 
+  - name: isthmus-jobs
+    rules:
+      - alert: IsthmusJobBlocked
+        expr: max by (kind) (isthmus_jobs{state="blocked"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A job of kind {{ $labels.kind }} is blocked"
+          description: "It waits for something, or makes no progress. A volume that is being restored takes no clients meanwhile."
+          runbook: docs/runbook.md#isthmusjobblocked
+
   - name: isthmus-certificates
     rules:
       - alert: IsthmusCertificateExpiring
