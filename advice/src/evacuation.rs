@@ -155,6 +155,7 @@ fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (Str
             format!("its primary {} does not answer", facts.node_name(*primary)),
             explain,
         ),
+        Obstacle::Refused(why) => (why.clone(), explain),
         Obstacle::NoSource => (
             "no in-sync replica is available to copy".to_owned(),
             explain,
@@ -190,6 +191,10 @@ fn unfitness(facts: &Facts, node: NodeId, why: Unfit) -> String {
         Unfit::HasReplica => "it has a replica already".to_owned(),
         Unfit::Published => "the volume is published to it".to_owned(),
         Unfit::Room(bytes) => format!("it has room for only {}", size::format(bytes)),
+        Unfit::Failed => {
+            "it has failed as its target; to try it again, cancel the job and start another"
+                .to_owned()
+        }
         Unfit::Evacuating => "it is being evacuated".to_owned(),
         Unfit::Silent => "it does not answer".to_owned(),
         Unfit::AtLimit => {

@@ -22,7 +22,7 @@ use super::survey::Survey;
 use crate::report::{Progress, Reports, replica};
 use isthmus_catalog::{Catalog, EvacuationJob, JobCommand, JobId, JobRecord};
 use isthmus_engine::NodeId;
-use moves::{Move, State};
+use moves::{Move, Obstacle, State};
 
 /// The moves that a running job has left: forwards, or back if it was cancelled.
 pub fn moves_left(
@@ -31,10 +31,17 @@ pub fn moves_left(
     job: &JobRecord,
     node: NodeId,
 ) -> Vec<Move> {
-    match job.cancelled_by {
+    let mut moves = match job.cancelled_by {
         None => plan::moves(catalog, reports, node),
         Some(_) => withdrawal::moves(catalog, reports, node),
+    };
+    for one in &mut moves {
+        if let Some(refusal) = catalog.refusal_of_move(node, one.volume, &one.steps) {
+            one.state = State::Blocked(Obstacle::Refused(refusal.to_string()));
+            one.steps.clear();
+        }
     }
+    moves
 }
 
 pub(super) fn survey(

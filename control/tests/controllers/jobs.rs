@@ -254,6 +254,29 @@ fn a_dead_target_is_replaced() {
 }
 
 #[test]
+fn two_failing_targets_do_not_take_turns() {
+    let mut world = World::copying();
+    world.silent = vec![4];
+    world.run(1);
+    world.silent = vec![5];
+    world.run(7);
+    assert_eq!(world.holders(DEMO), [1, 2, 5]);
+    assert!(world.is_blocked());
+}
+
+#[test]
+fn a_step_that_the_catalog_would_refuse_blocks_the_job() {
+    let mut world = World::copying();
+    // With both dead, the catalog refuses to withdraw the successor: it may be the site's last copy.
+    world.sync(DEMO, 4);
+    world.serve(DEMO, 2);
+    world.silent = vec![1, 4];
+    world.run(7);
+    assert_eq!(world.holders(DEMO), [1, 2, 4]);
+    assert!(world.is_blocked());
+}
+
+#[test]
 fn a_cancellation_leaves_one_sound_replica_in_the_site() {
     type Before<'a> = &'a dyn Fn(&mut World);
     let cases: [(Before<'_>, [u32; 2]); 5] = [

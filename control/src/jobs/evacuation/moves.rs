@@ -23,7 +23,7 @@ pub struct Move {
 /// How far a move is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It can't go on. While one move is blocked, no other begins.
+    /// It can't go on. While one move is blocked, no other family begins.
     Blocked(Obstacle),
     /// It has not begun, or is being withdrawn.
     Waiting,
@@ -69,6 +69,8 @@ pub enum Obstacle {
     },
     /// The successor, on this node, does not answer or can't use its replica.
     FailingTarget(NodeId),
+    /// The catalog refuses the next step, with this message.
+    Refused(String),
 }
 
 /// Why a node can't take a replica.
@@ -80,6 +82,8 @@ pub enum Unfit {
     Published,
     /// It has room for only so many bytes.
     Room(u64),
+    /// It has failed as this volume's target in this job.
+    Failed,
     /// It is being evacuated itself.
     Evacuating,
     /// It does not answer.

@@ -56,14 +56,17 @@ pub fn moves(catalog: &Catalog, reports: &Reports, old: NodeId) -> Vec<Move> {
         let is_waiting = matches!(leads[&case.id], Lead::At(_)) && case.has_clones_on(old);
         case.successor().is_some() && !is_waiting
     });
-    let may_begin = match moves.iter().any(|it| matches!(it.state, State::Blocked(_))) {
-        true => 0,
-        false => UNDER_WAY_MAX.saturating_sub(under_way.count()),
-    };
-    let beginning = (moves.iter_mut()).filter(|it| matches!(it.steps[..], [MoveStep::Begin(_)]));
-    beginning
-        .skip(may_begin)
-        .for_each(|later| later.steps.clear());
+    let mut may_begin = UNDER_WAY_MAX.saturating_sub(under_way.count());
+    let is_blocked = moves.iter().any(|it| matches!(it.state, State::Blocked(_)));
+    for (one, case) in moves.iter_mut().zip(&cases) {
+        // A clone follows its origin even then: another evacuation may be waiting for that family.
+        let is_held = is_blocked && case.record.origin.is_none();
+        match one.steps[..] {
+            [MoveStep::Begin(_)] if is_held || may_begin == 0 => one.steps.clear(),
+            [MoveStep::Begin(_)] => may_begin -= 1,
+            _ => {}
+        }
+    }
     moves
 }
 
@@ -74,7 +77,7 @@ impl Case<'_> {
             return self.blocked(obstacle);
         }
         let Some(new) = self.successor() else {
-            return match targets.take(self.record, family_bytes) {
+            return match targets.take((self.id, self.record), family_bytes) {
                 Ok(new) => self.waiting(Some(new), Some(MoveStep::Begin(new))),
                 Err(unfit) => {
                     let has_mate = self.mate(self.old).is_some();
@@ -170,7 +173,7 @@ impl Case<'_> {
         if has_failed && (self.clones_on(new)).any(|it| !it.replicas.contains(&self.old)) {
             return self.blocked(Obstacle::FailingTarget(new));
         }
-        match targets.take(self.record, family_bytes) {
+        match targets.take((self.id, self.record), family_bytes) {
             Ok(other) if has_failed => self.retreat(new, Some(other)),
             Ok(_) => self.copying(new),
             Err(_) => self.blocked(Obstacle::FailingTarget(new)),

@@ -16,6 +16,8 @@ pub struct Targets {
     able: BTreeMap<NodeId, Room>,
     /// Why the others are not.
     unable: Vec<(NodeId, Unfit)>,
+    /// Those that have failed for a volume in the running job.
+    failed: BTreeSet<(VolumeId, NodeId)>,
 }
 
 struct Room {
@@ -69,7 +71,16 @@ impl Targets {
                 }
             }
         }
-        Targets { able, unable }
+        let job = catalog.jobs.evacuation_of(old).map(|(_, job)| job);
+        let job = job
+            .filter(|it| it.end.is_none())
+            .and_then(|it| it.evacuation());
+        let failed = job.map(|it| it.failed.clone()).unwrap_or_default();
+        Targets {
+            able,
+            unable,
+            failed,
+        }
     }
 
     /// Takes room for a replica where there is most.
@@ -78,14 +89,15 @@ impl Targets {
     /// Why each node can't have it.
     pub fn take(
         &mut self,
-        volume: &VolumeRecord,
+        (id, volume): (VolumeId, &VolumeRecord),
         bytes: u64,
     ) -> Result<NodeId, Vec<(NodeId, Unfit)>> {
         let is_free = |node: &NodeId| {
             !volume.replicas.contains(node) && volume.published.is_none_or(|it| it.node != *node)
         };
-        let fitting =
-            (self.able.iter_mut()).filter(|(node, room)| is_free(node) && room.bytes >= bytes);
+        let has_failed = |node: &NodeId| self.failed.contains(&(id, *node));
+        let fitting = (self.able.iter_mut())
+            .filter(|(node, room)| is_free(node) && !has_failed(node) && room.bytes >= bytes);
         let best = fitting.max_by_key(|(node, room)| {
             let weight = REPLICA_WEIGHT_BYTES * room.replicas as i128;
             (
@@ -103,6 +115,7 @@ impl Targets {
             let why = match (volume.replicas.contains(node), is_free(node)) {
                 (true, _) => Unfit::HasReplica,
                 (false, false) => Unfit::Published,
+                (false, true) if has_failed(node) => Unfit::Failed,
                 (false, true) => Unfit::Room(room.bytes),
             };
             (*node, why)

@@ -2,7 +2,7 @@
 
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// A job's number. Numbers begin at 1 and are never reused.
@@ -63,6 +63,8 @@ pub struct EvacuationJob {
     pub moved: Vec<MovedReplica>,
     /// Volumes that kept both replicas when the job was cancelled.
     pub kept: Vec<VolumeId>,
+    /// Targets that have failed for a volume. The job does not try them again, so two failing nodes can't take turns forever.
+    pub failed: BTreeSet<(VolumeId, NodeId)>,
 }
 
 /// A hand-over of the primary role that an evacuation has begun.

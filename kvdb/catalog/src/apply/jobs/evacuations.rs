@@ -8,7 +8,7 @@ use crate::record::{
     Catalog, EvacuationJob, JobId, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
 };
 use isthmus_engine::{NodeId, VolumeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Catalog {
     /// Whether an evacuation moves the volume. A deleted one moves only if a live volume is of its family; the others are erased when
@@ -22,6 +22,30 @@ impl Catalog {
     #[must_use]
     pub fn root_of(&self, id: VolumeId) -> VolumeId {
         self.origins_of(id).last().map_or(id, |it| it.volume)
+    }
+
+    /// Why these steps of a move off `old` would be refused, as far as they add or withdraw a successor.
+    #[must_use]
+    pub fn refusal_of_move(
+        &self,
+        old: NodeId,
+        volume: VolumeId,
+        steps: &[MoveStep],
+    ) -> Option<Refusal> {
+        let mut trial = None;
+        steps.iter().find_map(|step| match *step {
+            MoveStep::Begin(new) => {
+                let trial = trial.get_or_insert_with(|| self.clone());
+                trial.replace_replica(volume, old, new, 0).err()
+            }
+            MoveStep::Withdraw { target, stays } => {
+                let trial = trial.get_or_insert_with(|| self.clone());
+                trial
+                    .remove_replica(volume, target, &stays.into_iter().collect(), 0)
+                    .err()
+            }
+            MoveStep::HandOver { .. } | MoveStep::Finish(_) | MoveStep::Keep => None,
+        })
     }
 
     pub(super) fn begin_evacuation(
@@ -40,6 +64,7 @@ impl Catalog {
             switching: BTreeMap::new(),
             moved: Vec::new(),
             kept: Vec::new(),
+            failed: BTreeSet::new(),
         });
         let what = self.begin_job(kind, title, JobStage::Moving, cause);
         Ok(Outcome::Audited(Answer::Done, what))
@@ -62,8 +87,12 @@ impl Catalog {
         match step {
             MoveStep::Begin(new) if !is_cancelled => self.replace_replica(volume, old, new, at_ms),
             MoveStep::Withdraw { target, stays } if successor == Some(target) => {
-                self.remove_replica(volume, target, &stays.into_iter().collect(), at_ms)
+                let outcome =
+                    self.remove_replica(volume, target, &stays.into_iter().collect(), at_ms)?;
+                self.edit_evacuation(id, |it| _ = it.failed.insert((volume, target)));
+                Ok(outcome)
             }
+            MoveStep::HandOver { .. } if self.is_deleted(volume) => Err(refusal()),
             MoveStep::HandOver { to, has_clients } if successor == Some(to) && !is_cancelled => {
                 let outcome = self.relocate(volume, to, at_ms)?;
                 if !matches!(outcome, Outcome::Unchanged(_)) {
@@ -84,6 +113,7 @@ impl Catalog {
                 }
                 self.edit_evacuation(id, |it| {
                     it.switching.remove(&volume);
+                    it.failed.retain(|(of, _)| *of != volume);
                     it.moved.push(MovedReplica { volume, to, bytes });
                     it.moved.truncate(Catalog::VOLUMES_MAX);
                 });
@@ -151,7 +181,7 @@ impl Catalog {
         // The forced catalog may have missed that the job was cancelled.
         is_forced.then(|| {
             JobOutcome::Failed(format!(
-                "a generation was forced; to continue, recover the volumes and run domain-ctl evacuate node {}",
+                "a generation was forced; recover the volumes, then run domain-ctl evacuate node {} again, or undo the moves that had begun with domain-ctl remove replica",
                 self.node_name(evacuation.node)
             ))
         })
