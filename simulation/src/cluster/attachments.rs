@@ -175,7 +175,13 @@ impl Simulation {
         request: &ClientRequest,
     ) -> Submission {
         let Some(connection) = self.attachments.requests.remove(&number) else {
-            return Submission::Next;
+            // The final inspection is a new client, whose first request reads the start of the volume.
+            return match request {
+                ClientRequest::Read { offset: 0, .. } if self.settling.is_some() => {
+                    Submission::First
+                }
+                _ => Submission::Next,
+            };
         };
         let (writers, _, catalog) = self.writers_at(node);
         let submission = writers.on_request((volume, connection.number), request);

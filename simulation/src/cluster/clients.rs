@@ -120,9 +120,13 @@ impl Clients {
         Duration::from_nanos(since.map_or(0, |since| now - since))
     }
 
-    /// The number of the volume's oldest request that a client waits for.
-    pub fn oldest_request(&self, volume: VolumeId) -> Option<u64> {
-        let clients = self.clients.iter().filter(|client| client.volume == volume);
+    /// The number of the volume's oldest request that a client waits for at one of these nodes.
+    pub fn oldest_request(
+        &self,
+        volume: VolumeId,
+        is_there: impl Fn(usize) -> bool,
+    ) -> Option<u64> {
+        let clients = (self.clients.iter()).filter(|it| it.volume == volume && is_there(it.node));
         let firsts = clients.filter_map(|client| client.outstanding.keys().next());
         firsts.min().copied()
     }

@@ -17,7 +17,9 @@ impl Simulation {
         let now = self.schedule.now();
         let catalog = Arc::clone(self.kvdb.catalog());
         for (volume, record) in &catalog.volumes {
-            let oldest = self.clients.oldest_request(*volume);
+            // A paused process can answer nothing. It need not be a member: a deposed primary keeps its clients until it hears.
+            let runs = |index: usize| self.nodes[index].answers();
+            let oldest = self.clients.oldest_request(*volume, runs);
             let request = oldest.filter(|_| self.is_healthy(*volume, record));
             if let Err(what) = self.checkers.starvation.looks(now, *volume, request) {
                 let overdue = self.nodes.iter().filter_map(|node| {

@@ -28,7 +28,7 @@ pub(super) struct Past {
     pub is_forgetful: bool,
     /// Looks that found it forgetful, calling, and somebody out of its reach.
     looks_in_vain: u32,
-    /// Looks in a row that found it forgetful, and catching up.
+    /// Looks in a row that found it catching up.
     looks_behind: u32,
     /// The newest revision that it has applied.
     applied: u64,
@@ -86,12 +86,14 @@ impl Group {
         self.may_fork && (self.needs_operator() || self.history_of(0).lock().broken().is_some())
     }
 
-    /// Whether an operator has to decide: a member is outvoted, or all voters went back, and wait for what only a learner holds.
+    /// Whether an operator has to decide: a member is outvoted, or all voters wait for an entry that those who held it have lost, and that
+    /// only a learner still has.
     #[must_use]
     pub fn needs_operator(&self) -> bool {
-        let mut voters = self.voters.iter().map(|node| node.0 as usize - 1);
+        let mut voters = (self.voters.iter()).map(|node| &self.members[node.0 as usize - 1].past);
         (0..self.members.len()).any(|index| self.admission(index) == Some(Admission::Outvoted))
-            || voters.all(|index| self.members[index].past.looks_behind >= LOOKS_BEHIND)
+            || (voters.clone().any(|past| past.is_forgetful)
+                && voters.all(|past| past.looks_behind >= LOOKS_BEHIND))
     }
 
     /// How far a member takes part, if it runs.
@@ -124,7 +126,7 @@ impl Group {
             member.past.applied = catalog.revision;
             member.past.is_forgetful &= !member.store.is_accepted(member.node, &catalog);
             member.past.looks_in_vain += u32::from(member.past.is_forgetful && calls && misses);
-            member.past.looks_behind = match is_behind && member.past.is_forgetful {
+            member.past.looks_behind = match is_behind {
                 true => member.past.looks_behind + 1,
                 false => 0,
             };
