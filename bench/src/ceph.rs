@@ -1,7 +1,7 @@
 //! Ceph as a rival: a monitor, a manager and two OSDs, each with a copy of everything, set up as its manual says for a deployment by hand
 //! (docs.ceph.com, "Manual Deployment"). Without authentication, encryption and the client's cache: an answer means durable at both.
 
-use super::server::{Killed, spawn};
+use crate::process::{Killed, spawn};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::net::TcpStream;

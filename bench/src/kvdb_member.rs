@@ -5,6 +5,7 @@
 //! A put is a typed command that changes the catalog, alternately `CreateVolume` and `DeleteVolume` of a volume of the client's own:
 //! validated, recorded in the audit trail, and durable at a majority before it is answered. No data node acts on it here.
 
+use crate::kvdb_rivals::MEMBERS;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use isthmus_catalog::{
@@ -26,8 +27,6 @@ use std::time::{Duration, Instant};
 use tests::patience;
 use tokio::runtime::{Handle, Runtime};
 
-/// Members.
-pub const MEMBERS: u32 = 3;
 const CLUSTER: u64 = 0xbe7c;
 const FORMED_WITHIN: Duration = Duration::from_secs(20);
 

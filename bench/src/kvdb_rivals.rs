@@ -3,7 +3,6 @@
 //! A put to etcd is `PUT /v3/kv/put` (by its HTTP gateway: Debian has no client for a load) or `PUT /v2/keys` (its older, lighter store),
 //! over a connection that stays, of a key of the client's own.
 
-use crate::kvdb_member::MEMBERS;
 use anyhow::{Context, bail, ensure};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -13,6 +12,9 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 use tests::patience;
+
+/// Members.
+pub const MEMBERS: u32 = 3;
 
 const UP_WITHIN: Duration = Duration::from_secs(20);
 const SILENT_MAX: Duration = Duration::from_secs(20);

@@ -12,6 +12,7 @@ pub mod growth;
 pub mod kvdb_member;
 pub mod kvdb_rivals;
 pub mod picture;
+pub mod process;
 pub mod qcow2;
 pub mod server;
 pub mod slow_disk;

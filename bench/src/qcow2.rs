@@ -1,6 +1,6 @@
 //! The peer for snapshots: `qemu-storage-daemon` with one qcow2 image. Each write is durable when it is answered, on that one copy.
 
-use crate::server::{Killed, spawn};
+use crate::process::{Killed, spawn};
 use crate::snapshots::Subject;
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};

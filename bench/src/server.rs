@@ -2,18 +2,17 @@
 
 use crate::bare::Layout;
 use crate::ceph;
-use anyhow::{Context, ensure};
+use crate::process::{Killed, READY_WITHIN, spawn};
+use anyhow::Context;
 use std::fs;
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 use tests::cluster::{Cluster, Node};
 use tests::fio::RBD;
-use tests::{patience, verify};
+use tests::verify;
 
-const READY_WITHIN: Duration = Duration::from_secs(20);
 /// The first of three that a rival takes; each rival has its own.
 const PORTS_FROM: u16 = 20_820;
 
@@ -95,17 +94,6 @@ pub enum Server {
     Beside(Vec<u32>, String),
     /// Another one, in so many processes.
     Rival(Vec<Killed>, String),
-}
-
-/// A process, killed when dropped.
-pub struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 impl Server {
@@ -244,21 +232,6 @@ fn quorum(sites: [u16; 2], front: u16) -> anyhow::Result<Killed> {
 
 fn listens(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
-}
-
-pub(super) fn spawn(command: &mut Command, is_up: impl Fn() -> bool) -> anyhow::Result<Killed> {
-    let child = command
-        .stdin(Stdio::null())
-        .spawn()
-        .with_context(|| format!("{command:?} can't be run"))?;
-    let mut process = Killed(child);
-    let ready = patience::within(READY_WITHIN, || is_up().then_some(()));
-    let ended = process.0.try_wait()?;
-    ensure!(
-        ready.is_some() && ended.is_none(),
-        "{command:?} does not come up"
-    );
-    Ok(process)
 }
 
 /// User and system time, from `/proc/ID/stat`.

@@ -24,7 +24,7 @@ mod older_copies;
 mod progress;
 mod replicas;
 mod rewinding;
-mod schedules;
+pub mod schedules;
 mod sectors;
 mod serving;
 pub mod site_loss;

@@ -1,6 +1,6 @@
 //! How the catalog answers.
 
-use crate::record::JobId;
+use crate::job_id::JobId;
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use serde::{Deserialize, Serialize};
 

@@ -11,6 +11,7 @@ pub mod check;
 pub mod codec;
 pub mod command;
 pub mod difference;
+mod job_id;
 pub mod level;
 pub mod lookup;
 pub mod members;

@@ -20,6 +20,7 @@ mod unheard;
 mod volume;
 mod volumes;
 
+pub use crate::job_id::JobId;
 pub use access::{
     Access, AccessRole, Credential, CredentialKind, Denial, Fingerprint, Rotation, RotationStep,
 };
@@ -31,7 +32,7 @@ pub use domain::{
     UpdateAction, UpdateStatus,
 };
 pub use job::{
-    EvacuationJob, JobEnd, JobId, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
+    EvacuationJob, JobEnd, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
 };
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};

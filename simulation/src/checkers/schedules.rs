@@ -4,17 +4,27 @@
 //! Why it must hold: leaders change while runs and deletions are under way, and nobody watches a schedule until a snapshot is needed.
 //! The checker goes by the operator's request, not by the plan in the catalog.
 
-use crate::scenario::SchedulePlan;
 use isthmus_engine::SnapshotId;
 use std::collections::{BTreeMap, BTreeSet};
 
 const HOUR_MS: u64 = 3_600_000;
 
+/// When a schedule runs, and what it keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    /// The time between two runs.
+    pub every_seconds: u64,
+    /// So many of the newest snapshots stay.
+    pub keep_last: u16,
+    /// The newest snapshot of so many hours stays.
+    pub keep_hourly: u16,
+}
+
 /// The history of the run's one schedule.
 #[derive(Debug, Default)]
 pub struct Schedules {
     /// The operator's request.
-    pub plan: Option<SchedulePlan>,
+    pub plan: Option<Rules>,
     /// The last time that has run.
     last_due_ms: u64,
     /// The hour of every snapshot that was ever ready. The operator may delete a newer one after the leader has counted it.
@@ -36,7 +46,7 @@ impl Schedules {
     /// When that is not one of the schedule's times, or it has not come yet, or has run already.
     pub fn runs(&mut self, due_ms: u64, now_ms: u64) -> Result<(), String> {
         let last_ms = std::mem::replace(&mut self.last_due_ms, due_ms);
-        let is_time = |plan: SchedulePlan| due_ms.is_multiple_of(plan.every_seconds * 1000);
+        let is_time = |plan: Rules| due_ms.is_multiple_of(plan.every_seconds * 1000);
         match self.plan.is_some_and(is_time) && last_ms < due_ms && due_ms <= now_ms {
             true => Ok(()),
             false => Err(format!(

@@ -24,6 +24,8 @@ use std::sync::Arc;
 pub(super) struct Operator {
     /// Faults are over: everything is to be active.
     pub heals: bool,
+    /// The schedule that was asked for.
+    pub schedule: Option<crate::scenario::SchedulePlan>,
     /// When the operator next repeats a request, once faults are over.
     pub asks_again_at: u64,
     /// The replicas whose removal was asked for by hand.
@@ -37,6 +39,7 @@ pub(super) struct Operator {
 impl Operator {
     pub fn new(seed: u64) -> Operator {
         Operator {
+            schedule: None,
             heals: false,
             asks_again_at: 0,
             removed: BTreeSet::new(),

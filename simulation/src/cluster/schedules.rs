@@ -2,6 +2,7 @@
 
 use super::Simulation;
 use super::settling::Awaited;
+use crate::checkers::schedules::Rules;
 use crate::clock::wall_ms;
 use crate::scenario::SchedulePlan;
 use isthmus_advice::schedules::plan;
@@ -29,8 +30,13 @@ impl Simulation {
         let checked = plan::checked(request, self.kvdb.catalog(), now_ms);
         // The checker knows one plan, so a repeat is the only other request.
         if let Some(plan) = self.unless_refused(checked)
-            && *self.checkers.schedules.plan.get_or_insert(wanted) == wanted
+            && *self.operator.schedule.get_or_insert(wanted) == wanted
         {
+            self.checkers.schedules.plan = Some(Rules {
+                every_seconds: wanted.every_seconds,
+                keep_last: wanted.keep_last,
+                keep_hourly: wanted.keep_hourly,
+            });
             self.ask_kvdb(Command::Schedule(ScheduleCommand::Create {
                 name: NAME.to_owned(),
                 plan: Box::new(plan),
@@ -86,7 +92,7 @@ impl Simulation {
     /// Faults are over: the schedule must succeed once more and delete its surplus. Then the operator deletes it.
     pub(super) fn settle_schedule(&mut self, may_ask: bool) -> Option<Awaited> {
         let catalog = Arc::clone(self.kvdb.catalog());
-        let (record, plan) = (catalog.schedules.get(NAME)?, self.checkers.schedules.plan?);
+        let (record, plan) = (catalog.schedules.get(NAME)?, self.operator.schedule?);
         let volumes = Vec::from(plan.volumes).into_iter();
         let volumes = Vec::from_iter(volumes.filter_map(|index| self.volume_numbered(index)));
         // With rot, the operator deletes every snapshot at once.

@@ -1,13 +1,10 @@
 //! A job: an operation of several steps that the cluster finishes by itself (decision 62).
 
+use crate::job_id::JobId;
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-
-/// A job's number. Numbers begin at 1 and are never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct JobId(pub u64);
 
 /// One job, running or ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,12 +149,6 @@ impl JobRecord {
             JobKind::Evacuation(evacuation) => Some(evacuation),
             JobKind::Restore { .. } => None,
         }
-    }
-}
-
-impl fmt::Display for JobId {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(out)
     }
 }
 

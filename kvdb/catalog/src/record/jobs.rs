@@ -1,6 +1,7 @@
 //! The running jobs, and a bounded history of ended ones.
 
-use super::job::{JobId, JobKind, JobRecord};
+use super::job::{JobKind, JobRecord};
+use crate::job_id::JobId;
 use imbl::{OrdMap, Vector};
 use isthmus_engine::{NodeId, VolumeId};
 use std::sync::Arc;
