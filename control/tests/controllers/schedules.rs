@@ -241,7 +241,8 @@ fn a_selector_finds_the_volumes_that_meet_all_its_parts() {
     assert_eq!(found("app!=shop"), Some(vec![2, 3]));
     assert_eq!(found("app, app != shop"), Some(vec![2]));
     assert_eq!(found("!app"), Some(vec![3]));
-    for wrong in ["", "app,", "=shop", "app in (shop)", "!app=shop"] {
+    assert_eq!(found("app in (shop,mail)"), Some(vec![1, 2]));
+    for wrong in ["", "app,", "=shop", "app in (shop", "!app=shop"] {
         assert_eq!(found(wrong), None, "{wrong}");
     }
 }

@@ -5,7 +5,7 @@ use crate::rounds::{DEMO, SOON, history, load_at, steady};
 use isthmus_api::{Evacuation, EventList, Job, JobState, ObservedJob, RestoreBegun, Status};
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;
-use tests::{Node, verify};
+use tests::{Node, http, verify};
 
 const SECTORS: u64 = (16 << 20) / 512;
 
@@ -41,6 +41,12 @@ fn an_evacuation_outlives_its_command_and_the_leader_and_can_be_cancelled() {
         status.contains("job 1 (evacuate node a1) is blocked"),
         "{status}"
     );
+    wait_until("the leader exports the job's progress", SOON, || {
+        let page = |node| http::text(cluster.addresses(node).api(), "/metrics").unwrap_or_default();
+        let pages = Node::ALL.map(page).concat();
+        let series = ["isthmus_job_done_bytes{", "isthmus_job_size_bytes{"];
+        series.iter().all(|it| pages.contains(it)).then_some(())
+    });
     cluster.done(&["cancel", "job", "1", "--wait"]);
     assert_eq!(holders(&cluster, DEMO), ["a1", "b1"]);
     assert_eq!(
