@@ -1,6 +1,6 @@
 //! The cluster at one glance: would any acknowledged write be lost if a site failed now?
 //!
-//! The verdict on it: [`findings`] (the cluster and its nodes), [`ailments`] (volumes), with [`groups`] and [`silence`].
+//! The verdict on it: `findings` (the cluster and its nodes), `ailments` (volumes), with `groups` and `silence`.
 
 mod ailments;
 mod findings;
