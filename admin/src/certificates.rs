@@ -1,4 +1,4 @@
-//! What the API knows of certificates: [`call`] (requests to nodes), [`expiry`] and [`warnings`] (their state), [`key_id`].
+//! Certificates in the API: [`call`] (requests to nodes), [`expiry`] and [`warnings`] (their state), [`key_id`].
 
 pub mod call;
 pub mod expiry;

@@ -65,7 +65,7 @@ pub struct Call {
     pub id: RequestId,
     /// The headers.
     pub headers: HeaderMap,
-    /// What the guard has added.
+    /// Values that the guard has added, such as the caller.
     pub extensions: Extensions,
 }
 
