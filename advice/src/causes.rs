@@ -1,8 +1,8 @@
 //! Causes that are known, so that nobody is told to start a node that runs, or to wait for what will not come.
 
 use crate::facts::Facts;
-use crate::problems;
 use crate::telemetry::NodeTelemetry;
+use crate::{network, problems};
 use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
@@ -70,7 +70,7 @@ pub fn against_majority(facts: &Facts) -> Vec<NodeProblem> {
     found
 }
 
-/// Why a node is silent although it may run: for a cause of its own, or because the answering node is the one that is cut off.
+/// Why a node is silent although it may run: for a cause of its own, because the answering node is the one that is cut off, or because of the network.
 pub fn of_silence(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
     if facts.answers(node) {
         return None;
@@ -82,7 +82,18 @@ pub fn of_silence(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
         Kind::Moved,
     ];
     let own = || first_of(facts, facts.this_node, &cutting).filter(|_| !facts.confirmed);
-    first_of(facts, node, &cutting).or_else(own)
+    let network = || {
+        let (reason, next) = network::of_silence(facts, node)?;
+        Some(problems::problem(
+            &facts.node_name(node),
+            Kind::Network,
+            reason,
+            next,
+        ))
+    };
+    first_of(facts, node, &cutting)
+        .or_else(own)
+        .or_else(network)
 }
 
 /// What makes these nodes answer, where a cause is known of one of them; else starting them is the advice.

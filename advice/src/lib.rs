@@ -4,7 +4,7 @@
 //!
 //! * Input: [`telemetry`] (the peer message), [`observation`] (what the nodes said), [`reports`] (the same for the controllers), [`facts`].
 //! * State: [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`snapshots`], [`failovers`], [`timeline`], [`jobs`], [`versions`].
-//! * Diagnosis: [`causes`], [`majority`], then [`verdict`] and [`explain`].
+//! * Diagnosis: [`network`], [`causes`], [`majority`], then [`verdict`] and [`explain`].
 //! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`].
 //!   A planner refuses with a [`rejection`].
 
@@ -23,6 +23,7 @@ pub mod last_copy;
 pub mod links;
 pub mod losses;
 pub mod majority;
+pub mod network;
 pub mod nodes;
 pub mod observation;
 pub mod older_copies;

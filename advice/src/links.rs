@@ -1,6 +1,7 @@
 //! The links between the data domains as the API shows them: each once, as one of its ends measures it.
 
 use crate::facts::Facts;
+use crate::network;
 use crate::rejection::Rejection;
 use isthmus_api::{
     ApiError, KeptOut, Link, LinkAction, LinkEvent, LinkList, LinkRuntime, LinkState,
@@ -90,10 +91,13 @@ fn to_witnesses(facts: &Facts) -> Vec<Link> {
         domain.is_some_and(|domain| domain.role == DomainRole::Witness)
     });
     let pairs = (stores.iter()).flat_map(|store| witnesses.iter().map(|it| (*store.0, *it.0)));
-    let links = pairs.take(LINKS_MAX).map(|(store, witness)| Link {
-        // The advice is about links that carry writes.
-        next: String::new(),
-        ..link(facts, store, witness)
+    let links = pairs.take(LINKS_MAX).map(|(store, witness)| {
+        let mut link = link(facts, store, witness);
+        // Any other advice is about links that carry writes.
+        if link.fault.is_none() {
+            link.next.clear();
+        }
+        link
     });
     links.collect()
 }
@@ -198,15 +202,32 @@ fn link(facts: &Facts, one: NodeId, other: NodeId) -> Link {
             )
         }
     };
+    let fault = network::fault(facts, one, other);
+    let is_broken = network::breaks_session(facts, one, other);
+    let heard_by = network::heard_by(facts, to).filter(|_| from == facts.this_node);
+    let (reason, next) = match (&fault, heard_by) {
+        (Some(fault), _) => (fault.reason.clone(), fault.next.clone()),
+        (None, Some(other)) => {
+            let (from, to) = (facts.node_name(from), facts.node_name(to));
+            (
+                format!("{reason}: {to} answers {other}, but nothing from {to} reaches {from}"),
+                format!(
+                    "repair the network between {from} and {to}, for UDP and TCP in both directions"
+                ),
+            )
+        }
+        (None, None) => (reason, next),
+    };
     Link {
         from: facts.node_name(from),
         from_domain: domain_of(facts, from),
         to: facts.node_name(to),
         to_domain: domain_of(facts, to),
-        state,
+        state: if is_broken { LinkState::Down } else { state },
         reason,
         next,
-        since_ms: said.map(|said| said.since_ms).filter(|since| *since > 0),
+        since_ms: (fault.as_ref().map(|fault| fault.since_ms))
+            .or(said.map(|said| said.since_ms).filter(|since| *since > 0)),
         p50_us: said.and_then(|said| said.p50_us),
         p99_us: said.and_then(|said| said.p99_us),
         probes: said.map_or(0, |said| said.probes),
@@ -216,6 +237,7 @@ fn link(facts: &Facts, one: NodeId, other: NodeId) -> Link {
         action,
         kept_out: kept_out.cloned(),
         history: said.map_or_else(Vec::new, |said| said.history.clone()),
+        fault,
     }
 }
 

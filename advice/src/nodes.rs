@@ -2,7 +2,7 @@
 
 use crate::facts::Facts;
 use crate::{causes, domains};
-use isthmus_api::{DomainState, Node, NodeList, NodeRole};
+use isthmus_api::{DomainState, Node, NodeList, NodeProblemKind, NodeRole};
 use isthmus_catalog::{DomainRole, NodeRecord, starts_counted};
 use isthmus_engine::NodeId;
 
@@ -28,7 +28,10 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
         .filter(|_| answers)
         .and_then(|observation| observation.runtime.as_ref());
     let last = observation.and_then(|observation| observation.runtime.as_ref());
-    let (reason, next) = if record.incarnation.is_none() {
+    let cut_off = causes::of_silence(facts, id).filter(|it| it.kind == NodeProblemKind::Network);
+    let (reason, next) = if let Some(problem) = cut_off {
+        (format!("it runs: {}", problem.reason), problem.next)
+    } else if record.incarnation.is_none() {
         (
             "it has never been started".to_owned(),
             format!("start it: isthmusd run --config {}.toml", record.name),

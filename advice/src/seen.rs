@@ -41,5 +41,13 @@ fn of_peer(facts: &Facts, from: &str, link: &LinkRuntime) -> Vec<SeenEvent> {
         }
         before = change.state;
     }
+    events.extend(link.fault.iter().map(|fault| SeenEvent {
+        at_ms: fault.since_ms,
+        from: from.to_owned(),
+        kind: SeenKind::PathFault,
+        subject: facts.node_name(NodeId(link.peer)),
+        since_ms: fault.since_ms,
+        reason: fault.reason.clone(),
+    }));
     events
 }

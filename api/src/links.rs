@@ -14,7 +14,7 @@ pub enum LinkState {
     Good,
     /// The median round trip exceeds the limit.
     LatencyExceeded,
-    /// Probes are not answered.
+    /// Probes are not answered, or a fault keeps writes from crossing.
     Down,
 }
 
@@ -75,6 +75,38 @@ impl KeptOut {
     }
 }
 
+/// What is wrong with one path of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum PathFaultKind {
+    /// TCP connections do not open, or carry nothing.
+    TcpBlocked,
+    /// Small TCP packets pass, and full-size ones do not.
+    TcpPacketSize,
+    /// UDP does not pass in at least one direction.
+    UdpBlocked,
+    /// Small UDP packets pass, and full-size ones do not.
+    UdpPacketSize,
+    /// Packets arrive from the peer, but none reach it.
+    OneWay,
+    /// One that only a newer version knows.
+    #[serde(other)]
+    Other,
+}
+
+/// The peer runs, but the network drops some of what is sent to or from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PathFault {
+    /// What kind.
+    pub kind: PathFaultKind,
+    /// What fails: the protocol, and the direction, port or packet size.
+    pub reason: String,
+    /// What to do about it.
+    pub next: String,
+    /// Since when, in ms since 1970 by the measuring node's clock.
+    pub since_ms: u64,
+}
+
 /// A node's link to another node, probed once a second over the last 60 s.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LinkRuntime {
@@ -113,6 +145,9 @@ pub struct LinkRuntime {
     /// Its last changes since the node was started, oldest first.
     #[serde(default)]
     pub changes: Vec<LinkChange>,
+    /// What the probes with full-size packets have found. `state` goes by small UDP packets alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<PathFault>,
 }
 
 /// The link between two nodes of different data domains.
@@ -156,6 +191,9 @@ pub struct Link {
     /// The last ten minutes, a point for each ten seconds, oldest first.
     #[serde(default)]
     pub history: Vec<RoundTrip>,
+    /// What the probes with full-size packets have found, at either end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<PathFault>,
 }
 
 /// The links between the data domains.

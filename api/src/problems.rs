@@ -56,6 +56,8 @@ pub enum NodeProblemKind {
     KvdbSnapshot,
     /// Its kvdb has stopped: it does not vote.
     KvdbStopped,
+    /// The node runs, but the network keeps it from answering.
+    Network,
     /// A kind that only a newer version knows.
     #[serde(other)]
     Other,

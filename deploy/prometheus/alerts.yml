@@ -158,6 +158,14 @@ groups:
           summary: "{{ $labels.node }} can't reach {{ $labels.peer }}"
           description: "Its probes are not answered."
           runbook: docs/runbook.md#isthmuslinkdown
+      - alert: IsthmusLinkPathFault
+        expr: isthmus_link_path_fault == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The network drops some packets between {{ $labels.node }} and {{ $labels.peer }}"
+          description: "Both nodes run. domain-ctl status names the protocol, port, direction or packet size."
+          runbook: docs/runbook.md#isthmuslinkpathfault
       - alert: IsthmusLatencyExceeded
         expr: isthmus_link_latency_exceeded > 0
         labels: {severity: warning}

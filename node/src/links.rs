@@ -4,27 +4,35 @@
 //! when it changes. What else is done about it the configuration says (`docs/decisions/0022-latency-fence.md`): `refuse-new` is up to whoever
 //! is asked to create a volume (`api/links.rs`); for `degrade` the data path is told here which peers' links are too slow.
 //!
+//! Those probes are small. Every few seconds, `paths` also sends full-size packets over TCP and UDP, and `symptom` names what fails.
+//!
 //! Modules: `window` (what the last probes say), `fence` (for how long replicas stay out), `history`, `admission` (first of all).
 
 mod admission;
 mod fence;
 mod history;
+mod paths;
+mod symptom;
 mod window;
 
+pub use paths::answer;
 pub use window::Limits;
 
 use crate::series;
 use bytes::Bytes;
 use fence::Fence;
 use history::History;
-use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState, SeenKind};
+use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState, PathFault, SeenKind};
+use isthmus_catalog::Level;
 use isthmus_engine::NodeId;
+use isthmus_kvdb::Kvdb;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
 use isthmusd_data_path::peers::Known;
 use isthmusd_data_path::peers::{Outlet, SERVICE_PROBE};
 use isthmusd_data_path::serve::DataPath;
 use parking_lot::Mutex;
+use paths::{Findings, Paths};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,6 +42,8 @@ use window::Window;
 
 /// How often a link is probed; for so long, too, an answer is waited for.
 const PERIOD: Duration = Duration::from_secs(1);
+/// How often the paths of a healthy link are probed. A node with more than ten peers probes one link a second.
+const PATHS_PERIOD: Duration = Duration::from_secs(10);
 
 /// What is done about links that are too slow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,6 +81,8 @@ pub struct LinkFigures {
     pub kept_out: Option<KeptOut>,
     /// Its past.
     pub history: History,
+    /// What the probes with full-size packets have found.
+    pub fault: Option<PathFault>,
 }
 
 impl LinkFigures {
@@ -96,6 +108,9 @@ impl LinkFigures {
 /// All links of this node. Clones are the same.
 #[derive(Clone)]
 pub struct Links {
+    /// This node's name.
+    name: Arc<str>,
+    kvdb: Kvdb,
     outlet: Outlet,
     probed: Arc<Mutex<BTreeMap<NodeId, Link>>>,
     limits: Limits,
@@ -127,12 +142,16 @@ fn microseconds(took: Duration) -> u64 {
 impl Links {
     /// No links yet. The data path is told whose are too slow.
     pub fn new(
+        name: &str,
+        kvdb: &Kvdb,
         outlet: &Outlet,
         limits: Limits,
         actions: Actions,
         data_path: Arc<dyn DataPath>,
     ) -> Links {
         Links {
+            name: name.into(),
+            kvdb: kvdb.clone(),
             outlet: outlet.clone(),
             probed: Arc::default(),
             limits,
@@ -228,11 +247,59 @@ impl Links {
             kept_out: figures.kept_out,
             history: figures.history.points(),
             changes: figures.history.changes(),
+            fault: figures.fault,
         });
         links.collect()
     }
 
-    async fn probe(self, mut probed: Probed) {
+    async fn probe(self, probed: Probed) {
+        let (name, peer) = (probed.name.clone(), probed.peer);
+        tokio::join!(
+            self.probe_round_trips(probed),
+            self.probe_paths(peer, &name)
+        );
+    }
+
+    async fn probe_paths(&self, peer: NodeId, name: &str) {
+        let mut findings = Findings::default();
+        loop {
+            // Links are known before the transport has started.
+            let Some(paths) = self.paths(peer) else {
+                tokio::time::sleep(PERIOD).await;
+                continue;
+            };
+            let fault = findings.probe(&paths, &self.name, name).await;
+            self.note_fault(peer, fault);
+            let peers = u32::try_from(self.probed.lock().len()).unwrap_or(u32::MAX);
+            findings
+                .pause(&paths, PATHS_PERIOD.max(PERIOD * peers))
+                .await;
+        }
+    }
+
+    fn paths(&self, peer: NodeId) -> Option<Paths> {
+        let round_trip = self.probed.lock().get(&peer)?.figures.percentile_99;
+        Some(Paths {
+            transport: Arc::clone(self.outlet.transport()?),
+            peer,
+            may_ask: self.kvdb.catalog().level >= Level::THIRD,
+            round_trip: round_trip.unwrap_or_default(),
+        })
+    }
+
+    fn note_fault(&self, peer: NodeId, fault: Option<PathFault>) {
+        let mut links = self.probed.lock();
+        let Some(link) = links.get_mut(&peer).filter(|it| it.figures.fault != fault) else {
+            return;
+        };
+        match &fault {
+            Some(fault) => tracing::warn!(%peer, next = fault.next, "{}", fault.reason),
+            None => tracing::info!(%peer, "the network fault on the link to a peer has ended"),
+        }
+        link.figures.fault = fault;
+    }
+
+    async fn probe_round_trips(&self, mut probed: Probed) {
         let peer = probed.peer;
         let begun = Instant::now();
         let mut period = tokio::time::interval(PERIOD);

@@ -189,6 +189,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         job_progress: job_progress.clone(),
         space: StoreSpace::follow(&config.data_dir),
         links: Links::new(
+            &config.node,
+            &kvdb,
             &outlet,
             limits(config),
             actions(config),

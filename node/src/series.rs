@@ -110,6 +110,7 @@ series! {
     SHORT_OF_SPACE = Gauge "isthmus_volume_short_of_space" VOLUME, "1 while writes that need space are refused here.";
 
     LINK_UP = Gauge "isthmus_link_up" LINK, "1 while the peer answers probes.";
+    LINK_FAULT = Gauge "isthmus_link_path_fault" LINK, "1 while the peer runs, but the network drops large packets, TCP, UDP or one direction.";
     LINK_EXCEEDED = Gauge "isthmus_link_latency_exceeded" LINK, "1 while the median round trip is over max_rtt.";
     LINK_KEPT_OUT = Gauge "isthmus_link_replicas_kept_out" LINK, "1 while replicas behind the link stay out of the in-sync sets because it is too slow, or was recently (`[link] action = degrade`).";
     LINK_HOLD_DOWN = Gauge "isthmus_link_hold_down_seconds_left" LINK, "How much longer the link must stay healthy before excluded replicas rejoin; 0 if none are excluded. Absent while the link is unhealthy.";

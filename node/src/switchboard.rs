@@ -4,6 +4,7 @@ use crate::admission::{self, Refused};
 use crate::certificates::signing;
 use crate::cluster::{errands, images, placing};
 use crate::diagnostics::Collector;
+use crate::links;
 use crate::own_state::OwnState;
 use crate::sampling;
 use bytes::Bytes;
@@ -95,7 +96,7 @@ impl Handler for Switchboard {
 
     fn call(&self, peer: NodeId, service: u8, request: Bytes) -> Answer {
         if service == SERVICE_PROBE {
-            return Box::pin(std::future::ready(Bytes::new()));
+            return Box::pin(std::future::ready(links::answer(&request)));
         }
         if service == SERVICE_CLIENT {
             let data_path = Arc::clone(&self.data_path);

@@ -29,6 +29,10 @@ pub struct Condition {
     pub bytes_per_second: Option<u64>,
     /// Whether nothing gets through.
     pub cut: bool,
+    /// Longer TCP packets are dropped; with 0, all of them.
+    pub tcp_bytes_max: Option<usize>,
+    /// The same for UDP.
+    pub udp_bytes_max: Option<usize>,
 }
 
 impl Condition {
@@ -40,15 +44,13 @@ impl Condition {
         jitter: Duration::ZERO,
         bytes_per_second: None,
         cut: false,
+        tcp_bytes_max: None,
+        udp_bytes_max: None,
     };
     /// No link.
     pub const CUT: Condition = Condition {
-        delay: Duration::ZERO,
-        lost_per_mille: 0,
-        doubled_per_mille: 0,
-        jitter: Duration::ZERO,
-        bytes_per_second: None,
         cut: true,
+        ..Condition::GOOD
     };
 
     /// A link that loses this many of a thousand packets.

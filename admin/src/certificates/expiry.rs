@@ -2,6 +2,7 @@
 
 use crate::certificates::key_id::key_id;
 use crate::certificates::warnings;
+use isthmus_advice::causes;
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::reports;
 use isthmus_advice::problems::{answering, distrust, said};
@@ -87,6 +88,7 @@ fn silence(facts: &Facts, node: NodeId) -> (String, String) {
         .observations
         .get(&node)
         .and_then(|it| it.obstacle.clone())
+        .or_else(|| causes::of_silence(facts, node))
     {
         Some(problem) => (problem.reason, problem.next),
         None => (

@@ -288,3 +288,36 @@ async fn many_volumes_with_one_trouble_are_one_finding() {
     assert_eq!(verdict.findings[0].volumes.len(), 5);
     assert_eq!(verdict.findings.len(), 3, "it, and the two sites");
 }
+
+#[tokio::test]
+async fn a_node_that_answers_on_any_path_is_not_to_be_started() {
+    use isthmus_api::{PathFault, PathFaultKind};
+    let memory = healthy().await;
+    serve(&memory, 1, VolumeRole::Frozen, "");
+    let advice = async || {
+        let mut text = String::new();
+        for path in [
+            "status",
+            "nodes",
+            "volumes/demo/explain",
+            "clusterdomains/site-b/explain",
+        ] {
+            text += &get(&memory, &format!("/v1/{path}")).await.1.to_string();
+        }
+        text.contains("start b1") || text.contains("start it")
+    };
+    kill(&memory, 2);
+    assert!(advice().await);
+    set_link(&memory, 3, 2, LinkState::Good);
+    assert!(!advice().await, "the witness hears it");
+    set_link(&memory, 3, 2, LinkState::Down);
+    says(&memory, 3, |said| {
+        said.links[1].fault = Some(PathFault {
+            kind: PathFaultKind::UdpBlocked,
+            reason: "UDP is dropped".to_owned(),
+            next: "open it".to_owned(),
+            since_ms: 1,
+        });
+    });
+    assert!(!advice().await, "it answers the witness over TCP");
+}

@@ -2,8 +2,10 @@
 
 use super::wording::{activate, all_of, deactivate, remedy};
 use crate::facts::Facts;
-use crate::{causes, domains, majority, replicas, rollbacks, verdict};
-use isthmus_api::{ClusterDomain, DomainRole, DomainState, Explanation, Remedy, SyncStatus};
+use crate::{causes, domains, majority, network, replicas, rollbacks, verdict};
+use isthmus_api::{
+    ClusterDomain, DomainRole, DomainState, Explanation, PathFault, Remedy, SyncStatus,
+};
 use isthmus_catalog::{DeactivationPlan, DomainRecord, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
 use std::collections::BTreeSet;
@@ -53,6 +55,7 @@ fn says(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String]) -
             node.name
         )
     }));
+    said.extend(path_faults(facts, id).map(|it| it.reason));
     if silent.is_empty() {
         said.push(format!("all its nodes answer: {}", all_of(&shown.nodes)));
     }
@@ -74,6 +77,13 @@ fn says(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String]) -
     said
 }
 
+/// The faults of the links that end in this domain.
+fn path_faults(facts: &Facts, id: DomainId) -> impl Iterator<Item = PathFault> {
+    let is_here = move |node| facts.catalog.domain_of(node) == Some(id);
+    let faults = network::faults(facts).into_iter();
+    faults.filter_map(move |(one, other, fault)| (is_here(one) || is_here(other)).then_some(fault))
+}
+
 fn rule(shown: &ClusterDomain) -> &'static str {
     match shown.state {
         DomainState::Active => "",
@@ -92,7 +102,9 @@ fn rule(shown: &ClusterDomain) -> &'static str {
 }
 
 fn remedies(facts: &Facts, id: DomainId, shown: &ClusterDomain, silent: &[String]) -> Vec<Remedy> {
-    let mut remedies = Vec::new();
+    let repairs =
+        path_faults(facts, id).map(|it| remedy(it.next, "its nodes reach the others again"));
+    let mut remedies = Vec::from_iter(repairs);
     if !silent.is_empty() {
         remedies.push(remedy(
             causes::cure(facts, facts.nodes_of(id).map(|(node, _)| node))

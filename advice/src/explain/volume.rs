@@ -3,10 +3,12 @@
 use super::wording::{activate, all_of, deactivate, remedy};
 use crate::facts::Facts;
 use crate::replicas::{self, clock_time};
-use crate::{causes, differences, last_copy, majority, older_copies, overdue, rollbacks, volumes};
+use crate::{
+    causes, differences, last_copy, majority, network, older_copies, overdue, rollbacks, volumes,
+};
 use isthmus_api::{
-    Explanation, FaultKind, OnPeerLoss, Overwritten, Remedy, Replica, ReplicaState, ServiceState,
-    Volume, size, timestamp,
+    Explanation, FaultKind, OnPeerLoss, Overwritten, PathFault, Remedy, Replica, ReplicaState,
+    ServiceState, Volume, size, timestamp,
 };
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{DomainId, NodeId, VolumeId};
@@ -24,6 +26,12 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     let members = record.in_sync.iter();
     let mut remedies =
         Vec::from_iter(members.flat_map(|it| last_copy::remedies(facts, it.node, id)));
+    remedies.extend(story.path_faults().map(|it| {
+        remedy(
+            it.next,
+            "its replicas reach each other again; nothing is lost",
+        )
+    }));
     remedies.extend(story.service_remedies());
     remedies.extend(story.sync_remedies());
     remedies.extend(shown.restore.iter().flat_map(|restore| {
@@ -77,6 +85,7 @@ impl Story<'_> {
             )
         }));
         facts.extend(overdue::fact(self.facts, self.id, self.record));
+        facts.extend(self.path_faults().map(|it| it.reason));
         facts.extend(self.restore());
         facts.extend(shown.origin.as_ref().map(|origin| format!("it is a clone of volume {}: each replica reads what it has not written from that volume's snapshot on the same node", origin.volume)));
         facts.extend(self.grants());
@@ -110,6 +119,13 @@ impl Story<'_> {
             ));
         }
         facts
+    }
+
+    /// The faults of the links between its replicas.
+    fn path_faults(&self) -> impl Iterator<Item = PathFault> {
+        let holds = |node| self.record.replicas.contains(&node);
+        let faults = network::faults(self.facts).into_iter();
+        faults.filter_map(move |(one, other, fault)| (holds(one) && holds(other)).then_some(fault))
     }
 
     fn restore(&self) -> Option<String> {

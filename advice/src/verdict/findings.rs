@@ -3,7 +3,7 @@
 use super::ailments;
 use super::silence::{self, Silences};
 use crate::facts::Facts;
-use crate::{causes, domains, jobs, majority};
+use crate::{causes, domains, jobs, majority, network};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     DiskNoticeKind, Finding, LinkState, NodeProblem, NodeProblemKind, ServiceState, Status,
@@ -26,7 +26,9 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
             facts.kvdb.waits_for
         );
         let next = "start all nodes, and check their files with isthmusd config check";
-        let mut findings = vec![Finding::new(Down, text, next)];
+        let mut findings = Vec::from_iter(path_faults(facts));
+        let next = findings.first().map_or(next, |fault| &fault.next);
+        findings.insert(0, Finding::new(Down, text, next));
         findings.extend(status.node_problems.iter().map(|it| of_problem(facts, it)));
         return Verdict::of(findings);
     }
@@ -49,6 +51,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     findings.extend(without_majority(facts, &silences, status, volumes));
     findings.extend(strangers(status));
     findings.extend(problems.into_iter().map(|it| of_problem(facts, it)));
+    findings.extend(path_faults(facts));
     findings.extend(silent_nodes(facts, &silences));
     findings.extend(inactive_domains(facts));
     findings.extend(marked_off(facts));
@@ -92,7 +95,7 @@ fn without_majority(
     }
     let is_electing = status.kvdb.quorum_margin.is_some()
         && !facts.kvdb.outvoted
-        && causes::against_majority(facts).is_empty();
+        && (causes::against_majority(facts).iter()).all(|it| it.kind == NodeProblemKind::Network);
     let is_serving = volumes.iter().any(|it| it.service == ServiceState::Serving);
     let level = if is_electing || is_serving {
         Warning
@@ -238,6 +241,15 @@ fn doubted_disks(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding
     })
 }
 
+fn path_faults(facts: &Facts) -> impl Iterator<Item = Finding> {
+    network::faults(facts)
+        .into_iter()
+        .map(|(.., fault)| Finding {
+            since_ms: Some(fault.since_ms),
+            ..Finding::new(Warning, fault.reason, fault.next)
+        })
+}
+
 /// Between nodes that both answer, the witness included. Each link once, whichever end misses the other.
 fn broken_links(facts: &Facts) -> Vec<Finding> {
     let counts = |node: NodeId| {
@@ -251,7 +263,8 @@ fn broken_links(facts: &Facts) -> Vec<Finding> {
     for (from, seen) in facts.observations.iter().filter(|(id, _)| counts(**id)) {
         for link in seen.said().iter().flat_map(|said| &said.links) {
             let to = NodeId(link.peer);
-            if link.state != LinkState::Down || !counts(to) {
+            let is_named = || network::fault(facts, *from, to).is_some();
+            if link.state != LinkState::Down || !counts(to) || is_named() {
                 continue;
             }
             let (one, other) = (

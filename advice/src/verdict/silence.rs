@@ -1,15 +1,12 @@
 //! Nodes that do not answer: since when, whether others still hear them, and the one step that helps.
 
 use crate::facts::Facts;
-use crate::telemetry::NodeTelemetry;
+use crate::network::{answering, heard_by, is_heard_by, is_up, link};
 use crate::{causes, majority};
-use isthmus_api::{LinkRuntime, LinkState};
+use isthmus_api::LinkState;
 use isthmus_catalog::DomainRole;
 use isthmus_engine::{DomainId, NodeId};
 use std::collections::BTreeMap;
-
-/// Nodes probe once a second, each at its own moment: so much later than this one, another may notice the same death.
-const NOTICED_WITHIN_MS: u64 = 1500;
 
 /// What is known of a node that does not answer.
 pub struct Silence {
@@ -60,9 +57,6 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
         cure
     } else if facts.kvdb.of_other_cluster.contains(&node.0) {
         format!("{name} runs in another cluster with the same id: decide which one to keep")
-    } else if heard_by.is_some() {
-        let here = facts.node_name(facts.this_node);
-        format!("repair the network between {here} and {name}: domain-ctl get links")
     } else if !facts.confirmed {
         majority::next(facts)
     } else {
@@ -103,33 +97,6 @@ fn step(facts: &Facts, node: NodeId, domain: DomainId, is_whole_site: bool) -> S
             )
         }
     }
-}
-
-fn answering(facts: &Facts) -> impl Iterator<Item = &NodeTelemetry> {
-    facts.observations.values().filter_map(|seen| seen.said())
-}
-
-fn link(said: &NodeTelemetry, node: NodeId) -> Option<&LinkRuntime> {
-    said.links.iter().find(|link| link.peer == node.0)
-}
-
-fn is_up(link: &LinkRuntime) -> bool {
-    matches!(link.state, LinkState::Good | LinkState::LatencyExceeded)
-}
-
-fn is_heard_by(said: &NodeTelemetry, node: NodeId) -> bool {
-    let has_session = (said.sessions.as_ref()).is_none_or(|peers| peers.contains(&node.0));
-    has_session && link(said, node).is_some_and(is_up)
-}
-
-/// Who still hears a node that this one has missed for a while.
-fn heard_by(facts: &Facts, node: NodeId) -> Option<String> {
-    let own = link(facts.observations.get(&facts.this_node)?.said()?, node)?;
-    if is_up(own) || facts.now_ms.saturating_sub(own.since_ms) < NOTICED_WITHIN_MS {
-        return None;
-    }
-    let other = answering(facts).find(|said| is_heard_by(said, node))?;
-    Some(other.name.clone())
 }
 
 /// By the probes of whoever has missed it longest. If its probes have yet to be missed, it has only just fallen silent.

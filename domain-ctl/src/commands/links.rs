@@ -19,10 +19,13 @@ pub fn get(client: &Client) -> Result<(), Failure> {
     let list = client.call(&endpoints::list_links())?;
     let terminal = std::io::stdout().is_terminal();
     output::print(&list, |list| {
-        if list.items.is_empty() {
+        let is_broken = |link: &&Link| link.state == LinkState::Down || link.fault.is_some();
+        let to_witnesses = list.to_witnesses.iter().filter(is_broken);
+        let links = Vec::from_iter(list.items.iter().chain(to_witnesses));
+        if links.is_empty() {
             return NOTHING_FOUND.to_owned();
         }
-        let shown = list.items.iter().map(|link| {
+        let shown = links.into_iter().map(|link| {
             let mut text = line(link, list.observed.at_ms);
             if terminal {
                 text.push_str(&chart(link));
@@ -77,7 +80,7 @@ pub fn line(link: &Link, now_ms: u64) -> String {
         link.to_domain,
         link.from,
         link.to,
-        state(link.state)
+        state(link)
     );
     if link.state != LinkState::Good
         && let Some(since_ms) = link.since_ms
@@ -107,8 +110,9 @@ pub fn line(link: &Link, now_ms: u64) -> String {
     line + "\n"
 }
 
-fn state(state: LinkState) -> String {
-    match state {
+fn state(link: &Link) -> String {
+    match link.state {
+        LinkState::Good if link.fault.is_some() => coloured("Faulty", Colour::Yellow),
         LinkState::Good => coloured("Good", Colour::Green),
         LinkState::LatencyExceeded => coloured("LatencyExceeded", Colour::Yellow),
         LinkState::Down => coloured("Down", Colour::Red),
@@ -145,6 +149,7 @@ mod tests {
             action: LinkAction::Report,
             kept_out: None,
             history: Vec::new(),
+            fault: None,
         };
         assert_eq!(
             line(&link, 100_000),

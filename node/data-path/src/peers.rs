@@ -21,7 +21,7 @@ pub const SERVICE_IMAGES: u8 = 22;
 pub const SERVICE_CATALOG: u8 = 3;
 /// The catalog by a linearizable read.
 pub const SERVICE_CONFIRM: u8 = 4;
-/// Nothing: whoever asks measures how long the empty answer takes.
+/// Link probes. The answer is empty, unless a large one is asked for (the node's `links::answer`).
 pub const SERVICE_PROBE: u8 = 5;
 /// The end of a client that the node forwards (its number, 8 bytes, little-endian). Asked only through whose tunnel a client was told of.
 pub const SERVICE_CLIENT: u8 = 6;

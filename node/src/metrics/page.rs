@@ -222,6 +222,7 @@ impl Page {
         let labels = [node, peer];
         let flag = |is: bool| f64::from(u8::from(is));
         self.gauge(series::LINK_UP, &labels, flag(figures.is_up()));
+        self.gauge(series::LINK_FAULT, &labels, flag(figures.fault.is_some()));
         self.gauge(series::LINK_EXCEEDED, &labels, flag(figures.is_exceeded()));
         self.gauge(
             series::LINK_KEPT_OUT,

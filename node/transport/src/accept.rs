@@ -4,6 +4,7 @@ use crate::admission;
 use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::introduction;
 use crate::peer::{Greeted, Peer};
+use crate::probe;
 use crate::quic::{peer_certificates, spoken, why};
 use crate::removal;
 use crate::serving;
@@ -14,8 +15,8 @@ use crate::trust::is_node;
 use crate::tunnel::Tunnel;
 use crate::twins::{self, Verdict};
 use crate::wire::{
-    ADMISSION_PROTOCOL, Class, Greeting, HELLO_BYTES, Hello, INTRODUCTION_PROTOCOL, Violation,
-    encode_welcome,
+    ADMISSION_PROTOCOL, Class, Greeting, HELLO_BYTES, Hello, INTRODUCTION_PROTOCOL, PROBE_PROTOCOL,
+    Violation, encode_welcome,
 };
 use bytes::Buf;
 use quinn::{Connection, Incoming, VarInt};
@@ -76,6 +77,7 @@ pub(crate) async fn quic(shared: Arc<Shared>) {
             incoming.ignore();
             continue;
         };
+        shared.known.note_arrival(from);
         let shared = Arc::clone(&shared);
         tasks.spawn(async move {
             let greeted = greeted_quic(&shared, incoming);
@@ -211,6 +213,11 @@ async fn greeted_tls(shared: &Shared, stream: TcpStream) -> Result<Found, String
         .map_err(|error| error.to_string())?;
     let peer = peer_with(shared, socket.peer_certificates())?;
     if socket.protocol() == Some(LINEAGE_PROTOCOL) {
+        return Ok(Found::Part);
+    }
+    if socket.protocol() == Some(PROBE_PROTOCOL) {
+        // The prober reports a failure.
+        let _ = probe::answer(&peer, &mut socket).await;
         return Ok(Found::Part);
     }
     socket

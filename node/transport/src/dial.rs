@@ -165,6 +165,9 @@ pub(crate) async fn connect_quic(
     let connecting = endpoint.connect_with(config.clone(), address, &name)?;
     let connection = connecting.await.inspect_err(|error| {
         peer.obstacle.note(address, error);
+        if !matches!(error, ConnectionError::TimedOut) {
+            peer.udp.lock().refused = Some(Instant::now().into_std());
+        }
         // A certificate of another cluster or node, or another version, is worth a warning; silence at the other end is not.
         if matches!(error, quinn::ConnectionError::TransportError(_))
             || is_of_another_version(error)
@@ -177,6 +180,7 @@ pub(crate) async fn connect_quic(
         is_node(&peer_certificates(&connection), shared.cluster, peer.node),
         "TLS has verified the name {name}"
     );
+    peer.udp.lock().answered = Some(Instant::now().into_std());
     Ok(connection)
 }
 

@@ -7,8 +7,9 @@ use isthmus_engine::NodeId;
 use parking_lot::RwLock;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// Nodes that are known at most: more than a cluster has, also if many were replaced since the start.
@@ -109,6 +110,15 @@ impl Known {
 
     pub(crate) fn get(&self, node: NodeId) -> Option<Arc<Peer>> {
         self.peers.read().get(&node).cloned()
+    }
+
+    /// Notes that a QUIC handshake has begun from this address.
+    pub(crate) fn note_arrival(&self, from: SocketAddr) {
+        let from = SocketAddr::new(from.ip().to_canonical(), from.port()).to_string();
+        let peers = self.peers.read();
+        for peer in peers.values().filter(|peer| peer.is_at(&from)) {
+            peer.udp.lock().arrived = Some(Instant::now());
+        }
     }
 
     /// The present session with a node.

@@ -19,10 +19,11 @@
 //! 1. What is said: [`wire`] (the bytes), `generation`, [`forwarding`] (what is said first in a tunnel).
 //! 2. Who says it: `credentials`, `validity`, `verifier`, `trust`, `x509`, `identity`, `signer`, [`certificates`] (the authority).
 //! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
-//! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle` and `twin_list` a `peer`;
+//! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle`, `contact` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
 //! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` and `backlog` (lanes over TLS), `calls`, `serving` (until its end).
 //! 6. How a session comes up: `admission` (of a new node), `twins` (a node that runs twice), `removal`, `dial`, `introduction` (which nodes there are, and where), `accept`.
+//! 7. Why a session does not work: `probe`.
 
 mod accept;
 mod admission;
@@ -31,6 +32,7 @@ mod budget;
 mod calls;
 pub mod certificates;
 mod config;
+mod contact;
 mod credentials;
 mod dial;
 pub mod forwarding;
@@ -46,6 +48,7 @@ mod mixed;
 mod obstacle;
 mod pacing;
 mod peer;
+mod probe;
 mod quic;
 mod receiving;
 mod refusals;
@@ -69,11 +72,13 @@ pub mod wire;
 mod x509;
 
 pub use certificates::{Authority, CertificateFiles, NODE_LIFETIME};
+pub use contact::UdpContact;
 pub use credentials::Contents;
 pub use generation::LINEAGE_MAX;
 pub use handler::{Answer, CallError, Handler, Lane, PeerStats, SendError, SessionId};
 pub use identity::Identity;
 pub use obstacle::Obstacle;
+pub use probe::{PROBE_BYTES, TcpOutcome, TcpProbe};
 pub use transport::{Bulk, Config, Transport};
 pub use trust::check_identity;
 pub use tunnel::Tunnel;

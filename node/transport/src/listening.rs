@@ -7,7 +7,7 @@ use crate::quic;
 use crate::trust;
 use crate::tunnel::TUNNEL_PROTOCOL;
 use crate::validity::{Clock, Validity};
-use crate::wire::{ADMISSION_PROTOCOL, INTRODUCTION_PROTOCOL};
+use crate::wire::{ADMISSION_PROTOCOL, INTRODUCTION_PROTOCOL, PROBE_PROTOCOL};
 use parking_lot::Mutex;
 use quinn::Endpoint;
 use std::io;
@@ -131,6 +131,7 @@ impl Handshakes {
         // first that it has.
         let tunnel = generation::of_generation(TUNNEL_PROTOCOL, &config.lineage);
         server.alpn_protocols.insert(0, tunnel.clone());
+        server.alpn_protocols.insert(0, PROBE_PROTOCOL.to_vec());
         let mut tunneling = client.clone();
         tunneling.alpn_protocols.insert(0, tunnel);
         Ok(Handshakes {

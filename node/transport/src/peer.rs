@@ -1,5 +1,6 @@
 //! One peer: its addresses, its present session, and how one session follows another.
 
+use crate::contact::UdpContact;
 use crate::gate::Gate;
 use crate::handler::{Handler, PeerStats};
 use crate::obstacle::LastObstacle;
@@ -51,6 +52,7 @@ pub(crate) struct Peer {
     pub(crate) has_admitted: tokio::sync::watch::Sender<bool>,
     pub(crate) twins: Twins,
     pub(crate) obstacle: LastObstacle,
+    pub(crate) udp: Mutex<UdpContact>,
 }
 
 impl Peer {
@@ -67,12 +69,18 @@ impl Peer {
             has_admitted: tokio::sync::watch::Sender::new(false),
             twins: Twins::default(),
             obstacle: LastObstacle::default(),
+            udp: Mutex::default(),
         }
     }
 
     /// Where it may be reached, in the order in which that is tried.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.addresses.lock().clone()
+    }
+
+    /// Whether this is one of its addresses.
+    pub(crate) fn is_at(&self, address: &str) -> bool {
+        self.addresses.lock().iter().any(|known| known == address)
     }
 
     /// It may be reached there, too.

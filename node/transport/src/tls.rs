@@ -79,15 +79,17 @@ impl TlsSocket {
         config: &Arc<rustls::ClientConfig>,
         unanswered_for: Duration,
     ) -> io::Result<TlsSocket> {
-        let socket = if to.is_ipv4() {
-            TcpSocket::new_v4()?
-        } else {
-            TcpSocket::new_v6()?
-        };
-        if !from.is_unspecified() && from.is_ipv4() == to.is_ipv4() {
-            socket.bind(SocketAddr::new(from, 0))?;
-        }
-        let stream = socket.connect(to).await?;
+        let stream = bound_socket(from, to)?.connect(to).await?;
+        TlsSocket::client(stream, name, config, unanswered_for).await
+    }
+
+    /// The same on a stream that is already connected.
+    pub(crate) async fn client(
+        stream: TcpStream,
+        name: &str,
+        config: &Arc<rustls::ClientConfig>,
+        unanswered_for: Duration,
+    ) -> io::Result<TlsSocket> {
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         let records = UnbufferedClientConnection::new(Arc::clone(config), name).map_err(refused)?;
         TlsSocket::shake_hands(stream, Records::Client(records), unanswered_for).await
@@ -319,6 +321,19 @@ impl TlsSocket {
             }
         }
     }
+}
+
+/// A socket that can connect to `to`, bound to `from` unless that is unspecified.
+pub(crate) fn bound_socket(from: IpAddr, to: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if to.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    if !from.is_unspecified() && from.is_ipv4() == to.is_ipv4() {
+        socket.bind(SocketAddr::new(from, 0))?;
+    }
+    Ok(socket)
 }
 
 fn refused(error: rustls::Error) -> io::Error {

@@ -2,12 +2,14 @@
 
 use crate::accept;
 use crate::calls;
+use crate::contact::UdpContact;
 use crate::dial::{self, dial_forever};
 use crate::handler::{CallError, Handler, PeerStats, SendError, SessionId};
 use crate::identity::Identity;
 use crate::introduction;
 use crate::obstacle::Obstacle;
 use crate::peer::Peer;
+use crate::probe::{self, TcpOutcome, TcpProbe};
 use crate::sending;
 use crate::session::CODE_DONE;
 use crate::shared::{Shared, share};
@@ -231,6 +233,36 @@ impl Transport {
     #[must_use]
     pub fn obstacle(&self, peer: NodeId) -> Option<(Obstacle, SocketAddr)> {
         self.shared.known.get(peer)?.obstacle.now()
+    }
+
+    /// Tests the TCP path to a peer, with or without a session. Must be awaited on a tokio runtime with I/O and time.
+    pub async fn probe_tcp(&self, peer: NodeId, probe: TcpProbe) -> TcpOutcome {
+        match self.shared.known.get(peer) {
+            Some(peer) => probe::run(&self.shared, &peer, probe).await,
+            None => TcpOutcome::Inconclusive,
+        }
+    }
+
+    /// When UDP packets last came from a peer outside a session.
+    #[must_use]
+    pub fn udp_contact(&self, peer: NodeId) -> UdpContact {
+        let peer = self.shared.known.get(peer);
+        peer.map(|peer| *peer.udp.lock()).unwrap_or_default()
+    }
+
+    /// Whether the session with a peer uses TCP. Without a session, whether this node is configured to.
+    #[must_use]
+    pub fn uses_tcp(&self, peer: NodeId) -> bool {
+        match self.shared.known.session(peer) {
+            Some(session) => session.quic(Class::Write).is_none(),
+            None => self.shared.bulk == Bulk::Tls,
+        }
+    }
+
+    /// The address at which a peer is tried first.
+    #[must_use]
+    pub fn address_of(&self, peer: NodeId) -> Option<String> {
+        self.shared.known.get(peer)?.addresses().into_iter().next()
     }
 
     /// When the certificate is valid that this node shows.

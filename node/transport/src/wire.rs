@@ -22,6 +22,9 @@ pub(crate) const INTRODUCTION_PROTOCOL: &[u8] = b"isthmus-introduction/1";
 /// The protocol by which a new node asks whether its identity is free.
 pub(crate) const ADMISSION_PROTOCOL: &[u8] = b"isthmus-admission/1";
 
+/// The protocol by which a node asks for full-size TCP packets.
+pub(crate) const PROBE_PROTOCOL: &[u8] = b"isthmus-probe/1";
+
 const MAGIC: [u8; 4] = *b"ISTH";
 
 /// Bytes of a [`Hello`].

@@ -13,6 +13,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 const PACKET_BYTES_MAX: usize = 65_536;
+/// Where an IPv4 header names its protocol, and the number of TCP there.
+const PROTOCOL_AT: usize = 9;
+const TCP: u8 = 6;
 /// How long a thread may take to see that it should end.
 const STOP_WITHIN: Duration = Duration::from_millis(100);
 /// Bytes in flight at most on all links together; more are lost, as on a real link.
@@ -155,7 +158,12 @@ impl Shared {
             let mut state = self.state();
             let condition = state.condition(from, to);
             let lost = u64::from(condition.lost_per_mille) > state.random.below(1000);
-            if condition.cut || lost || state.flying_bytes + length > FLYING_BYTES_MAX {
+            let bytes_max = match packet[PROTOCOL_AT] {
+                TCP => condition.tcp_bytes_max,
+                _ => condition.udp_bytes_max,
+            };
+            let is_filtered = condition.cut || bytes_max.is_some_and(|max| length > max);
+            if is_filtered || lost || state.flying_bytes + length > FLYING_BYTES_MAX {
                 state.lost += 1;
                 continue;
             }

@@ -31,6 +31,7 @@ mod nbds;
 mod open_files;
 mod operating;
 mod parts;
+mod paths;
 mod quickstart;
 mod recovery;
 mod released;
