@@ -10,7 +10,7 @@ use axum::http::HeaderMap;
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
 use isthmus_advice::publications::{check_not_forwarding, way_out};
-use isthmus_advice::relocation::{domain_of, goal, goals, primaries_in};
+use isthmus_advice::relocation::{domain_of, goal, goals, primaries_in, returning_to};
 use isthmus_api::{ApiError, DomainRelocated, endpoints};
 use isthmus_catalog::{Catalog, Cause, Command, Refusal, RequestId, VolumeCommand};
 use isthmus_engine::{NodeId, VolumeId};
@@ -165,6 +165,15 @@ impl Handler for endpoints::relocate_domain {
             match moved {
                 Ok(_) => answer.moving.push(record.name.clone()),
                 Err(reason) => answer.refused.push((record.name.clone(), reason)),
+            }
+        }
+        // These are away already, and would otherwise come back by themselves.
+        for (volume, to) in returning_to(&facts.catalog, from) {
+            let id = api.request_id(&HeaderMap::new())?;
+            let command = Command::Volume(VolumeCommand::Relocate { volume, to });
+            if let Err(error) = propose(&api, id, cause.clone(), command).await {
+                let name = facts.catalog.volumes[&volume].name.clone();
+                answer.refused.push((name, error.error.to_string()));
             }
         }
         Ok(answer)

@@ -3,6 +3,7 @@
 use crate::facts::{Facts, node_named};
 use crate::rejection::Rejection;
 use crate::reports::can_serve;
+use isthmus_api::Remedy;
 use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
 use std::collections::BTreeSet;
@@ -25,6 +26,42 @@ pub fn primaries_in(
                 .is_some_and(|primary| domain_of(catalog, primary.node) == Some(domain))
         })
         .map(|(id, record)| (*id, record))
+}
+
+/// The volumes whose primaries the cluster would move back to this domain, each with its primary's node.
+pub fn returning_to(catalog: &Catalog, domain: DomainId) -> Vec<(VolumeId, NodeId)> {
+    let volumes = catalog.volumes.live();
+    let returning = volumes.filter(|(_, it)| catalog.return_domain(it) == Some(domain));
+    Vec::from_iter(returning.filter_map(|(id, it)| Some((*id, it.primary?.node))))
+}
+
+/// Why a volume is served from another site than the one that uses it, and what brings it back.
+pub fn distant_primary(facts: &Facts, record: &VolumeRecord) -> Option<(String, Remedy)> {
+    let catalog = &facts.catalog;
+    let home = catalog.distant_clients(record)?;
+    let has_replica = (record.replicas.iter()).any(|node| catalog.domain_of(*node) == Some(home));
+    if !has_replica || record.relocation.is_some() {
+        return None;
+    }
+    let why = match catalog.return_domain(record) {
+        Some(_) => {
+            "the primary moves back by itself once the replica there has stayed in sync and healthy, if only attached devices use the volume"
+        }
+        None if record.chosen_domain.is_some() => {
+            "the primary stays, because it was relocated there, or was there during the upgrade"
+        }
+        None => "the primary moves back by itself only once the upgrade is finished",
+    };
+    let (name, home) = (&record.name, facts.domain_name(home));
+    let remedy = Remedy {
+        command: format!("domain-ctl relocate volume {name} --to {home} --wait"),
+        consequence: "once the replica there is in sync: devices follow, and stay mounted"
+            .to_owned(),
+    };
+    Some((
+        format!("it is used in {home}, so all its I/O crosses the link between the sites; {why}"),
+        remedy,
+    ))
 }
 
 /// The nodes that a domain's name, or a node's, stands for.

@@ -95,6 +95,7 @@ fn replica(said: &VolumeRuntime) -> ReplicaReport {
         is_short_of_space: said.disk.short_of_space_since_ms.is_some(),
         has_bad_blocks: said.disk.bad_blocks > 0,
         differs: (said.disk.comparison.as_ref()).is_some_and(|it| it.differing_bytes > 0),
+        clients: said.clients,
         has_clients: said.clients > 0,
         has_absent: !said.absent.is_empty(),
         used_bytes: said.used_bytes,

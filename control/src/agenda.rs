@@ -20,6 +20,7 @@ use crate::moves::Moves;
 use crate::policy::{Policy, Sites};
 use crate::positions::Positions;
 use crate::report::Progress;
+use crate::returns::Returns;
 use crate::rotation::Rotator;
 use crate::schedules::Scheduler;
 use crate::time::Agreement;
@@ -71,11 +72,13 @@ pub enum Topic {
     Jobs,
     /// [`Switches`].
     Switches,
+    /// [`Returns`].
+    Returns,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 13] = [
+    pub const ALL: [Topic; 14] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -89,6 +92,7 @@ impl Topic {
         Topic::Schedules,
         Topic::Jobs,
         Topic::Switches,
+        Topic::Returns,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -105,6 +109,7 @@ impl Topic {
             Topic::Cuts => Box::new(Cuts::default()),
             Topic::Schedules => Box::new(Scheduler::default()),
             Topic::Jobs => Box::new(Runner::default()),
+            Topic::Returns => Box::new(Returns::default()),
             Topic::Switches => Box::new(Switches),
         }
     }

@@ -2,7 +2,7 @@
 //! when to look again, go out. `isthmusd` and the simulator run the same.
 //!
 //! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
-//! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
+//! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`returns`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
 //! [`time`] (by which certificates expire), [`rotation`] (of their authority), [`deletions`] (of volumes that are kept), [`cuts`] (snapshots that take too long),
 //! [`schedules`], [`jobs`].
 //! [`bare`] runs [`members`] without a node. [`places`] makes an operator's command from the reports.
@@ -21,6 +21,7 @@ pub mod places;
 pub mod policy;
 pub mod positions;
 pub mod report;
+pub mod returns;
 pub mod rotation;
 pub mod schedules;
 pub mod time;

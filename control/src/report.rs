@@ -131,6 +131,8 @@ pub struct ReplicaReport {
     pub differs: bool,
     /// Whether it serves a client.
     pub has_clients: bool,
+    /// How many.
+    pub clients: u32,
     /// Whether it is primary, and knows of replicas outside the set.
     pub has_absent: bool,
     /// The space that its data takes, if known.

@@ -4,7 +4,8 @@ use super::wording::{activate, all_of, deactivate, remedy};
 use crate::facts::Facts;
 use crate::replicas::{self, clock_time};
 use crate::{
-    causes, differences, last_copy, majority, network, older_copies, overdue, rollbacks, volumes,
+    causes, differences, last_copy, majority, network, older_copies, overdue, relocation,
+    rollbacks, volumes,
 };
 use isthmus_api::{
     Explanation, FaultKind, OnPeerLoss, Overwritten, PathFault, Remedy, Replica, ReplicaState,
@@ -53,6 +54,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     if remedies.is_empty() {
         remedies = overdue::remedies(facts, id, record);
     }
+    remedies.extend(story.distant_primary().map(|(_, remedy)| remedy));
     let mut said = BTreeSet::new();
     remedies.retain(|remedy| said.insert(remedy.command.clone()));
     Explanation {
@@ -88,6 +90,7 @@ impl Story<'_> {
         facts.extend(self.path_faults().map(|it| it.reason));
         facts.extend(self.restore());
         facts.extend(shown.origin.as_ref().map(|origin| format!("it is a clone of volume {}: each replica reads what it has not written from that volume's snapshot on the same node", origin.volume)));
+        facts.extend(self.distant_primary().map(|(fact, _)| fact));
         facts.extend(self.grants());
         facts.extend(rollbacks::lines(
             self.facts,
@@ -140,6 +143,11 @@ impl Story<'_> {
             "it is being restored to snapshot {}{progress}; snapshot {} keeps what it held before",
             restore.snapshot, restore.before
         ))
+    }
+
+    fn distant_primary(&self) -> Option<(String, Remedy)> {
+        let is_served = self.shown.service == ServiceState::Serving;
+        relocation::distant_primary(self.facts, self.record).filter(|_| is_served)
     }
 
     /// Since when its I/O waits, as its primary says.

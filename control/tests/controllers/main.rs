@@ -12,6 +12,7 @@ mod failover;
 mod jobs;
 mod level;
 mod places;
+mod returns;
 mod rotation;
 mod schedules;
 mod time;

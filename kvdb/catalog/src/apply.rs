@@ -30,6 +30,7 @@ mod nodes;
 mod places;
 mod replicas;
 mod restores;
+mod returns;
 mod saved;
 mod schedules;
 mod sets;

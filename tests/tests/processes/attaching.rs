@@ -96,6 +96,46 @@ fn a_mounted_file_system_loses_nothing_to_restarts_moves_and_failovers() {
 }
 
 #[test]
+fn a_primary_returns_to_its_mounted_device_unless_it_was_relocated() {
+    if short_or_long(true, false) {
+        return;
+    }
+    let (mut cluster, volume) = cluster("returning");
+    let a1 = Machine::new(&cluster, "a1", &volume);
+    let device = a1.done("attach");
+    tool::run("mkfs.ext4", &["-q", &device]);
+    a1.mount(&device);
+    let writer = Writer::start(&a1.mount_point);
+    let is_at =
+        |cluster: &Cluster, node: &str| (cluster.volume(&volume)?.primary? == node).then_some(());
+    let restart_a1 = |cluster: &mut Cluster| {
+        cluster.stop_node(A1);
+        wait_until("b1 serves", SOON, || is_at(cluster, "b1"));
+        writer.goes_on();
+        cluster.start_node(A1);
+        cluster.until_in_sync(SOON);
+    };
+    let patience = std::time::Duration::from_secs(50);
+    restart_a1(&mut cluster);
+    wait_until("the primary is back", patience, || is_at(&cluster, "a1"));
+    writer.goes_on();
+
+    restart_a1(&mut cluster);
+    cluster.done(&["relocate", "clusterdomain", "site-a"]);
+    restart_a1(&mut cluster);
+    assert_eq!(
+        tests::patience::within(patience, || is_at(&cluster, "a1")),
+        None
+    );
+    assert!(
+        cluster
+            .done(&["explain", "volume", &volume])
+            .contains("it was relocated there")
+    );
+    Writer::check(&a1.mount_point, writer.stop());
+}
+
+#[test]
 fn one_machine_has_a_volume_unless_all_share_it() {
     let (mut cluster, volume) = cluster("taken");
     let [a1, b1, worker] =

@@ -44,6 +44,7 @@ impl Catalog {
         let attachments = &mut self.volume_mut(id)?.attachments;
         attachments.retain(|holder, old| !ends(*holder, old));
         attachments.insert(node, new);
+        self.end_unused_choice(id)?;
         Ok(Outcome::Audited(Answer::Done, what))
     }
 

@@ -178,7 +178,10 @@ impl Catalog {
                 self.attach(*volume, *node, attachment, replaces)
             }
             VolumeCommand::Detach { volume, attachment } => self.detach(*volume, *attachment),
-            VolumeCommand::Relocate { volume, to } => self.relocate(*volume, *to, at_ms),
+            VolumeCommand::Relocate { volume, to } => self.choose_primary(*volume, *to, at_ms),
+            VolumeCommand::Return { volume, epoch, to } => {
+                self.return_primary(*volume, *epoch, *to, at_ms)
+            }
             VolumeCommand::EndRelocation { volume, to } => self.end_relocation(*volume, *to),
             VolumeCommand::Mend { volume, from } => self.mend_volume(*volume, *from),
             VolumeCommand::Delete { volume, idle } => self.delete_volume(*volume, *idle, at_ms),

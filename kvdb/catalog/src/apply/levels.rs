@@ -100,6 +100,9 @@ impl Catalog {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
         self.check_rise(to, reports)?;
+        if self.level < Level::THIRD && to >= Level::THIRD {
+            self.assume_choices();
+        }
         self.level = to;
         // Whoever has said nothing is off, or never was on.
         for (id, node) in &mut self.nodes {

@@ -63,6 +63,7 @@ impl Catalog {
         {
             self.volumes.set_relocation(id, None);
         }
+        self.end_unused_choice(id)?;
         Ok(Outcome::Audited(Answer::Done, what))
     }
 

@@ -6,7 +6,7 @@ use crate::record::{
     Access, Attachment, Catalog, Deletion, Holdings, JobId, JobRecord, Jobs, LockId, Loss, Mark,
     Origin, Restore, RestoreEnd, Rollback, ScheduleRecord, SnapshotRecord,
 };
-use isthmus_engine::{Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
+use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,6 +53,7 @@ struct ThirdLevel {
     losses: BTreeMap<VolumeId, Loss>,
     jobs: Vec<(JobId, JobRecord)>,
     last_job: u64,
+    chosen_domains: BTreeMap<VolumeId, DomainId>,
 }
 
 impl Additions {
@@ -98,6 +99,7 @@ impl Additions {
                 log_ends: column(volumes, |it| {
                     (!it.log_ends.is_empty()).then(|| it.log_ends.clone())
                 }),
+                chosen_domains: column(volumes, |it| it.chosen_domain),
                 losses: column(volumes, |it| it.loss.clone()),
                 jobs: catalog
                     .jobs
@@ -132,6 +134,7 @@ impl Additions {
                 volume.stranded = self.stranded.remove(&id);
                 volume.log_ends = self.third.log_ends.remove(&id).unwrap_or_default();
                 volume.loss = self.third.losses.remove(&id);
+                volume.chosen_domain = self.third.chosen_domains.remove(&id);
                 volume.ruling = self.rulings.remove(&id);
                 volume.attachments = self.attachments.remove(&id).unwrap_or_default();
                 volume.successors = self.successors.remove(&id).unwrap_or_default();

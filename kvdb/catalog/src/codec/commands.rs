@@ -262,6 +262,8 @@ forms! {
             = [Job(J::End { job, fence, failure })];
         CancelJob(job: JobId)
             = [Job(J::Cancel { job })];
+        ReturnPrimary(volume: VolumeId, epoch: Epoch, to: NodeId)
+            = [Volume(V::Return { volume, epoch, to })];
     }
 }
 

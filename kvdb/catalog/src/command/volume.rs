@@ -91,6 +91,16 @@ pub enum VolumeCommand {
         /// Where to.
         to: NodeId,
     },
+    /// Moves a primary back to the site of its clients. Does nothing if the epoch has changed, or an operator has chosen the primary's
+    /// site. Needs level 3.
+    Return {
+        /// Which volume.
+        volume: VolumeId,
+        /// The epoch for which this was decided.
+        epoch: Epoch,
+        /// Where to.
+        to: NodeId,
+    },
     /// A move is over: a client has come, or nobody came in time.
     EndRelocation {
         /// Which volume.

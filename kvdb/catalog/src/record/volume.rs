@@ -61,6 +61,8 @@ pub struct VolumeRecord {
     pub published: Option<Publication>,
     /// A planned move of its primary that is under way.
     pub relocation: Option<Relocation>,
+    /// The domain to which an operator last relocated it. The cluster does not move its primary away from there. Empty below level 3.
+    pub chosen_domain: Option<DomainId>,
     /// What every member of `opened_set` holds at least. This and the following are empty at the first level.
     pub mark: Option<Mark>,
     /// The epoch of a promotion that has not opened yet.
