@@ -1,10 +1,11 @@
 //! Handlers that register, list and revoke tokens and client certificates.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::certificates::warnings;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
-use crate::gather;
 use crate::handler::{Call, Handler, Reply};
+use crate::{gather, tokens};
 use axum::http::StatusCode;
 use ipnet::IpNet;
 use isthmus_advice::facts::Facts;
@@ -13,6 +14,7 @@ use isthmus_api::{
     CredentialState, endpoints,
 };
 use isthmus_catalog::{self as stored, AccessCommand, Command, Fingerprint, Level};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -142,6 +144,17 @@ fn listed(facts: &Facts) -> CredentialList {
     let now_ms = facts.now_ms.max(access.agreed_ms);
     let all = access.credentials.iter();
     let mut items: Vec<_> = all.map(|(id, it)| shown(*id, it, now_ms)).collect();
+    let tokens = tokens::valid(access, now_ms / 1000, usize::MAX).into_iter();
+    let certificates = warnings::clients(access, now_ms / 1000).into_iter();
+    let mut renewals = BTreeMap::from_iter(tokens.filter_map(|it| Some((it.id, it.warning?.1))));
+    renewals.extend(
+        certificates
+            .filter(|it| it.expiring)
+            .map(|it| (it.id, it.next)),
+    );
+    for item in &mut items {
+        item.renewal = renewals.remove(&item.id);
+    }
     items.sort_by(|one, other| (&one.name, one.created_ms).cmp(&(&other.name, other.created_ms)));
     CredentialList {
         items,
@@ -167,5 +180,6 @@ fn shown(id: Fingerprint, record: &stored::Credential, now_ms: u64) -> Credentia
         },
         created_ms: record.created_ms,
         expires_ms: record.expires_ms,
+        renewal: None,
     }
 }

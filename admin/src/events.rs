@@ -15,7 +15,7 @@ impl Handler for endpoints::list_events {
     const QUERY: &str = "after";
 
     fn stream<A: ClusterAccess>(&self, api: &Arc<Api<A>>, call: &Call) -> Option<Response> {
-        let follow = || stream::follow(api, &call.headers, self.query.after.unwrap_or(0));
+        let follow = || stream::follow(api, call, self.query.after.unwrap_or(0));
         stream::is_wanted(&call.headers).then(|| follow().into_response())
     }
 

@@ -51,12 +51,13 @@ pub struct Entrance {
 
 /// The state of [`admit`] and [`admit_body`].
 pub struct Guard<A> {
+    cluster: Arc<A>,
     audience: Audience,
     denials: Denials,
     holders: Holders<A>,
 }
 
-/// Lets a request pass if its caller may make it.
+/// Lets a request pass if its caller may make it. However long the response is, it ends when the credential does.
 ///
 /// # Errors
 /// 401 without a valid credential, 403 without the right, 503 if this node can't tell.
@@ -71,6 +72,7 @@ pub async fn admit<A: ClusterAccess>(
     if !matches!(guard.audience, Audience::Holders) {
         browser::check_host(&head.headers)?;
     }
+    connection.end_when(None);
     let judged = guard.judge(&head, &connection).await;
     match judged.map_err(|refused| guard.refuse(&head, &connection, refused))? {
         None => body = Body::empty(),
@@ -84,13 +86,20 @@ pub async fn admit<A: ClusterAccess>(
     if roles::is_described(&head) {
         browser::check_not_a_form(&head)?;
     }
-    Ok(next.run(Request::from_parts(head, body)).await)
+    let caller = head.extensions.get::<Caller>();
+    let holder = caller.filter(|it| it.presented.is_some()).cloned();
+    let response = next.run(Request::from_parts(head, body)).await;
+    if let Some(holder) = holder {
+        let has_lapsed = move || holder.lapse(&guard.cluster.local()).is_some();
+        connection.end_when(Some(Arc::new(has_lapsed)));
+    }
+    Ok(response)
 }
 
 /// Lets only admins accept the loss of data, on whichever path.
 ///
 /// # Errors
-/// 403; 400 or 415 for a body that can't be judged.
+/// 401 if the credential has ended since the request began; 403; 400 or 415 for a body that can't be judged.
 pub async fn admit_body<A: ClusterAccess>(
     State(guard): State<Arc<Guard<A>>>,
     ConnectInfo(connection): ConnectInfo<Connection>,
@@ -103,6 +112,13 @@ pub async fn admit_body<A: ClusterAccess>(
     struct Flags {
         #[serde(default)]
         accept_data_loss: bool,
+    }
+    // The body may have taken seconds to arrive.
+    if let Some(Extension(caller)) = &caller
+        && let Some(why) = caller.lapse(&guard.cluster.local())
+    {
+        let refused = Refused::lapsed(caller.name.clone(), why);
+        return Err(guard.refuse(&head, &connection, refused));
     }
     if let Some(Extension(caller)) = caller
         && let Err(refused) = caller.check(AccessRole::Admin, "accepting data loss")
@@ -119,8 +135,9 @@ pub async fn admit_body<A: ClusterAccess>(
 impl<A: ClusterAccess> Guard<A> {
     /// The guard of one listener.
     pub fn new(cluster: Arc<A>, audience: Audience, denials: Denials) -> Arc<Guard<A>> {
-        let holders = Holders::new(cluster);
+        let holders = Holders::new(Arc::clone(&cluster));
         Arc::new(Guard {
+            cluster,
             audience,
             denials,
             holders,

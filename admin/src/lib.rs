@@ -42,6 +42,7 @@ pub mod server;
 mod snapshots;
 mod support;
 mod survivors;
+pub mod tokens;
 mod upgrade;
 pub mod visitors;
 

@@ -33,6 +33,8 @@ const LOOK_PERIOD: Duration = Duration::from_millis(10);
 /// A connection is closed when for so long nothing was written to it: its client sends no whole request, or reads nothing.
 /// What is written to a stranger does not count.
 const QUIET_MAX: Duration = Duration::from_secs(15);
+/// How often a connection's credential is checked. It must have lapsed at two checks in a row, so that a stream can first say why it ends.
+const REVIEW_PERIOD: Duration = Duration::from_millis(250);
 /// What a stranger may send on one connection. Far more than a request's head and what is read ahead with it.
 const STRANGER_BYTES_MAX: usize = 128 << 10;
 
@@ -168,6 +170,8 @@ impl Listener for BoundedListener {
             BoundedStream {
                 wire,
                 quiet,
+                review: Box::pin(tokio::time::sleep(REVIEW_PERIOD)),
+                had_lapsed: false,
                 connection,
                 stranger_bytes: 0,
                 place,
@@ -185,18 +189,40 @@ impl Listener for BoundedListener {
 struct BoundedStream {
     wire: Wire,
     quiet: Pin<Box<Sleep>>,
+    review: Pin<Box<Sleep>>,
+    /// Whether its credential had lapsed at the last review.
+    had_lapsed: bool,
     connection: Connection,
     stranger_bytes: usize,
     place: oneshot::Receiver<()>,
 }
 
 impl BoundedStream {
+    /// Fails once the connection's credential has lapsed.
+    fn review(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        let Some(lapse) = self.connection.lapse() else {
+            self.had_lapsed = false;
+            return Ok(());
+        };
+        while self.review.as_mut().poll(context).is_ready() {
+            let has_lapsed = lapse();
+            if has_lapsed && self.had_lapsed {
+                self.wire.abort();
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            self.had_lapsed = has_lapsed;
+            self.review.as_mut().reset(Instant::now() + REVIEW_PERIOD);
+        }
+        Ok(())
+    }
+
     /// Does `step` on the open wire. If that has to wait, it does so within the connection's bounds.
     fn poll_bounded<T>(
         &mut self,
         context: &mut Context<'_>,
         step: impl FnOnce(Pin<&mut dyn Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
+        self.review(context)?;
         if let Poll::Ready(stream) = self.wire.poll_open(context, &self.connection.certificate)?
             && let Poll::Ready(outcome) = step(stream, context)
         {

@@ -113,6 +113,9 @@ pub struct Credential {
     pub created_ms: u64,
     /// When it expires, in ms since 1970.
     pub expires_ms: u64,
+    /// How to renew it. Listed only while the cluster warns of its expiry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewal: Option<String>,
 }
 
 /// Credentials, by holder and age.

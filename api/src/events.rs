@@ -55,6 +55,8 @@ pub enum SeenKind {
     CertificateChanged,
     /// A certificate expires soon, or something else is wrong with it.
     CertificateWarning,
+    /// A token expires soon.
+    TokenExpiring,
     /// The network drops some of what is sent to or from a node.
     PathFault,
     /// A kind that only a newer version knows.
@@ -83,6 +85,7 @@ impl SeenKind {
             SeenKind::IoThawed => format!("I/O of volume {subject} thawed"),
             SeenKind::IoGivenUp => format!("frozen I/O of volume {subject} was aborted"),
             SeenKind::CertificateChanged => format!("certificates of node {subject} changed"),
+            SeenKind::TokenExpiring => format!("a token of {subject} expires soon"),
             SeenKind::CertificateWarning => format!("certificate warning for {subject}"),
             SeenKind::PathFault => format!("network fault on the link to {subject}"),
             SeenKind::Other => format!("{subject}: unknown event from a newer version"),

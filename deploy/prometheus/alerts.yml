@@ -263,6 +263,14 @@ groups:
           summary: "The {{ $labels.kind }} certificate of {{ $labels.name }} has less than three days left"
           description: "A node with an expired certificate drops out at its next restart or lost connection."
           runbook: docs/runbook.md#isthmuscertificateabouttoexpire
+      - alert: IsthmusTokenExpiring
+        expr: max by (name, id) (isthmus_token_expiring) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The token {{ $labels.id }} of {{ $labels.name }} expires soon"
+          description: "Its user will be locked out, also during a failover. Renew it with domain-ctl create token."
+          runbook: docs/runbook.md#isthmustokenexpiring
       - alert: IsthmusCertificateFilesBad
         expr: isthmus_certificate_files_bad == 1
         for: 5m

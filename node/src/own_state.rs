@@ -142,6 +142,11 @@ impl OwnState {
         problems.extend(hangs_for.map(|time| diagnosis::disk_hangs(name, time)));
         problems.extend(self.removals.problem());
         problems.extend(report::warnings(&self.keeper).into_iter().map(|it| it.1));
+        problems.extend(
+            report::token_warnings(&self.keeper)
+                .into_iter()
+                .map(|it| it.1),
+        );
         if let Some(transport) = self.outlet.transport() {
             let catalog = self.kvdb.catalog();
             if let Some((agreed, own)) =

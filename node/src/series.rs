@@ -137,6 +137,8 @@ series! {
 
     CERTIFICATE_LEFT = Gauge "isthmus_certificate_seconds_left" CERTIFICATE, "Time until a certificate expires: this node's, the authorities above it, and the 8 client certificates that expire first.";
     CERTIFICATE_EXPIRING = Gauge "isthmus_certificate_expiring" CERTIFICATE, "1 while the cluster warns of that certificate's expiry, normally from 30 days before.";
+    TOKEN_LEFT = Gauge "isthmus_token_seconds_left" ["node", "name", "id"], "Time until a token expires, for at most 8 tokens: those that the cluster warns of, then those that expire first.";
+    TOKEN_EXPIRING = Gauge "isthmus_token_expiring" ["node", "name", "id"], "1 from 30 days before that token expires, unless its holder has a successor.";
     CERTIFICATE_FILES_BAD = Gauge "isthmus_certificate_files_bad" NODE, "1 while this node refuses its certificate files, or can't store a renewed certificate.";
     CERTIFICATE_RENEWALS = Counter "isthmus_certificate_renewals_total" NODE, "Automatic renewals of this node's certificate.";
 

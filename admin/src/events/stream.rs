@@ -4,6 +4,8 @@ use crate::access::ClusterAccess;
 use crate::context::{Api, STREAMS_MAX};
 use crate::errors::HttpError;
 use crate::gather;
+use crate::guard::caller::Caller;
+use crate::handler::Call;
 use axum::http::{HeaderMap, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
@@ -17,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 /// What a client accepts to get a stream.
 const CONTENT_TYPE: &str = "text/event-stream";
-/// Then the client has to connect again, and so to show a credential that is still valid.
+/// Then the client has to connect again.
 const LIFETIME: Duration = Duration::from_secs(30);
 /// What nodes have seen is not in the catalog, so they are asked this often.
 const ASK_PERIOD: Duration = Duration::from_secs(1);
@@ -28,6 +30,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 struct Follower<A> {
     cluster: Arc<A>,
+    caller: Option<Caller>,
     after: u64,
     /// The last full answer; none before the first.
     known: Option<EventList>,
@@ -47,7 +50,7 @@ pub fn is_wanted(headers: &HeaderMap) -> bool {
 /// 503 while there are too many streams.
 pub fn follow<A: ClusterAccess>(
     api: &Api<A>,
-    headers: &HeaderMap,
+    call: &Call,
     after: u64,
 ) -> Result<Response, HttpError> {
     let place = Arc::clone(&api.streams).try_acquire_owned();
@@ -58,10 +61,11 @@ pub fn follow<A: ClusterAccess>(
                 .next("use another node, or ask without a stream"),
         )
     })?;
-    let resumed = headers.get("last-event-id");
+    let resumed = call.headers.get("last-event-id");
     let resumed = resumed.and_then(|id| id.to_str().ok()?.parse().ok());
     let follower = Follower {
         cluster: Arc::clone(&api.cluster),
+        caller: call.extensions.get().cloned(),
         after: resumed.unwrap_or(after),
         known: None,
         ends: Instant::now() + LIFETIME,
@@ -77,13 +81,16 @@ pub fn follow<A: ClusterAccess>(
 }
 
 impl<A: ClusterAccess> Follower<A> {
-    /// Waits for something new. None once the stream's time is over.
+    /// Waits for something new. None once the stream's time is over, or its caller's credential has ended.
     async fn news(&mut self) -> Option<EventList> {
         while Instant::now() < self.ends {
             if self.known.is_some() {
                 self.pause().await;
             }
             let facts = gather::facts_of_nodes(self.cluster.as_ref()).await;
+            if (self.caller.as_ref()).is_some_and(|it| it.lapse(&facts.catalog).is_some()) {
+                return None;
+            }
             let all = timeline::list(&facts, self.after);
             self.after = all.items.last().map_or(self.after, |it| it.revision);
             let mut news = all.clone();

@@ -28,6 +28,18 @@ pub(super) struct Refused {
     pub(super) next: &'static str,
 }
 
+impl Refused {
+    /// For a credential that does not count.
+    pub(super) fn lapsed(holder: Option<String>, why: String) -> Refused {
+        Refused {
+            status: StatusCode::UNAUTHORIZED,
+            holder,
+            why,
+            next: "get a new one from an admin, then run domain-ctl login",
+        }
+    }
+}
+
 impl Caller {
     /// Why the credential that was admitted no longer counts; none while it does.
     pub fn lapse(&self, catalog: &Catalog) -> Option<String> {

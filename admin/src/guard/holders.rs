@@ -113,12 +113,7 @@ fn judge(presented: Presented, catalog: &Catalog) -> Result<Caller, Refused> {
     } = presented;
     let credential = presented
         .judge(catalog)
-        .map_err(|Denied { holder, why, .. }| Refused {
-            status: StatusCode::UNAUTHORIZED,
-            holder,
-            why,
-            next: "get a new one from an admin, then run domain-ctl login",
-        })?;
+        .map_err(|Denied { holder, why, .. }| Refused::lapsed(holder, why))?;
     let holder = &credential.holder;
     let role = credential.role.ok_or_else(|| Refused {
         status: StatusCode::FORBIDDEN,

@@ -7,6 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
+/// Whether the credential of a connection's last request was revoked or has expired.
+pub type Lapse = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// Clones share it.
 #[derive(Clone)]
 pub struct Connection {
@@ -20,6 +23,7 @@ pub struct Connection {
     trusted: Arc<AtomicBool>,
     /// None while a request is worked on.
     idle_since: Arc<Mutex<Option<Instant>>>,
+    lapse: Arc<Mutex<Option<Lapse>>>,
 }
 
 /// Keeps a connection its place.
@@ -34,6 +38,7 @@ impl Connection {
             certificate: Arc::default(),
             trusted: Arc::default(),
             idle_since: Arc::new(Mutex::new(Some(Instant::now()))),
+            lapse: Arc::default(),
         }
     }
 
@@ -48,6 +53,15 @@ impl Connection {
             *self.idle_since.lock() = None;
             Busy(self.clone())
         })
+    }
+
+    /// Has the listener reset the connection once `lapse` is true.
+    pub fn end_when(&self, lapse: Option<Lapse>) {
+        *self.lapse.lock() = lapse;
+    }
+
+    pub(super) fn lapse(&self) -> Option<Lapse> {
+        self.lapse.lock().clone()
     }
 
     pub(super) fn is_trusted(&self) -> bool {

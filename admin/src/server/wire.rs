@@ -7,13 +7,27 @@ use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
+    fn socket(&self) -> &TcpStream;
+}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl Stream for TcpStream {
+    fn socket(&self) -> &TcpStream {
+        self
+    }
+}
+
+impl Stream for TlsStream<TcpStream> {
+    fn socket(&self) -> &TcpStream {
+        self.get_ref().0
+    }
+}
 
 pub enum Wire {
     Handshake(Box<Accept<TcpStream>>, Box<dyn FnOnce() + Send>),
@@ -31,6 +45,14 @@ impl Wire {
         // If this fails, the connection is only slower.
         let _ = stream.set_nodelay(true);
         Wire::Handshake(Box::new(TlsAcceptor::from(config).accept(stream)), unproven)
+    }
+
+    /// Resets the connection, so that the kernel drops what it has not sent yet.
+    pub fn abort(&mut self) {
+        if let Wire::Open(stream) = std::mem::replace(self, Wire::Failed) {
+            // If this fails, the connection is closed in the ordinary way.
+            let _ = rustix::net::sockopt::set_socket_linger(stream.socket(), Some(Duration::ZERO));
+        }
     }
 
     /// Finishes the handshake, and puts the certificate whose key the client has proven into `proven`.

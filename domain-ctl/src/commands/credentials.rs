@@ -57,7 +57,15 @@ pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
         let headers = [
             "NAME", "ID", "KIND", "ROLE", "VOLUMES", "NETWORKS", "STATE", "EXPIRES",
         ];
+        let renewals = list.items.iter().filter_map(|it| {
+            let (kind, id, name) = (it.kind, &it.id, &it.name);
+            Some(format!(
+                "\nThe {kind} {id} of {name} expires soon: {}\n",
+                it.renewal.as_ref()?
+            ))
+        });
         table::render(&headers, &list.items.iter().map(row).collect::<Vec<_>>())
+            + &String::from_iter(renewals)
     })
 }
 
@@ -99,7 +107,10 @@ fn row(credential: &Credential) -> Vec<String> {
             .map_or_else(|| "-".to_owned(), |it| it.to_string()),
         listed(&credential.volumes, "-"),
         listed(&credential.networks, "any"),
-        format!("{:?}", credential.state),
+        match credential.renewal {
+            Some(_) => "Expiring".to_owned(),
+            None => format!("{:?}", credential.state),
+        },
         timestamp::to_the_second(credential.expires_ms),
     ]
 }

@@ -117,6 +117,7 @@ fn row_of_seen(event: &SeenEvent) -> Vec<String> {
         SeenKind::NodeDown
         | SeenKind::CertificateChanged
         | SeenKind::CertificateWarning
+        | SeenKind::TokenExpiring
         | SeenKind::PathFault
         | SeenKind::Other => String::new(),
         SeenKind::IoFrozen => format!(" at {}", timestamp::to_the_second(event.since_ms)),

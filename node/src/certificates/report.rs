@@ -9,8 +9,9 @@ use isthmus_api::{NodeProblem, NodeProblemKind as Kind};
 use isthmus_transport::certificates::is_host;
 use isthmusd_admin::certificates::key_id::key_id;
 use isthmusd_admin::certificates::warnings;
+use isthmusd_admin::tokens::{self, Token};
 
-/// A node reports so many client certificates: those that expire first.
+/// A node reports so many client certificates, and as many tokens: those that expire first.
 const CLIENTS_MAX: usize = 8;
 /// And so many of the authorities that it trusts, beside those above its own certificate.
 const OTHER_AUTHORITIES_MAX: usize = 4;
@@ -23,6 +24,8 @@ pub struct Figures {
     /// Whether its files can't be used or written.
     pub has_bad_files: bool,
     pub renewals: u64,
+    /// The first tokens.
+    pub tokens: Vec<Token>,
 }
 
 /// For its peers.
@@ -66,6 +69,7 @@ pub fn figures(keeper: &Keeper) -> Figures {
         certificates: all.map(|it| (it.clone(), left(&it))).collect(),
         has_bad_files: state.refusal.is_some() || state.unwritten.is_some(),
         renewals: state.renewals,
+        tokens: first_tokens(keeper),
     }
 }
 
@@ -83,6 +87,26 @@ pub fn warnings(keeper: &Keeper) -> Vec<(String, NodeProblem)> {
         )
     });
     own.chain(shared).collect()
+}
+
+/// The tokens that expire soon, each with its holder. Every node reports them, like client certificates.
+pub fn token_warnings(keeper: &Keeper) -> Vec<(String, NodeProblem)> {
+    let warnings = first_tokens(keeper).into_iter().filter_map(|token| {
+        let ((reason, next), node) = (token.warning?, &keeper.config.node);
+        Some((
+            token.name,
+            problems::problem(node, Kind::CertificateExpiring, reason, next),
+        ))
+    });
+    warnings.collect()
+}
+
+fn first_tokens(keeper: &Keeper) -> Vec<Token> {
+    tokens::valid(
+        &keeper.kvdb.catalog().access,
+        keeper.now().feared,
+        CLIENTS_MAX,
+    )
 }
 
 /// The certificates that other nodes report, too.

@@ -46,6 +46,14 @@ async fn keep_watch(keeper: &Keeper) {
             }
             present.insert(key);
         }
+        for (holder, problem) in report::token_warnings(keeper) {
+            if !warned.contains(&problem.reason) {
+                tracing::warn!(next = problem.next, "{}", problem.reason);
+                let words = format!("{}; {}", problem.reason, problem.next);
+                keeper.note(SeenKind::TokenExpiring, &holder, words);
+            }
+            present.insert(problem.reason);
+        }
         warned = present;
         sleep(to_beat(PERIOD)).await;
     }

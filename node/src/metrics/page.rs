@@ -269,6 +269,15 @@ impl Page {
             self.gauge(series::CERTIFICATE_LEFT, &labels, *seconds_left as f64);
             self.bytes(series::CERTIFICATE_EXPIRING, &labels, it.expiring.into());
         }
+        for token in &figures.tokens {
+            let labels = [node, &token.name, &token.id];
+            self.bytes(series::TOKEN_LEFT, &labels, token.seconds_left);
+            self.bytes(
+                series::TOKEN_EXPIRING,
+                &labels,
+                token.warning.is_some().into(),
+            );
+        }
         self.bytes(
             series::CERTIFICATE_FILES_BAD,
             &[node],

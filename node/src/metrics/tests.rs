@@ -76,6 +76,7 @@ fn sample() -> Sample {
         schedules: vec![("nightly".to_owned(), schedule())],
         certificates: report::Figures {
             certificates: vec![Default::default()],
+            tokens: vec![Default::default()],
             ..report::Figures::default()
         },
         ..Sample::default()

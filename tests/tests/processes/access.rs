@@ -1,5 +1,6 @@
-//! Who may use the admin API, shown with curl and `domain-ctl`: the `roles`, `refusals` of bad credentials, `login`, and `loopback`.
+//! Who may use the admin API, shown with curl and `domain-ctl`: the `roles`, `refusals` of bad credentials, their `expiry`, `login`, and `loopback`.
 
+mod expiry;
 mod login;
 mod loopback;
 mod refusals;

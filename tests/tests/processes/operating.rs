@@ -54,6 +54,7 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
     config::add(cluster.folder(), Node::B1, &table).unwrap();
     cluster.start_node(Node::B1);
     cluster.until_in_sync(SOON);
+    cluster.done(&["create", "token", "monitor", "--role", "viewer"]);
     cluster.until_done(
         &[
             "create", "schedule", "rare", "--cron", "@yearly", "-l", "app",
