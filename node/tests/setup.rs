@@ -297,3 +297,31 @@ fn without_the_authoritys_key_a_node_needs_its_own_request_signed() {
     sign("w2", "");
     shell.run(&install.replace("a1", "w2"));
 }
+
+#[test]
+fn a_mistyped_site_never_becomes_another_one_silently() {
+    let shell = Shell::new();
+    for flag in [
+        "--node b2@site_b",
+        "--node b2@Site-B",
+        "--node b2@siteb",
+        "--witness w2@site.b",
+    ] {
+        shell.refuses(&format!("{NEW} {flag}=10.0.2.11"), "another node at site-b");
+    }
+    let said = shell.run(&format!("{NEW} --node b2@stie-b=10.0.2.11 --output typo"));
+    assert!(
+        said.contains("warning: there are 3 data sites (site-a, site-b, stie-b)"),
+        "{said}"
+    );
+    shell.run(NEW);
+    shell.install("a1");
+    let file = "a1/etc/isthmus/isthmusd.toml";
+    let add = format!("isthmusd config new-node --like {file} --name b2 --peer 10.0.2.11 --domain");
+    shell.refuses(&format!("{add} site_b"), "did you mean \"site-b\"?");
+    let domain = "[[domain]]\nid = 9\nname = \"site_b\"\nrole = \"data\"";
+    let said = shell.run(&format!(
+        "echo '\n{domain}' >> {file}; isthmusd config check {file}"
+    ));
+    assert!(said.contains("\"site_b\" looks like \"site-b\""), "{said}");
+}

@@ -1,6 +1,6 @@
 //! What a configuration must keep to beyond its syntax.
 
-use crate::{Config, Member, MemberRole, Role};
+use crate::{Config, Member, MemberRole, Role, lookalike};
 use isthmus_catalog::Catalog;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -94,8 +94,18 @@ impl Config {
     fn check_place(&self, key: &str, member: &Member, problems: &mut Problems) {
         let mut domains = self.domains.iter();
         let Some(domain) = domains.find(|domain| domain.name == member.domain) else {
+            let cure = match lookalike(&self.domains, &member.domain) {
+                Some(meant) => format!("did you mean {:?}?", meant.name),
+                None => {
+                    let names = Vec::from_iter(self.domains.iter().map(|it| it.name.as_str()));
+                    format!(
+                        "use one of {}, or add it if the cluster is new",
+                        names.join(", ")
+                    )
+                }
+            };
             problems.push(format!(
-                "{key}.domain: {:?} is not a [[domain]] in this file: add it or correct the name",
+                "{key}.domain: {:?} is not a [[domain]] in this file: {cure}",
                 member.domain
             ));
             return;

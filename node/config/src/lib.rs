@@ -6,6 +6,7 @@
 mod check;
 mod examine;
 mod hosts;
+mod lookalikes;
 mod reference;
 mod text;
 mod warnings;
@@ -13,6 +14,7 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
+pub use lookalikes::lookalike;
 pub use reference::document;
 pub use text::read_text;
 

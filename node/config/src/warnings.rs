@@ -1,10 +1,10 @@
 //! What is mostly a mistake, and right in some networks: it is said, and the node runs.
 
-use crate::Config;
+use crate::{Config, lookalike};
 use std::net::SocketAddr;
 
 impl Config {
-    /// Where the node does not listen at the address that its own member entry gives to others, or listens beyond loopback without TLS: one line each.
+    /// Where the node does not listen at the address that its own member entry gives to others, or listens beyond loopback without TLS, or two sites have nearly the same name: one line each.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let own = self.this_member();
@@ -39,7 +39,15 @@ impl Config {
                 "{key}: {address} has no TLS, so anyone who reaches it can {risk}: use a loopback address here and {safe} for other machines, or restrict it with a firewall"
             ))
         });
-        warnings.chain(exposed).collect()
+        // Not an error: a running cluster may have such names.
+        let alike = self.domains.iter().enumerate().filter_map(|(index, domain)| {
+            let other = lookalike(&self.domains[..index], &domain.name)?;
+            Some(format!(
+                "domain[{index}].name: {:?} looks like {:?}, but is a separate site: if they are one site, remove this [[domain]] and correct its members before their first start",
+                domain.name, other.name
+            ))
+        });
+        warnings.chain(exposed).chain(alike).collect()
     }
 }
 

@@ -8,7 +8,7 @@ use crate::standard_output::say;
 use anyhow::{bail, ensure};
 use clap::Args;
 use isthmus_config::{
-    ClusterId, Config, Domain, FailoverPolicy, Member, MemberRole, NodeRole, Role,
+    ClusterId, Config, Domain, FailoverPolicy, Member, MemberRole, NodeRole, Role, lookalike,
 };
 use isthmusd_data_path::random;
 use std::path::{Path, PathBuf};
@@ -148,6 +148,11 @@ fn configurations(wanted: &NewCluster) -> anyhow::Result<Vec<Config>> {
 /// Adds the node's site if it is new. Data nodes come first, so their sites are known by the time that the others ask.
 fn add_site(domains: &mut Vec<Domain>, node: &NodeFlag, role: NodeRole) -> anyhow::Result<()> {
     let NodeFlag { name, site, .. } = node;
+    if let Some(Domain { name: other, .. }) = lookalike(domains, site) {
+        bail!(
+            "{name} is at {site}, and another node at {other}, which would be two sites: spell them the same, or give them clearly different names"
+        );
+    }
     let known = domains.iter().find(|domain| domain.name == *site);
     let role = match (role, known.map(|domain| domain.role)) {
         (NodeRole::Data, None) => Role::Data,
@@ -208,13 +213,18 @@ fn of_node<'a>(
     }
 }
 
-/// Shapes that work, but don't survive the loss of a site.
-fn warnings(config: &Config) -> Vec<&'static str> {
+/// Shapes that work, but don't survive the loss of a site, or may come from a typing error.
+fn warnings(config: &Config) -> Vec<String> {
     let sites = |role| config.domains.iter().filter(|it| it.role == role).count();
     let mut warnings = Vec::new();
     match (sites(Role::Data), sites(Role::Witness)) {
-        (1, _) => warnings.push("all data is at one site, and is lost with it"),
-        (2, 0) => warnings.push("there is no witness, so losing a site can stop the other one until you recover it by hand"),
+        (1, _) => warnings.push("all data is at one site, and is lost with it".to_owned()),
+        (2, 0) => warnings.push("there is no witness, so losing a site can stop the other one until you recover it by hand".to_owned()),
+        (count @ 3.., _) => {
+            let data = config.domains.iter().filter(|it| it.role == Role::Data);
+            let names = Vec::from_iter(data.map(|it| it.name.as_str())).join(", ");
+            warnings.push(format!("there are {count} data sites ({names}); if a name is mistyped, delete these files and run this again"));
+        }
         _ => {}
     }
     let machine = |member: &Member| ports::machine(member.peer_address);
@@ -225,7 +235,9 @@ fn warnings(config: &Config) -> Vec<&'static str> {
             .any(|it| it.domain != one.domain && machine(it) == machine(one))
     };
     if config.members.iter().any(shares) {
-        warnings.push("nodes of different sites share a machine, which is good for trials only");
+        warnings.push(
+            "nodes of different sites share a machine, which is good for trials only".to_owned(),
+        );
     }
     warnings
 }
