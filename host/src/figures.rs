@@ -58,6 +58,21 @@ impl Histogram {
         }
         self.nanoseconds = self.nanoseconds.saturating_add(other.nanoseconds);
     }
+
+    fn since(&self, earlier: &Histogram) -> Option<Histogram> {
+        Some(Histogram {
+            buckets: each_since(self.buckets, earlier.buckets)?,
+            nanoseconds: self.nanoseconds.checked_sub(earlier.nanoseconds)?,
+        })
+    }
+}
+
+/// The increase of each counter; none if one has fallen.
+fn each_since<const N: usize>(mut counters: [u64; N], earlier: [u64; N]) -> Option<[u64; N]> {
+    for (counter, earlier) in counters.iter_mut().zip(earlier) {
+        *counter = counter.checked_sub(earlier)?;
+    }
+    Some(counters)
 }
 
 /// Clients' requests of one kind that were answered well.
@@ -73,6 +88,13 @@ impl Served {
     fn add(&mut self, other: &Served) {
         self.bytes += other.bytes;
         self.latency.add(&other.latency);
+    }
+
+    fn since(&self, earlier: &Served) -> Option<Served> {
+        Some(Served {
+            bytes: self.bytes.checked_sub(earlier.bytes)?,
+            latency: self.latency.since(&earlier.latency)?,
+        })
     }
 }
 
@@ -175,6 +197,23 @@ impl Figures {
             *ours += theirs;
         }
         self.frozen += other.frozen;
+    }
+
+    /// What was counted since an earlier copy; none if the replica has begun counting anew.
+    #[must_use]
+    pub fn since(&self, earlier: &Figures) -> Option<Figures> {
+        Some(Figures {
+            reads: self.reads.since(&earlier.reads)?,
+            writes: self.writes.since(&earlier.writes)?,
+            trims: self.trims.since(&earlier.trims)?,
+            flushes: self.flushes.since(&earlier.flushes)?,
+            failed: self.failed.checked_sub(earlier.failed)?,
+            journal: self.journal.since(&earlier.journal)?,
+            wire: self.wire.since(&earlier.wire)?,
+            peer_journal: self.peer_journal.since(&earlier.peer_journal)?,
+            epoch_changes: each_since(self.epoch_changes, earlier.epoch_changes)?,
+            frozen: self.frozen.checked_sub(earlier.frozen)?,
+        })
     }
 }
 

@@ -7,11 +7,12 @@
 //! The page is bounded: so many volumes have series of their own, the others are counted together; and it is made once a second at most,
 //! whoever asks.
 //!
-//! Reading order: [`crate::series`] (every series there is), [`crate::counters`], [`sample`] (what is known now), [`page`] (its text), [`listener`].
+//! Reading order: [`crate::series`] (every series there is), [`crate::counters`], [`sample`] (what is known now), `totals` (counters that never fall), [`page`] (its text), [`listener`].
 
 pub mod listener;
 pub mod page;
 pub mod sample;
+mod totals;
 
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
+use totals::Totals;
 
 /// A page serves whoever asks within so long.
 const KEPT_FOR: Duration = Duration::from_secs(1);
@@ -32,6 +34,7 @@ pub struct Metrics {
     /// Volumes with series of their own.
     volumes_max: usize,
     last: Mutex<Option<(Instant, Arc<str>)>>,
+    totals: Mutex<Totals>,
 }
 
 impl Metrics {
@@ -42,6 +45,7 @@ impl Metrics {
             events,
             volumes_max,
             last: Mutex::new(None),
+            totals: Mutex::default(),
         }
     }
 
@@ -52,7 +56,10 @@ impl Metrics {
         if let Some((_, page)) = last.as_ref().filter(|(made, _)| made.elapsed() < KEPT_FOR) {
             return Arc::clone(page);
         }
-        let sample = sample::take(&self.own, self.volumes_max).await;
+        let mut totals = self.totals.lock().await;
+        let counted = |volume, label: &str, row: &mut sample::Row| totals.count(volume, label, row);
+        let mut sample = sample::take(&self.own, self.volumes_max, counted).await;
+        totals.finish(&self.own.kvdb.catalog(), &mut sample.rows);
         let events = self.events.clone();
         let text =
             tokio::task::spawn_blocking(move || page::text(&sample) + &events.render()).await;

@@ -170,6 +170,7 @@ pub fn document() -> String {
         set. Each node reports only on itself and its own replicas. Units are base units; counters and histograms reset when the node starts.\n\
         `[metrics] volumes` (128) sets how many volumes have series of their own: those with the lowest ids. The others are aggregated\n\
         under `volume=\"(others)\"`: counters, histograms and sizes as sums, ages (frozen, unprotected, oldest request) as the maximum.\n\
+        A counter includes what a volume did while it had that label, so it does not fall when the volume is deleted or changes its label.\n\
         The buckets of the volumes' histograms are the powers of two from 8 µs to 34 s. The page is refreshed at most once a second.\n\n\
         | series | kind | labels | meaning |\n\
         | --- | --- | --- | --- |\n"

@@ -142,8 +142,12 @@ impl Row {
     }
 }
 
-/// Asks for all of it.
-pub async fn take(own: &OwnState, volumes_max: usize) -> Sample {
+/// Asks for all of it. `counted` sees each volume's own row, with the label that it is counted under.
+pub async fn take(
+    own: &OwnState,
+    volumes_max: usize,
+    mut counted: impl FnMut(VolumeId, &str, &mut Row),
+) -> Sample {
     let catalog = own.kvdb.catalog();
     let me = catalog.nodes.get(&own.store.node);
     let domain = me.and_then(|node| catalog.domains.get(&node.domain));
@@ -189,7 +193,7 @@ pub async fn take(own: &OwnState, volumes_max: usize) -> Sample {
         let is_last = page.rows.len() < AT_A_TIME;
         after = page.rows.last().map(|figures| figures.status.volume);
         for figures in page.rows {
-            sample.count(&catalog, figures, volumes_max, now_ms());
+            sample.count(&catalog, figures, volumes_max, now_ms(), &mut counted);
         }
         if is_last {
             return sample;
@@ -222,6 +226,7 @@ impl Sample {
         figures: VolumeFigures,
         volumes_max: usize,
         now_ms: u64,
+        counted: impl FnOnce(VolumeId, &str, &mut Row),
     ) {
         // Its name may be another's by now, and it must raise no alert.
         if catalog.is_deleted(figures.status.volume) {
@@ -231,15 +236,24 @@ impl Sample {
             .roles
             .entry(role(&figures.status.standing))
             .or_default() += 1;
-        self.count_row(row(catalog, figures, now_ms), volumes_max);
+        let volume = figures.status.volume;
+        let counted = |label: &str, row: &mut Row| counted(volume, label, row);
+        self.count_row(row(catalog, figures, now_ms), volumes_max, counted);
     }
 
     /// The same, once it is a row.
-    pub fn count_row(&mut self, mut row: Row, volumes_max: usize) {
+    pub fn count_row(
+        &mut self,
+        mut row: Row,
+        volumes_max: usize,
+        counted: impl FnOnce(&str, &mut Row),
+    ) {
         if self.together == 0 && self.rows.len() < volumes_max {
+            counted(&row.volume.clone(), &mut row);
             self.rows.push(row);
             return;
         }
+        counted(OTHERS, &mut row);
         if self.together == 0 {
             row.volume = OTHERS.to_owned();
             self.rows.push(row);

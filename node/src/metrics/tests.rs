@@ -5,11 +5,15 @@ use crate::counters::NOTED;
 use crate::links::LinkFigures;
 use crate::metrics::page;
 use crate::metrics::sample::{OTHERS, Row, Sample};
+use crate::metrics::totals::Totals;
 use crate::series::{self, ALL, Series};
 use crate::store::space::Space;
 use isthmus_api::LinkState;
 use isthmus_api::{JobKind, JobState};
-use isthmus_catalog::{JobId, Keep, Pace, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects};
+use isthmus_catalog::{
+    Catalog, JobId, Keep, Pace, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
+};
+use isthmus_engine::VolumeId;
 use isthmus_host::Figures;
 use isthmus_transport::PeerStats;
 use std::collections::BTreeSet;
@@ -138,7 +142,7 @@ fn each_line_of_the_page_is_well_formed() {
 fn volumes_beyond_the_bound_are_counted_together() {
     let mut sample = Sample::default();
     for id in 0..10_u64 {
-        sample.count_row(row(&format!("v{id}")), 3);
+        sample.count_row(row(&format!("v{id}")), 3, |_, _| ());
     }
     let volumes: Vec<&str> = sample.rows.iter().map(|row| row.volume.as_str()).collect();
     assert_eq!(volumes, ["v0", "v1", "v2", OTHERS]);
@@ -148,8 +152,57 @@ fn volumes_beyond_the_bound_are_counted_together() {
     assert_eq!(others.figures.frozen, Duration::from_millis(10_500));
     assert_eq!(others.at_risk_bytes, Some(7 * 65_536));
     let mut none = Sample::default();
-    none.count_row(row("v0"), 0);
+    none.count_row(row("v0"), 0, |_, _| ());
     assert_eq!(none.rows[0].volume, OTHERS);
+}
+
+#[test]
+fn counters_only_rise_and_only_by_what_has_happened() {
+    let mut totals = Totals::default();
+    // Volumes as (id, name, count); one has a label of its own.
+    let mut page = |volumes: &[(u64, &str, u64)]| {
+        let mut sample = Sample::default();
+        for (id, name, count) in volumes {
+            let mut row = row(name);
+            (row.figures.failed, row.blocks.0) = (*count, *count);
+            sample.count_row(row, 1, |label, row| totals.count(VolumeId(*id), label, row));
+        }
+        totals.finish(&Catalog::default(), &mut sample.rows);
+        assert!(
+            sample
+                .rows
+                .iter()
+                .all(|it| it.figures.failed == it.blocks.0)
+        );
+        let rows = sample.rows.iter();
+        Vec::from_iter(rows.map(|it| format!("{} {}", it.volume, it.blocks.0))).join(", ")
+    };
+    assert_eq!(
+        page(&[(1, "a", 1), (2, "b", 10), (3, "c", 100)]),
+        "a 1, (others) 110"
+    );
+    assert_eq!(
+        page(&[(1, "a", 1), (2, "b", 11)]),
+        "a 1, (others) 111",
+        "c is deleted"
+    );
+    assert_eq!(page(&[(2, "b", 13)]), "b 2, (others) 111", "b gets a label");
+    assert_eq!(
+        page(&[(4, "b", 0)]),
+        "b 2, (others) 111",
+        "another volume gets its name"
+    );
+    assert_eq!(page(&[(4, "b", 7)]), "b 9, (others) 111");
+    assert_eq!(
+        page(&[(4, "b", 1)]),
+        "b 10, (others) 111",
+        "its replica is opened again"
+    );
+    assert_eq!(
+        page(&[(1, "a", 0), (4, "b", 2)]),
+        "a 0, (others) 112",
+        "it loses its label"
+    );
 }
 
 fn file(path: &str) -> String {
