@@ -186,6 +186,7 @@ impl NewAuthority {
                 &"each of its certificates must be current, and have CA:TRUE",
             ));
         }
+        isthmus_transport::check_authorities(&all, cluster).map_err(|it| wrong(&it))?;
         let ids = Vec::from_iter(all.iter().map(|it| format!("{:.12}", it.sha256())));
         let signer = key
             .as_ref()

@@ -40,7 +40,8 @@ fn replace(config: &Config, path: &Path, is_own: bool) -> anyhow::Result<u64> {
         .iter()
         .find_map(|name| name.strip_prefix('n')?.strip_suffix(&suffix)?.parse().ok());
     let node = NodeId(node.context("it does not belong to a node of this cluster")?);
-    let hosts = next_hosts(old, is_own.then_some(config));
+    let mut hosts = next_hosts(old, is_own.then_some(config));
+    hosts.retain(|host| authority.certificate().permits(host));
     let lifetime = Term::of(old).next(config.tls.lifetime_seconds.filter(|_| is_own));
     let new = authority.certify_node(node, &old.public_key, &hosts, lifetime)?;
     if is_own {

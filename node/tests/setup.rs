@@ -325,3 +325,76 @@ fn a_mistyped_site_never_becomes_another_one_silently() {
     ));
     assert!(said.contains("\"site_b\" looks like \"site-b\""), "{said}");
 }
+
+/// A command that makes the authority `ca.pem` with its key `ca.key`.
+fn authority(key: &str, constraints: &str) -> String {
+    let extension = match constraints {
+        "" => String::new(),
+        _ => format!("nameConstraints=critical,{constraints}"),
+    };
+    format!(
+        "printf '[req]\\nx509_extensions=ca\\n[ca]\\nbasicConstraints=critical,CA:TRUE\\n{extension}\\n[company]\\nO=Example\\n' > ca.cnf
+        openssl req -x509 -config ca.cnf -newkey {key} -nodes -subj /CN=Company -days 900 -keyout ca.key -out ca.pem"
+    )
+}
+
+const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
+const P521: &str = "ec -pkeyopt ec_paramgen_curve:P-521";
+const WITH_KEY: &str = "--authority ca.pem --authority-key ca.key";
+const SIGN: &str =
+    "openssl x509 -req -in prod/a1.csr -CA ca.pem -CAkey ca.key -copy_extensions copy -out a1.pem";
+
+#[test]
+fn an_authority_that_tls_would_refuse_is_refused_with_the_cause() {
+    let shell = Shell::new();
+    for (key, constraints, cause) in [
+        (P521, "", "is P-521"),
+        ("rsa:1024", "", "is RSA with 1024 bits"),
+        (
+            P256,
+            "permitted;DNS:example.com",
+            "permits the DNS domain isthmus",
+        ),
+        (P256, "permitted;dirName:company", "on directory names"),
+    ] {
+        shell.run(&authority(key, constraints));
+        for flags in [WITH_KEY, "--authority ca.pem"] {
+            shell.refuses(&format!("{NEW} {flags}"), cause);
+        }
+    }
+    shell.run(&format!(
+        "{}; {NEW} --authority ca.pem; {SIGN} -sha512",
+        authority(P256, "")
+    ));
+    let install = format!("{INSTALL} a1 prod/a1.tar --certificate a1.pem");
+    shell.refuses(&install, "is signed with ECDSA and SHA-512");
+}
+
+#[test]
+fn an_intermediate_below_a_p521_root_works() {
+    let shell = Shell::new();
+    shell.run(&format!(
+        "{}; {NEW} --authority both.pem --authority-key sub.key",
+        COMPANY.replace("P-384", "P-521") + "; cat root.pem sub.pem > both.pem"
+    ));
+    shell.install("a1");
+}
+
+#[test]
+fn certificates_keep_within_an_authoritys_name_constraints() {
+    let shell = Shell::new();
+    let permitted =
+        "permitted;DNS:isthmus,permitted;DNS:.example.com,permitted;IP:10.0.0.0/255.0.0.0";
+    shell.run(&authority(P256, permitted));
+    shell.refuses(
+        &format!("{NEW} {WITH_KEY} --tls-name a1=a1.example.org"),
+        "do not permit a1.example.org",
+    );
+    shell.run(&format!("{NEW} {WITH_KEY} --tls-name a1=a1.example.com"));
+    shell.install("a1");
+    let verify = "openssl verify -CAfile ca.pem -verify_ip 10.0.1.10 -verify_hostname a1.example.com a1/etc/isthmus/tls/a1.pem";
+    shell.run(&format!(
+        "{verify}; isthmusd config renew a1/etc/isthmus/isthmusd.toml; {verify}"
+    ));
+    shell.run(&format!("rm -r prod; {NEW} --authority ca.pem; {SIGN}; {INSTALL} signed prod/a1.tar --certificate a1.pem"));
+}

@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 pub(super) const NO_KEY: &str = "it does not have the authority's key";
 /// Certificates in a chain at most.
 const CHAIN_MAX: usize = 8;
+/// Names that any node may have, and that none needs.
+const LOOPBACK: [&str; 2] = ["localhost", "127.0.0.1"];
 
 /// Answers a peer's call.
 pub async fn answer(keeper: &Arc<Keeper>, peer: NodeId, request: &[u8]) -> Bytes {
@@ -96,14 +98,14 @@ fn sign(keeper: &Keeper, asker: NodeId, wanted: &Renewal) -> anyhow::Result<Stri
         lifetime = lifetime.min(longest.max(config.tls.lifetime_seconds.unwrap_or(0)));
     }
     hosts.extend(next_hosts(present, None));
+    hosts.retain(|host| authority.certificate().permits(host));
     let lifetime = Duration::from_secs(lifetime);
     Ok(authority.certify_node(asker, &present.public_key, &hosts, lifetime)?)
 }
 
 /// With any other name, a node could pose as another machine to clients.
 fn may_gain(host: &str, from: Option<IpAddr>) -> bool {
-    ["localhost", "127.0.0.1"].contains(&host)
-        || from.is_some_and(|it| it.to_canonical().to_string() == host)
+    LOOPBACK.contains(&host) || from.is_some_and(|it| it.to_canonical().to_string() == host)
 }
 
 fn authority(keeper: &Keeper, key: &str) -> anyhow::Result<Authority> {
@@ -135,12 +137,17 @@ fn prepare(
         to_the_second(end * 1000)
     );
     let (own, mut trial) = (in_force.own(), in_force.identity.contents.clone());
+    // Clients may depend on any other name, so a rotation must not drop it.
+    let is_kept = |host: &&String| {
+        !LOOPBACK.contains(&host.as_str()) || authority.certificate().permits(host)
+    };
+    let hosts = &Vec::from_iter(hosts.iter().filter(is_kept).cloned());
     trial.authority = pem.into();
     trial.certificate =
         (authority.certify_node(config.node_id(), &own.public_key, hosts, NODE_LIFETIME)?).into();
-    keeper.examine(trial).context(
-        "the authority can't issue a usable certificate (check its dates, name constraints and key usages)",
-    )?;
+    keeper
+        .examine(trial)
+        .context("the authority can't issue a usable certificate")?;
     if keep {
         let _lock = files::lock(&keeper.files.authority)?;
         let keys = keeper.reread_keys()?;

@@ -6,7 +6,7 @@ use super::layout::Part;
 use anyhow::{Context, anyhow, ensure};
 use isthmus_api::timestamp::to_the_second;
 use isthmus_config::Config;
-use isthmus_transport::{Authority, CertificateFiles, Contents, Identity};
+use isthmus_transport::{Authority, CertificateFiles, Contents, Identity, Unsuitable};
 use isthmusd_data_path::clock::now_ms;
 
 /// Checks the files as a node does at its start, and as its peers do. Returns a warning if clients would refuse them.
@@ -26,7 +26,12 @@ pub fn check(config: &Config, parts: &Parts) -> anyhow::Result<Option<String>> {
     let advice = "The certificate needs the key and all names of its signing request, both server and client authentication, and any intermediates after it";
     let files = CertificateFiles::in_folder(&scratch.tls(), node);
     let identity = Identity::new(&files, Contents::read(&files)?, cluster, config.node_id())
-        .map_err(|error| anyhow!("{}. {advice}", scratch.reword(&error)))?;
+        .map_err(
+            |error| match error.get_ref().is_some_and(|it| it.is::<Unsuitable>()) {
+                true => anyhow!(error),
+                false => anyhow!("{}. {advice}", scratch.reword(&error)),
+            },
+        )?;
     let seconds = (now_ms() / 1000).max(identity.validity.begin_seconds);
     ensure!(
         seconds <= identity.validity.end_seconds,

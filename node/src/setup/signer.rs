@@ -6,7 +6,7 @@ use super::layout::Part;
 use super::{config_text, fitness};
 use anyhow::{Context, ensure};
 use isthmus_config::{Config, NodeRole};
-use isthmus_transport::{Authority, Certificate, NODE_LIFETIME};
+use isthmus_transport::{Authority, Certificate, NODE_LIFETIME, check_authorities};
 use isthmusd_data_path::clock::now_ms;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{CertificateParams, DnType, KeyPair, KeyUsagePurpose, PublicKeyData};
@@ -17,6 +17,8 @@ use std::time::Duration;
 pub struct Signer {
     /// What goes into `ca.pem`.
     pub certificates: Vec<u8>,
+    /// The authorities that may do the signing.
+    signers: Vec<Certificate>,
     /// The authority and its key as PEM, unless somebody else does the signing.
     issuer: Option<(Authority, Vec<u8>)>,
 }
@@ -33,6 +35,7 @@ impl Signer {
         )?;
         Ok(Signer {
             certificates: certificate.into(),
+            signers: vec![authority.certificate().clone()],
             issuer: Some((authority, key.into())),
         })
     }
@@ -45,6 +48,7 @@ impl Signer {
         let certificates = files::read_public(file)?;
         let known =
             Certificate::all_in(&certificates).with_context(|| file.display().to_string())?;
+        check_authorities(&known, cluster).with_context(|| file.display().to_string())?;
         let mut issuer = None;
         if let Some(key_file) = key_file {
             let key = files::read(key_file)?;
@@ -61,8 +65,17 @@ impl Signer {
             "{} has expired, or is not an authority's certificate: use a current one with CA:TRUE",
             file.display()
         );
+        let is_lowest = |it: &&Certificate| {
+            let mut others = known.iter().filter(|other| other.subject != it.subject);
+            !others.any(|other| other.names_as_issuer(it))
+        };
+        let signers = match &issuer {
+            Some((authority, _)) => vec![authority.certificate().clone()],
+            None => known.iter().filter(is_lowest).cloned().collect(),
+        };
         Ok(Signer {
             certificates,
+            signers,
             issuer,
         })
     }
@@ -74,20 +87,19 @@ impl Signer {
 
     /// A node's bundle, and its signing request if the authority's key is not here.
     pub(super) fn bundle(&self, config: Config) -> anyhow::Result<(Bundle, Option<String>)> {
-        let key = KeyPair::generate()?;
+        let (key, hosts) = (KeyPair::generate()?, self.hosts(&config)?);
         let mut parts = Parts::from([
             (Part::Authority, self.certificates.clone()),
             (Part::Key, key.serialize_pem().into()),
             (Part::Config, config_text::render(&config)?.into()),
         ]);
         let Some((authority, authority_key)) = &self.issuer else {
-            let request = request(&config, &key)?;
+            let request = request(&config, &key, hosts)?;
             return Ok((Bundle { config, parts }, Some(request)));
         };
         // A bundle must last until it is installed. The node changes to a shorter life once it runs.
         let lifetime =
             Duration::from_secs(config.tls.lifetime_seconds.unwrap_or(0)).max(NODE_LIFETIME);
-        let hosts = Vec::from_iter(config.hosts());
         let certificate = authority.certify_node(
             config.node_id(),
             &key.subject_public_key_info(),
@@ -99,15 +111,32 @@ impl Signer {
         if config.role_of(config.this_member()) == NodeRole::Data {
             parts.insert(Part::AuthorityKey, authority_key.clone());
         }
-        fitness::check(&config, &parts).context("this authority can't issue a usable certificate (check its name constraints and key usages)")?;
+        fitness::check(&config, &parts)
+            .context("this authority can't issue a usable certificate")?;
         Ok((Bundle { config, parts }, None))
+    }
+
+    /// A node's host names and addresses. Those that nobody asked for are left out if name constraints forbid them.
+    fn hosts(&self, config: &Config) -> anyhow::Result<Vec<String>> {
+        let (mut hosts, named) = (Vec::new(), config.named_hosts());
+        for host in config.hosts() {
+            match self.signers.first() {
+                Some(first) if !self.signers.iter().any(|it| it.permits(&host)) => {
+                    if named.contains(&host) {
+                        first.check_issuer(&[host])?;
+                    }
+                }
+                Some(_) | None => hosts.push(host),
+            }
+        }
+        Ok(hosts)
     }
 }
 
-fn request(config: &Config, key: &KeyPair) -> anyhow::Result<String> {
+fn request(config: &Config, key: &KeyPair, hosts: Vec<String>) -> anyhow::Result<String> {
     let identity = format!("n{}.{}.isthmus", config.node_id().0, config.cluster.id);
     let mut names = vec![identity.clone()];
-    names.extend(config.hosts());
+    names.extend(hosts);
     let mut parameters = CertificateParams::new(names)?;
     parameters
         .distinguished_name

@@ -104,7 +104,12 @@ impl Authority {
     pub fn new(known: &[Certificate], key: &[u8], cluster: u64) -> io::Result<Authority> {
         let wrong = |why: &str| io::Error::other(why);
         let signer = Signer::from_pem(key).ok_or_else(|| {
-            wrong("holds no usable key: it must be unencrypted PEM (RSA, P-256, P-384 or Ed25519)")
+            let why =
+                "holds no usable key: it must be unencrypted PEM (RSA, P-256, P-384 or Ed25519)";
+            match known.iter().try_for_each(Certificate::check_key) {
+                Ok(()) => wrong(why),
+                Err(cause) => wrong(&format!("{why}; {cause}")),
+            }
         })?;
         let fitting = known.iter().filter(|it| it.public_key == signer.public_key);
         let own = fitting

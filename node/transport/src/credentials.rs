@@ -69,6 +69,8 @@ pub(crate) struct Credentials {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
     pub(crate) roots: Arc<RootCertStore>,
+    /// The certificates of those roots.
+    pub(crate) authorities: Vec<CertificateDer<'static>>,
 }
 
 impl Credentials {
@@ -79,9 +81,10 @@ impl Credentials {
 
     pub(crate) fn parse(files: &CertificateFiles, contents: &Contents) -> io::Result<Credentials> {
         let mut roots = RootCertStore::empty();
-        for certificate in certificates(&files.authority, &contents.authority)? {
+        let authorities = certificates(&files.authority, &contents.authority)?;
+        for certificate in &authorities {
             roots
-                .add(certificate)
+                .add(certificate.clone())
                 .map_err(|error| invalid(&files.authority, &error))?;
         }
         let chain = certificates(&files.certificate, &contents.certificate)?;
@@ -91,6 +94,7 @@ impl Credentials {
             chain,
             key,
             roots: Arc::new(roots),
+            authorities,
         })
     }
 }

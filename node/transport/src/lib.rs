@@ -17,7 +17,7 @@
 //!
 //! Reading order: [`handler`] and `config` (what a user sees), [`transport`] (start, send, call, stop), and then from the bottom up:
 //! 1. What is said: [`wire`] (the bytes), `generation`, [`forwarding`] (what is said first in a tunnel).
-//! 2. Who says it: `credentials`, `validity`, `verifier`, `trust`, `x509`, `identity`, `signer`, [`certificates`] (the authority).
+//! 2. Who says it: `credentials`, `validity`, `verifier`, `trust`, `x509`, `suitability`, `identity`, `signer`, [`certificates`] (the authority).
 //! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
 //! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle`, `contact` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
@@ -59,6 +59,7 @@ mod serving;
 mod session;
 mod shared;
 mod signer;
+mod suitability;
 mod tls;
 pub mod transport;
 mod trust;
@@ -79,6 +80,7 @@ pub use handler::{Answer, CallError, Handler, Lane, PeerStats, SendError, Sessio
 pub use identity::Identity;
 pub use obstacle::Obstacle;
 pub use probe::{PROBE_BYTES, TcpOutcome, TcpProbe};
+pub use suitability::{Unsuitable, check_authorities};
 pub use transport::{Bulk, Config, Transport};
 pub use trust::check_identity;
 pub use tunnel::Tunnel;

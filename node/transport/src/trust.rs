@@ -1,10 +1,13 @@
 //! Mutual TLS 1.3 within one cluster: what is shown, what is trusted, and who it is at the other end.
 
 use crate::credentials::{CertificateFiles, Credentials, node_name};
+use crate::suitability;
 use crate::validity::{Clock, Validity};
 use crate::verifier::{OfClients, OfServers};
 use crate::wire::PROTOCOL;
+use crate::x509::Certificate;
 use isthmus_engine::NodeId;
+use rustls::CertificateError::{BadSignature, UnknownIssuer};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
@@ -55,23 +58,38 @@ pub(crate) fn checked(
         let why = format!("is not the certificate of {subject}");
         return Err(wrong(&files.certificate, why));
     }
-    if !is_issued(credentials, &subject)? {
-        let why = format!(
-            "was not issued by the authority of {}",
-            files.authority.display()
-        );
-        return Err(wrong(&files.certificate, why));
-    }
-    configurations(credentials).map_err(|error| {
-        let why = format!("does not match {}: {error}", files.certificate.display());
-        wrong(&files.key, why)
-    })
+    let failure = match refusal(credentials, &subject)? {
+        None => match configurations(credentials) {
+            Ok(configurations) => return Ok(configurations),
+            Err(error) => {
+                let why = format!("does not match {}: {error}", files.certificate.display());
+                wrong(&files.key, why)
+            }
+        },
+        Some(rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature)) => {
+            let authority = files.authority.display();
+            wrong(
+                &files.certificate,
+                format!("was not issued by the authority of {authority}"),
+            )
+        }
+        Some(error) => wrong(&files.certificate, format!("is refused by TLS: {error}")),
+    };
+    let parsed = |all: &[CertificateDer<'_>]| {
+        Vec::from_iter(all.iter().filter_map(|it| Certificate::parse(it)))
+    };
+    suitability::check_chain(
+        &parsed(&credentials.chain),
+        &parsed(&credentials.authorities),
+    )
+    .map_err(|cause| io::Error::new(io::ErrorKind::InvalidData, cause))?;
+    Err(failure)
 }
 
-/// Whether the certificate was issued by the authority. How long it is valid is for those to judge who are shown it: a clock may be wrong.
-fn is_issued(credentials: &Credentials, subject: &str) -> io::Result<bool> {
+/// Why TLS refuses the certificate, if it does. How long it is valid is for those to judge who are shown it: a clock may be wrong.
+fn refusal(credentials: &Credentials, subject: &str) -> io::Result<Option<rustls::Error>> {
     let Some((own, between)) = credentials.chain.split_first() else {
-        return Ok(false);
+        return Ok(Some(rustls::Error::NoCertificatesPresented));
     };
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let roots = Arc::clone(&credentials.roots);
@@ -81,15 +99,14 @@ fn is_issued(credentials: &Credentials, subject: &str) -> io::Result<bool> {
     let name = ServerName::try_from(subject).map_err(io::Error::other)?;
     let verified = verifier.verify_server_cert(own, between, &name, &[], UnixTime::now());
     Ok(match verified {
-        Ok(_) => true,
-        Err(rustls::Error::InvalidCertificate(why)) => matches!(
-            why,
+        Ok(_)
+        | Err(rustls::Error::InvalidCertificate(
             CertificateError::Expired
-                | CertificateError::ExpiredContext { .. }
-                | CertificateError::NotValidYet
-                | CertificateError::NotValidYetContext { .. }
-        ),
-        Err(_) => false,
+            | CertificateError::ExpiredContext { .. }
+            | CertificateError::NotValidYet
+            | CertificateError::NotValidYetContext { .. },
+        )) => None,
+        Err(error) => Some(error),
     })
 }
 

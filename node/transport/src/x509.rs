@@ -53,7 +53,7 @@ impl Certificate {
         Ok(found)
     }
 
-    fn parse(der: &[u8]) -> Option<Certificate> {
+    pub(crate) fn parse(der: &[u8]) -> Option<Certificate> {
         let (_, parsed) = parse_x509_certificate(der).ok()?;
         let (mut names, mut key_id, mut is_authority) = (Vec::new(), None, parsed.is_ca());
         for extension in parsed.extensions() {
