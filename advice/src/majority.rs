@@ -1,7 +1,7 @@
 //! What gives kvdb its majority back: without it nothing can be committed, so that no site can be deactivated and no node fenced.
 
 use crate::facts::Facts;
-use crate::{causes, rollbacks};
+use crate::{causes, network, rollbacks};
 use isthmus_api::{NodeProblemKind, Remedy};
 use isthmus_engine::NodeId;
 
@@ -14,13 +14,19 @@ fn silent(facts: &Facts) -> impl Iterator<Item = NodeId> {
     voters.filter(|id| !facts.answers(*id))
 }
 
+/// Why there is no cluster yet, if there is none. The node's own words advise starting whoever has not answered it.
+pub fn unformed(facts: &Facts) -> Option<String> {
+    let waits_for = Some(&facts.kvdb.waits_for).filter(|it| !it.is_empty())?;
+    Some(match network::faults(facts).is_empty() {
+        true => format!("there is no cluster yet: this node is waiting for {waits_for}"),
+        false => "there is no cluster yet: the network keeps its nodes apart".to_owned(),
+    })
+}
+
 /// What to do, in one line; empty while there is a majority.
 pub fn next(facts: &Facts) -> String {
-    if !facts.kvdb.waits_for.is_empty() {
-        return format!(
-            "there is no cluster yet: this node is waiting for {}",
-            facts.kvdb.waits_for
-        );
+    if let Some(text) = unformed(facts) {
+        return text;
     }
     let cures: Vec<String> = cures(facts).into_iter().map(|cure| cure.command).collect();
     match (facts.confirmed, start(facts)) {

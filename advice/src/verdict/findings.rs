@@ -20,11 +20,7 @@ const FRESH_SECONDS: u64 = 5;
 
 /// Judges the cluster. `status` and `volumes` are made from the same facts.
 pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
-    if !facts.kvdb.waits_for.is_empty() {
-        let text = format!(
-            "there is no cluster yet: this node is waiting for {}",
-            facts.kvdb.waits_for
-        );
+    if let Some(text) = majority::unformed(facts) {
         let next = "start all nodes, and check their files with isthmusd config check";
         let mut findings = Vec::from_iter(path_faults(facts));
         let next = findings.first().map_or(next, |fault| &fault.next);

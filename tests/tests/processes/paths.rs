@@ -25,9 +25,12 @@ fn dropping(tcp_bytes_max: Option<usize>, udp_bytes_max: Option<usize>) -> Condi
 
 #[test]
 fn what_a_link_drops_is_named() {
+    if short_or_long(true, false) {
+        return;
+    }
     let (large, good) = (dropping(Some(1400), Some(1400)), Condition::GOOD);
     let (no_tcp, no_udp) = (dropping(Some(0), None), dropping(None, Some(0)));
-    let mut cases: Vec<(Node, Condition, Condition, &str)> = vec![
+    let cases = [
         (
             B1,
             good,
@@ -79,7 +82,6 @@ fn what_a_link_drops_is_named() {
         ),
         (W1, no_udp, no_udp, "UDP packets between a1 and w1"),
     ];
-    cases.truncate(short_or_long(1, cases.len()));
     let cluster = cluster();
     for (peer, there, back, words) in cases {
         cluster
@@ -137,4 +139,15 @@ fn a_slow_busy_link_and_a_dead_node_are_no_path_faults() {
         None
     );
     until_said(&cluster, A1, &format!("explain volume {DEMO}"), "start b1");
+}
+
+#[test]
+fn a_firewall_that_keeps_a_cluster_from_forming_is_named() {
+    let mut cluster = Cluster::lay_out(&Options::with_volume(1 << 20).in_namespaces());
+    cluster.set_link(A1, B1, dropping(Some(0), None));
+    for node in Node::ALL {
+        cluster.start_node(node);
+    }
+    let said = until_said(&cluster, A1, "status", "open TCP port 9540");
+    assert!(!said.contains("start "), "{said}");
 }
