@@ -26,6 +26,9 @@ const BEGUN_AT_ONCE: u64 = 1 << 20;
 /// What a write counts for at least: a short one keeps the device busy for as long as one of this length.
 const BEGUN_FOR_EACH: u64 = 128 << 10;
 
+/// The largest page of a supported kernel.
+const PAGE_BYTES_MAX: u64 = 64 << 10;
+
 /// What came of an attempt that must not wait for the device.
 #[derive(Debug)]
 pub(crate) enum Attempt<T> {
@@ -261,13 +264,12 @@ impl OpenFile {
         self.write(offset, parts)?;
         self.sync().inspect_err(|_| {
             // The next process must not find in the cache what never reached the device.
-            let length = parts.iter().map(|part| part.len() as u64).sum();
-            let _ = fadvise(
-                &self.buffered,
-                offset,
-                NonZeroU64::new(length),
-                Advice::DontNeed,
-            );
+            // The kernel drops only whole pages, which have up to 64 KiB on arm64.
+            let length: u64 = parts.iter().map(|part| part.len() as u64).sum();
+            let start = offset - offset % PAGE_BYTES_MAX;
+            let end = (offset + length).next_multiple_of(PAGE_BYTES_MAX);
+            let length = NonZeroU64::new(end - start);
+            let _ = fadvise(&self.buffered, start, length, Advice::DontNeed);
         })
     }
 
