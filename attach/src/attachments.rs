@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::device::kernel::NbdDevice;
 use crate::device::loop_device::LoopDevice;
+use crate::partitions::{self, Partitions};
 use crate::{export, mounts};
 use rustix::fs::FlockOperation;
 use rustix::mount::UnmountFlags;
@@ -130,6 +131,7 @@ impl Attachments {
         &self,
         volume: &str,
         block_bytes: u32,
+        partitions: Partitions,
         launch: Launch,
     ) -> Result<Device, AttachError> {
         if !self.lives(volume)? {
@@ -138,10 +140,11 @@ impl Attachments {
         }
         let device = match self.device(volume)? {
             Some(device) => device,
-            None => LoopDevice::over(&self.file(volume), block_bytes)
+            None => LoopDevice::over(&self.file(volume), block_bytes, partitions)
                 .map(Device::Loop)
                 .map_err(|error| system("a loop device", &error))?,
         };
+        hide(device, partitions);
         info!(volume, device = %device.path().display(), "attached");
         Ok(device)
     }
@@ -189,19 +192,28 @@ impl Attachments {
     }
 
     /// Lets the device have the volume's size, which is at least so many bytes now.
-    pub fn grow(&self, volume: &str, bytes: u64) -> Result<(), AttachError> {
+    pub fn grow(
+        &self,
+        volume: &str,
+        bytes: u64,
+        partitions: Partitions,
+    ) -> Result<(), AttachError> {
         let file = self.file(volume);
-        let grown = match self.device(volume)? {
-            None => return Err(AttachError::System(format!("{volume} is not attached"))),
+        let Some(device) = self.device(volume)? else {
+            return Err(AttachError::System(format!("{volume} is not attached")));
+        };
+        let grown = match device {
             // The process looks for the new size when the kernel first asks for what is beyond the old one.
-            Some(Device::Nbd(device)) => device.set_bytes(bytes, &file),
-            Some(Device::Loop(device)) => File::options()
+            Device::Nbd(device) => device.set_bytes(bytes, &file),
+            Device::Loop(device) => File::options()
                 .write(true)
                 .open(&file)
                 .and_then(|file| file.set_len(bytes))
                 .and_then(|()| device.take_size()),
         };
-        grown.map_err(|error| system("the device's new size", &error))
+        grown.map_err(|error| system("the device's new size", &error))?;
+        hide(device, partitions);
+        Ok(())
     }
 
     /// Detaches a volume; nothing may use its device any more.
@@ -214,6 +226,10 @@ impl Attachments {
     pub fn free_device(&self, volume: &str) -> Result<(), AttachError> {
         self.fail_if_dead(volume)?;
         if let Some(device) = self.device(volume)? {
+            // The kernel keeps those of an NBD device, and those that were added by hand, for the number's next user.
+            if !partitions::of(&device.path()).is_empty() {
+                hide(device, Partitions::Hidden);
+            }
             let freed = match device {
                 Device::Loop(device) => device.free(),
                 Device::Nbd(device) => device.free(),
@@ -280,6 +296,15 @@ impl Attachments {
                 }
             }
         }
+    }
+}
+
+/// Removes the partitions that are to be hidden. The device itself works either way.
+fn hide(device: Device, partitions: Partitions) {
+    if partitions == Partitions::Hidden
+        && let Err(error) = partitions::remove(device)
+    {
+        warn!(%error, "a partition of the volume stays visible: stop whatever uses it on this machine");
     }
 }
 

@@ -3,6 +3,7 @@
 pub mod kernel;
 pub mod loop_device;
 
+use crate::mounts::Mount;
 use kernel::NbdDevice;
 use loop_device::LoopDevice;
 use rustix::ioctl::{self, Setter};
@@ -10,9 +11,14 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// From linux/fs.h.
 const BLKROSET: ioctl::Opcode = 0x125D;
+/// Devices of one kind at most: the kernel makes them as they are needed.
+const DEVICES_MAX: u32 = 4096;
+/// A device that completes none of its requests for so long is stalled.
+const STALLED_AFTER: Duration = Duration::from_millis(500);
 
 /// A block device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +123,27 @@ impl Device {
         // SAFETY: BLKROSET reads an int.
         unsafe { ioctl::ioctl(&device, Setter::<BLKROSET, i32>::new(value))? };
         Ok(())
+    }
+
+    /// Whether requests are in flight, and none completes within half a second.
+    pub fn is_stalled(self) -> bool {
+        // The fields of Documentation/block/stat.rst: requests in flight, and completed reads, writes and discards.
+        let sample = || {
+            let text = self.attribute("stat")?;
+            let fields = Vec::from_iter(text.split_whitespace());
+            let field = |index: usize| fields.get(index)?.parse::<u64>().ok();
+            (field(8)? > 0).then(|| [0, 4, 11].map(field))
+        };
+        sample().is_some_and(|before| {
+            std::thread::sleep(STALLED_AFTER);
+            sample() == Some(before)
+        })
+    }
+
+    /// Whether its node is still bind-mounted for an earlier volume, whose user would see the next one.
+    fn is_left_in(self, mounts: &[Mount]) -> bool {
+        let node = self.path();
+        (mounts.iter()).any(|mount| mount.shows_node(&node) && mount.point != node)
     }
 
     /// For reading and writing.

@@ -8,19 +8,27 @@
 //! The CSI driver stays with the local node. `isthmusd attach` follows the primary ([`route`]), to other machines over TLS ([`link`], [`tls`]).
 //!
 //! What is attached is asked of the kernel: [`mounts`], [`device`]s, their [`users`], and a lock that only a living process holds.
+//!
+//! The rest fits a device into its host: [`partitions`] and `udev`, the [`guard`] for a killed process, and [`shutdown`]. The last two
+//! run in a `companion` process.
 
 pub mod attachments;
+mod companion;
 pub mod device;
 pub mod export;
+pub mod guard;
 pub mod link;
 mod mark;
 pub mod mounts;
 pub mod nbd;
+pub mod partitions;
 pub mod process;
 pub mod requests;
 pub mod route;
+pub mod shutdown;
 pub mod tls;
 pub mod transmission;
+mod udev;
 pub mod users;
 
 pub use attachments::{AttachError, Attachments, Launch};

@@ -25,6 +25,8 @@ pub struct Mount {
     pub kept: MountFlags,
     /// The file system's type.
     pub fs_type: String,
+    /// What was mounted, as the kernel was told.
+    pub source: PathBuf,
 }
 
 impl Mount {
@@ -40,6 +42,11 @@ impl Mount {
 /// When `/proc` can't be read, or not understood.
 pub fn all() -> io::Result<Vec<Mount>> {
     parse_all(&fs::read("/proc/self/mountinfo")?)
+}
+
+/// All mounts that another process sees.
+pub(crate) fn of_process(id: u32) -> io::Result<Vec<Mount>> {
+    parse_all(&fs::read(format!("/proc/{id}/mountinfo"))?)
 }
 
 /// A line left out would be a mount that is not seen.
@@ -66,7 +73,8 @@ fn parse(line: &[u8]) -> Option<Mount> {
     let read_only = options
         .split(|byte| *byte == b',')
         .any(|option| option == b"ro");
-    let fs_type = fields.skip_while(|field| *field != b"-").nth(1)?;
+    let mut fields = fields.skip_while(|field| *field != b"-");
+    let fs_type = fields.nth(1)?;
     Some(Mount {
         device,
         root,
@@ -74,6 +82,7 @@ fn parse(line: &[u8]) -> Option<Mount> {
         read_only,
         kept: kept(options),
         fs_type: String::from_utf8(fs_type.to_vec()).ok()?,
+        source: unescape(fields.next().unwrap_or_default()),
     })
 }
 
@@ -163,6 +172,7 @@ mod tests {
         assert_eq!(mount.point, Path::new("/mnt/a b"));
         assert!(mount.read_only);
         assert_eq!(mount.fs_type, "ext4");
+        assert_eq!(mount.source, Path::new("/dev/loop3"));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! A small NBD client: fixed newstyle, STARTTLS, GO, simple replies. It blocks.
 
 pub mod allocation;
+pub mod relay;
 
 use crate::link::Link;
 use rustix::net::sockopt;
@@ -117,6 +118,11 @@ pub fn open_secured(
     tls: ClientConnection,
     name: &str,
 ) -> Result<(Link, Export), OpenError> {
+    go(connect_secured(address, tls)?, name)
+}
+
+/// A connection over TLS whose server takes options.
+fn connect_secured(address: &str, tls: ClientConnection) -> io::Result<Link> {
     let mut stream = connect(address)?;
     let option = [
         &IHAVEOPT.to_be_bytes()[..],
@@ -131,14 +137,27 @@ pub fn open_secured(
         u32(&mut stream)?,
     );
     if header != (OPTION_REPLY_MAGIC, OPTION_STARTTLS, REPLY_ACK, 0) {
-        return Err(nonsense("the server does not offer TLS").into());
+        return Err(nonsense("the server does not offer TLS"));
     }
-    go(Link::secured(stream, tls)?, name)
+    Link::secured(stream, tls)
 }
 
 /// Whether an NBD server answers there.
 pub fn answers(address: &str) -> bool {
     connect(address).is_ok()
+}
+
+/// Reads from an export on which nothing else is unanswered.
+///
+/// # Errors
+/// The connection is gone or has timed out, or the server answers with an error.
+pub fn read(link: &mut Link, offset: u64, into: &mut [u8]) -> io::Result<()> {
+    let bytes = u32::try_from(into.len()).map_err(io::Error::other)?;
+    link.write_all(&header(command::READ, 0, offset, offset, bytes))?;
+    match reply(link)? {
+        (_, 0) => link.read_exact(into),
+        (_, number) => Err(io::Error::from_raw_os_error(number.cast_signed())),
+    }
 }
 
 /// Leaves a connection on which nothing is unanswered.

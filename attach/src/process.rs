@@ -2,9 +2,11 @@
 
 use super::device::kernel::{self, NbdDevice};
 use super::export::{self, ExportFolder};
+use super::guard::Guard;
 use super::nbd::Export;
+use super::partitions::Partitions;
 use super::requests::Requests;
-use super::transmission;
+use super::{shutdown, transmission, udev};
 use anyhow::Context;
 use fuser::MountOption;
 use rustix::fs::FlockOperation;
@@ -56,20 +58,26 @@ pub fn begin(lock: &Path, volume: &str, since_ms: u64) -> anyhow::Result<File> {
 pub fn serve(
     volume: &str,
     at: &Path,
+    lock: &File,
     export: Export,
+    partitions: Partitions,
     (requests, sender): (Requests, JoinHandle<()>),
 ) -> anyhow::Result<()> {
-    let served = match attach_by_kernel(&requests, export, at) {
-        Ok(sockets) => {
-            info!(
-                volume,
-                bytes = export.bytes,
-                "attached by the kernel's NBD client"
-            );
-            // One that panicked has ended, too.
-            sockets.into_iter().for_each(|socket| _ = socket.join());
-            Ok(())
+    shutdown::release_at_sigterm(at).context("can't handle SIGTERM")?;
+    let by_kernel = kernel::find().and_then(|()| {
+        let (guard, file) = (Guard::start(at, lock)?, at.join(export::FILE));
+        if partitions == Partitions::Hidden
+            && let Err(error) = udev::exclude(&file)
+        {
+            warn!(%error, "udev may probe this device, and activate LVM or RAID on it");
         }
+        let served = serve_by_kernel(&requests, export, volume, &file);
+        guard.dismiss();
+        udev::forget(&file);
+        served
+    });
+    let served = match by_kernel {
+        Ok(()) => Ok(()),
         Err(reason) => {
             info!(volume, bytes = export.bytes, at = %at.display(), %reason, "attached by FUSE, not by the kernel's NBD client");
             serve_by_fuse(&requests, export, volume, at)
@@ -81,13 +89,13 @@ pub fn serve(
     served
 }
 
-/// A device of the kernel's NBD client; what serves its requests.
-fn attach_by_kernel(
+/// Makes a device of the kernel's NBD client, and serves it until it is disconnected.
+fn serve_by_kernel(
     requests: &Requests,
     export: Export,
-    at: &Path,
-) -> io::Result<Vec<JoinHandle<()>>> {
-    kernel::find()?;
+    volume: &str,
+    file: &Path,
+) -> io::Result<()> {
     let mut serving = Vec::new();
     let mut theirs = Vec::new();
     for _ in 0..SOCKETS {
@@ -96,8 +104,16 @@ fn attach_by_kernel(
         theirs.push(kernels);
     }
     let block_bytes = export.device_block_bytes();
-    NbdDevice::over(&theirs, export.bytes, block_bytes, &at.join(export::FILE))?;
-    Ok(serving)
+    NbdDevice::over(&theirs, export.bytes, block_bytes, file)?;
+    drop(theirs);
+    info!(
+        volume,
+        bytes = export.bytes,
+        "attached by the kernel's NBD client"
+    );
+    // One that panicked has ended, too.
+    serving.into_iter().for_each(|socket| _ = socket.join());
+    Ok(())
 }
 
 fn serve_by_fuse(

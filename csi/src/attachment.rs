@@ -7,6 +7,7 @@
 use crate::cluster::{Cluster, Trouble};
 use isthmus_attach::device::Device;
 use isthmus_attach::nbd::{self, OpenError};
+use isthmus_attach::partitions::Partitions;
 use isthmus_attach::requests::{Caching, Dialed, Requests};
 use isthmus_attach::{AttachError, Attachments, Launch, process};
 use std::os::unix::process::CommandExt;
@@ -61,7 +62,8 @@ impl Attacher {
         }
         let block_bytes = wait_until_served(wanted)?;
         let launch = self.launch(attachments, wanted);
-        Ok((attachments.attach(volume, block_bytes, launch)?, false))
+        let device = attachments.attach(volume, block_bytes, Partitions::Hidden, launch)?;
+        Ok((device, false))
     }
 
     fn launch(&self, attachments: &Attachments, wanted: &Wanted<'_>) -> Launch {
@@ -154,14 +156,14 @@ pub struct Options {
 /// # Errors
 /// When the volume can't be attached.
 pub fn run(options: Options) -> anyhow::Result<()> {
-    let _lock = process::begin(&options.lock, &options.volume, options.published_since)?;
+    let lock = process::begin(&options.lock, &options.volume, options.published_since)?;
     let cluster = Cluster::new(&options.api).map_err(anyhow::Error::msg)?;
     let (link, export) =
         nbd::open(&options.nbd, &options.volume).map_err(|error| anyhow::anyhow!("{error}"))?;
     let (volume, at) = (options.volume.clone(), options.at.clone());
     let dial = Box::new(move || dial(&options, &cluster));
     let requests = Requests::start(link, export, Caching::EXCLUSIVE, dial)?;
-    process::serve(&volume, &at, export, requests)
+    process::serve(&volume, &at, &lock, export, Partitions::Hidden, requests)
 }
 
 fn dial(options: &Options, cluster: &Cluster) -> Dialed {

@@ -19,6 +19,7 @@ mod server;
 mod sizes;
 
 use clap::{Parser, Subcommand, ValueEnum};
+use isthmus_attach::{guard, shutdown};
 use std::io::Write;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
@@ -56,7 +57,8 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    match act(Arguments::parse()) {
+    let companion = guard::run_if_started(|_, _| {}).or_else(shutdown::run_if_started);
+    match companion.map_or_else(|| act(Arguments::parse()), |ended| Ok(ended?)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // Where even this can't be written, the exit code says it.

@@ -1,8 +1,10 @@
 # The node service, on each machine that runs an isthmusd: a data node or a diskless one.
 #
 # What keeps a volume attached must outlive this pod: it is started by the machine's systemd, from a copy of the program outside the
-# container (--attach-launcher, --attach-program). So a rollout of this DaemonSet disturbs no mount. (DefaultDependencies=no: when the
-# machine shuts down, it is not ended before what is mounted.)
+# container (--attach-launcher, --attach-program). So a rollout of this DaemonSet disturbs no mount.
+#
+# At shutdown, that process unmounts and flushes its volume. Its unit stops before the network and, through its slice, before isthmusd.
+# RefuseManualStop keeps tools such as needrestart from restarting it.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -43,7 +45,7 @@ spec:
             - --api=http://127.0.0.1:9440
             - --attach-dir=/var/lib/kubelet/plugins/csi.isthmus.dev/attached
             - --attach-program=/var/lib/isthmus-csi/isthmus-csi
-            - --attach-launcher=nsenter --target=1 --mount --uts --ipc --net -- systemd-run --quiet --collect --property=DefaultDependencies=no --unit=isthmus-attached-{volume} --
+            - --attach-launcher=nsenter --target=1 --mount --uts --ipc --net -- systemd-run --quiet --collect --slice=system-isthmus_csi.slice --property=After=network-online.target --property=After=network.target --property=After=isthmusd.service --property=RefuseManualStop=yes --unit=isthmus-attached-{volume} --
             - --metrics-listen=127.0.0.1:9445
             - --log-format=json
           securityContext:
@@ -54,6 +56,8 @@ spec:
               mountPath: /var/lib/kubelet
               mountPropagation: Bidirectional
             - {name: dev, mountPath: /dev}
+            # The machine's systemd reads _netdev from here.
+            - {name: mount-options, mountPath: /run/mount}
         - name: registrar
           image: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.18.1
           args:
@@ -71,5 +75,7 @@ spec:
           hostPath: {path: /var/lib/kubelet, type: Directory}
         - name: dev
           hostPath: {path: /dev, type: Directory}
+        - name: mount-options
+          hostPath: {path: /run/mount, type: DirectoryOrCreate}
         - name: program
           hostPath: {path: /var/lib/isthmus-csi, type: DirectoryOrCreate}

@@ -21,4 +21,4 @@ mod unit;
 pub use attaching::{Attach, attach};
 pub use detaching::{Detach, detach};
 pub use listing::{List, list};
-pub use process::serve;
+pub use process::{run_companion, serve};

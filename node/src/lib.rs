@@ -18,6 +18,7 @@ mod diagnosis;
 mod diagnostics;
 mod founding;
 mod generation;
+mod io_flusher;
 mod job_progress;
 mod kvdb_recovery;
 mod latencies;
@@ -161,7 +162,7 @@ enum ConfigCommand {
 
 /// Does what the command line says.
 pub fn main() -> ExitCode {
-    match act(Arguments::parse()) {
+    match attach::run_companion().unwrap_or_else(|| act(Arguments::parse())) {
         Ok(code) => code,
         Err(error) => {
             // Where even this can't be written, the exit code says it.
@@ -180,7 +181,11 @@ fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
             form_without,
         } => {
             let config = isthmus_config::Config::load(&or_installed(config)?)?;
+            let flusher = io_flusher::enable();
             logging::start(arguments.log_format)?;
+            if let Err(error) = flusher {
+                tracing::info!(%error, "the node is no I/O flusher, so volumes that are mounted on this machine may hang when memory runs low: give it CAP_SYS_RESOURCE");
+            }
             config_check::warn(&config);
             isthmus_disk::modes::make_new_files_private();
             run::run(config, &form_without)

@@ -271,6 +271,22 @@ fn no_file_is_called_by_a_name_that_says_nothing() {
     }
 }
 
+/// On arm64, the number of x86's `O_DIRECT` means `O_DIRECTORY`.
+#[test]
+fn flags_and_calls_that_differ_between_processors_come_from_libc() {
+    let mut found = Vec::new();
+    sources(workspace(), &mut found);
+    for path in found {
+        for line in fs::read_to_string(&path).unwrap().lines() {
+            let name = line.split_once("const ").map_or("", |(_, rest)| rest);
+            let is_own = ["O_", "MAP_HUGE", "SYS_"]
+                .iter()
+                .any(|it| name.starts_with(it));
+            assert!(!is_own, "{}: {line}", path.display());
+        }
+    }
+}
+
 /// The words between backquotes in a line.
 fn quoted(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)

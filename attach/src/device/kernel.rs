@@ -4,8 +4,9 @@
 //! to a server: the kernel leaves a connection on which something is unanswered for too long, and sends that again on another one. What
 //! lies unread in the old one would then be written over what came after it. The process keeps the order ([`crate::requests`]).
 
-use super::Device;
+use super::{DEVICES_MAX, Device};
 use crate::mark::mark;
+use crate::mounts;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -116,13 +117,7 @@ impl NbdDevice {
         wanted.add(SERVER_FLAGS, &flags.to_ne_bytes());
         wanted.add(BACKEND_IDENTIFIER, &text(&mark(file)));
         wanted.add(SOCKETS, &items.0);
-        let answer = Client::open()?.ask(CONNECT, &wanted)?;
-        let number = value_of(&answer, INDEX).and_then(|value| value.first_chunk().copied());
-        let number =
-            number.ok_or_else(|| io::Error::other("the kernel did not name the device"))?;
-        let device = NbdDevice {
-            number: u32::from_ne_bytes(number),
-        };
+        let device = NbdDevice::connect(&wanted)?;
         // Without it, nobody would find the device again.
         if Device::Nbd(device).attribute("backend").is_none() {
             device.cut()?;
@@ -132,6 +127,28 @@ impl NbdDevice {
             ));
         }
         Ok(device)
+    }
+
+    /// Takes the first free number. The kernel's own choice could be one that is still bind-mounted for an earlier volume.
+    fn connect(wanted: &Attributes) -> io::Result<NbdDevice> {
+        let (client, mounts) = (Client::open()?, mounts::all()?);
+        for number in 0..DEVICES_MAX {
+            let device = Device::Nbd(NbdDevice { number });
+            if device.attribute("pid").is_some() || device.is_left_in(&mounts) {
+                continue;
+            }
+            let mut numbered = Attributes(wanted.0.clone());
+            numbered.add(INDEX, &number.to_ne_bytes());
+            match client.ask(CONNECT, &numbered) {
+                Ok(_) => return Ok(NbdDevice { number }),
+                // Another process was faster, or still has it open.
+                Err(error) if matches!(error.raw_os_error(), Some(libc::EBUSY | libc::EEXIST)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(io::Error::other(format!(
+            "all {DEVICES_MAX} NBD devices are taken"
+        )))
     }
 
     /// Lets it have a new size.

@@ -1,8 +1,9 @@
 //! Loop devices: a block device over a file.
 
-use super::Device;
+use super::{DEVICES_MAX, Device};
 use crate::mark::mark;
 use crate::mounts;
+use crate::partitions::Partitions;
 use rustix::ioctl::{self, Getter, IntegerSetter, NoArg, Setter};
 use std::fs::File;
 use std::io;
@@ -20,14 +21,12 @@ const LOOP_SET_CAPACITY: ioctl::Opcode = 0x4C07;
 const LOOP_SET_DIRECT_IO: ioctl::Opcode = 0x4C08;
 const LOOP_CONFIGURE: ioctl::Opcode = 0x4C0A;
 const LOOP_CTL_ADD: ioctl::Opcode = 0x4C80;
+const LO_FLAGS_PARTSCAN: u32 = 8;
 const LO_FLAGS_DIRECT_IO: u32 = 16;
 const LOOP_MAJOR: u32 = 7;
-const O_DIRECT: i32 = 0x4000;
 
 const NAME_BYTES: usize = 64;
 
-/// Devices at most: the kernel makes them as they are needed.
-const DEVICES_MAX: u32 = 4096;
 /// How long a device that is let go may still be in somebody's hands (`udev` looks at new ones).
 const FREE_LIMIT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -97,7 +96,10 @@ impl LoopDevice {
             };
             // The path is as it was in the mount namespace that opened the file, which a container takes with it. The mark stays, but
             // is not told of a file whose file system is dead. (Of others' files it is not asked: theirs may hang.)
-            let may_be = path.file_name() == file.file_name();
+            // Another volume's device is not even opened: that waits while the kernel reads its partition table.
+            let folder = path.parent().and_then(Path::file_name);
+            let may_be = path.file_name() == file.file_name()
+                && folder.is_none_or(|name| Some(name) == file.parent().and_then(Path::file_name));
             if path == file || may_be && device.mark().is_ok_and(|found| found == mark_bytes(file))
             {
                 return Ok(Some(device));
@@ -121,23 +123,24 @@ impl LoopDevice {
     }
 
     /// Makes a device over a file, without caching what that holds a second time where the kernel can do so.
-    pub fn over(file: &Path, block_bytes: u32) -> io::Result<LoopDevice> {
+    pub fn over(file: &Path, block_bytes: u32, partitions: Partitions) -> io::Result<LoopDevice> {
         let backing = File::options()
             .read(true)
             .write(true)
-            .custom_flags(O_DIRECT)
+            .custom_flags(libc::O_DIRECT)
             .open(file)?;
         let mounts = mounts::all()?;
+        let flags = match partitions {
+            Partitions::Shown => LO_FLAGS_PARTSCAN,
+            Partitions::Hidden => 0,
+        };
         for number in 0..DEVICES_MAX {
             let device = LoopDevice { number };
-            // A mount that is left of an earlier volume would show this one to that one's user.
-            let node = device.path();
-            let is_left = |mount: &mounts::Mount| mount.shows_node(&node) && mount.point != node;
-            if device.file().is_some() || mounts.iter().any(is_left) {
+            if device.file().is_some() || Device::Loop(device).is_left_in(&mounts) {
                 continue;
             }
             device.make_node()?;
-            match device.configure(&backing, block_bytes, mark_bytes(file)) {
+            match device.configure(&backing, block_bytes, flags, mark_bytes(file)) {
                 Ok(()) => return Ok(device),
                 // Somebody was faster.
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
@@ -179,7 +182,13 @@ impl LoopDevice {
         Ok(())
     }
 
-    fn configure(self, backing: &File, block_bytes: u32, mark: [u8; NAME_BYTES]) -> io::Result<()> {
+    fn configure(
+        self,
+        backing: &File,
+        block_bytes: u32,
+        flags: u32,
+        mark: [u8; NAME_BYTES],
+    ) -> io::Result<()> {
         let device = Device::Loop(self).open()?;
         let config = |flags| Config {
             fd: backing.as_raw_fd().cast_unsigned(),
@@ -205,7 +214,7 @@ impl LoopDevice {
         let configured = unsafe {
             ioctl::ioctl(
                 &device,
-                Setter::<LOOP_CONFIGURE, Config>::new(config(LO_FLAGS_DIRECT_IO)),
+                Setter::<LOOP_CONFIGURE, Config>::new(config(flags | LO_FLAGS_DIRECT_IO)),
             )
         };
         match configured {
@@ -213,7 +222,10 @@ impl LoopDevice {
             Err(rustix::io::Errno::INVAL) => {
                 // SAFETY: as above.
                 unsafe {
-                    ioctl::ioctl(&device, Setter::<LOOP_CONFIGURE, Config>::new(config(0)))?;
+                    ioctl::ioctl(
+                        &device,
+                        Setter::<LOOP_CONFIGURE, Config>::new(config(flags)),
+                    )?;
                 }
                 // SAFETY: LOOP_SET_DIRECT_IO takes a number, not a pointer. Where it is refused, the file is cached twice.
                 let _ = unsafe {

@@ -6,6 +6,7 @@ use crate::capabilities;
 use crate::refusals::{needed, status};
 use crate::sizes::{Range, signed};
 use isthmus_attach::mounts;
+use isthmus_attach::partitions::Partitions;
 use isthmus_csi_interface::v1::{NodeExpandVolumeRequest, NodeExpandVolumeResponse};
 use std::io;
 use std::path::Path;
@@ -48,7 +49,7 @@ pub fn expand(
     if device.bytes().map_err(failed)? < volume.bytes {
         machine
             .attachments
-            .grow(id, volume.bytes)
+            .grow(id, volume.bytes, Partitions::Hidden)
             .map_err(unattached)?;
     }
     let bytes = device.bytes().map_err(failed)?;

@@ -12,6 +12,8 @@ use std::path::Path;
 use tonic::Status;
 use tracing::info;
 
+/// Has systemd unmount it before the network goes down. The kernel does not know this option: `mount` notes it in `/run/mount/utab`.
+const NETWORK_DEVICE: &str = "_netdev";
 /// For claims and classes that name none.
 const DEFAULT: &str = "ext4";
 /// The same on a node that can't let ext4 grow while it is mounted.
@@ -43,6 +45,11 @@ pub fn mount(
     fs::create_dir_all(at)
         .map_err(|error| Status::internal(format!("{} can't be created: {error}", at.display())))?;
     let mut options = wanted.flags.clone();
+    options.push(NETWORK_DEVICE.to_owned());
+    if fs_type == "xfs" {
+        // A clone has its original's UUID, and both may be used on one node.
+        options.push("nouuid".to_owned());
+    }
     if read_only {
         options.push("ro".to_owned());
     }
@@ -50,13 +57,23 @@ pub fn mount(
     let at = at
         .to_str()
         .ok_or_else(|| Status::invalid_argument("staging_target_path is not UTF-8"))?;
-    let mut arguments = vec!["-t", fs_type.as_str()];
-    if !options.is_empty() {
-        arguments.extend(["-o", options.as_str()]);
-    }
     let device = medium.node();
-    arguments.extend(["--", device.as_str(), at]);
-    programs::run("mount", &arguments)?;
+    programs::run(
+        "mount",
+        &["-t", &fs_type, "-o", &options, "--", &device, at],
+    )?;
+    Ok(())
+}
+
+/// Shows a mounted file system at another place, too.
+///
+/// # Errors
+/// INTERNAL where `mount` fails.
+pub fn bind(from: &Path, to: &Path) -> Result<(), Status> {
+    let (Some(from), Some(to)) = (from.to_str(), to.to_str()) else {
+        return Err(Status::invalid_argument("the path is not UTF-8"));
+    };
+    programs::run("mount", &["--bind", "-o", NETWORK_DEVICE, "--", from, to])?;
     Ok(())
 }
 

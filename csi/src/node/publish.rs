@@ -95,7 +95,7 @@ fn show_folder(
         return Ok(());
     }
     fs::create_dir_all(target).map_err(failed)?;
-    rustix::mount::mount_bind(staging, target).map_err(|error| failed(error.into()))?;
+    filesystem::bind(staging, target)?;
     if read_only {
         let mount = mounts::at(target).map_err(|error| unlisted(&error))?;
         let kept = mount.map_or(MountFlags::empty(), |mount| mount.kept);

@@ -7,6 +7,7 @@ use crate::attachment::Wanted;
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
 use crate::parameters::{self, FS_TYPE};
+use crate::programs;
 use crate::refusals::status;
 use isthmus_attach::device::Device;
 use isthmus_attach::mounts;
@@ -261,6 +262,12 @@ pub fn users(device: Device) -> Result<Vec<PathBuf>, Status> {
 
 /// Takes away what is mounted there.
 pub fn hide(at: &Path) -> Result<(), Status> {
+    if let Ok(Some(mount)) = mounts::at(at)
+        && let Some(point) = mount.point.to_str()
+    {
+        // Only the program removes the entry in `/run/mount/utab`. If it fails, the system call tells why.
+        let _ = programs::attempt("umount", &["--internal-only", "--", point]);
+    }
     mounts::unmount(at).map_err(|error| {
         Status::internal(format!(
             "{} can't be unmounted: {error}; stop whatever is using it",

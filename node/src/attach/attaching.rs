@@ -11,10 +11,13 @@ use crate::standard_output::say;
 use anyhow::{Context, anyhow, ensure};
 use isthmus_api::{AttachVolume, DomainState, Node, ServiceState, Volume};
 use isthmus_attach::device::Device;
+use isthmus_attach::link::Link;
+use isthmus_attach::partitions::{self, Partitions};
 use isthmus_attach::route::{Place, Standing};
 use isthmus_attach::{Launch, nbd};
 use parking_lot::Mutex;
 use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,6 +28,8 @@ const LOST_AFTER: Duration = Duration::from_secs(10);
 const UNUSED_WITHIN: Duration = Duration::from_secs(2);
 /// How long a client that has left may still be counted.
 const LEFT_WITHIN: Duration = Duration::from_secs(6);
+/// How long the first read may take, even if `--timeout` is over.
+const READ_WITHIN: Duration = Duration::from_secs(5);
 
 /// The command line of attach.
 #[derive(Debug, clap::Args)]
@@ -100,7 +105,7 @@ fn again(wanted: &Attach, admin: &Admin, local: &Local, device: Device) -> anyho
         && now.attachments.contains(had)
         && now.bytes > device.bytes()?
     {
-        local.parts().grow(volume, now.bytes)?;
+        local.parts().grow(volume, now.bytes, Partitions::Shown)?;
     }
     say(&format!("{}\n", path.display()))
 }
@@ -238,11 +243,30 @@ fn make(
         process::open(&mut route).inspect_err(|_| _ = process::learn(admin, &record, &known))
     })?;
     record.places = known.lock().clone();
+    let name = &record.volume;
+    let first = first_block(&mut link, name, left(end).max(READ_WITHIN))?;
+    if first.starts_with(b"XFSB") && admin.volume(name).is_ok_and(|it| it.origin.is_some()) {
+        note(&format!(
+            "note: {name} is a clone of an XFS file system: to mount it beside its original, use mount -o nouuid"
+        ));
+    }
     let local = Local::save(record)?;
     let device = start(&local, export.device_block_bytes(), format);
     // Only now, so that the primary stays where it is.
     nbd::leave(&mut link);
     device.inspect_err(|_| _ = local.remove(UNUSED_WITHIN))
+}
+
+/// The kernel is about to read the partition table, and nothing could interrupt that if the volume were frozen. A bad block reads as zeroes.
+fn first_block(link: &mut Link, volume: &str, limit: Duration) -> anyhow::Result<Vec<u8>> {
+    let mut block = vec![0; 4096];
+    link.socket().set_read_timeout(Some(limit))?;
+    let read = nbd::read(link, 0, &mut block);
+    ensure!(
+        !read.is_err_and(|error| error.kind() == ErrorKind::TimedOut),
+        "volume {volume} does not answer reads now: see domain-ctl explain volume {volume}"
+    );
+    Ok(block)
 }
 
 fn start(local: &Local, block_bytes: u32, format: LogFormat) -> anyhow::Result<Device> {
@@ -262,7 +286,7 @@ fn start(local: &Local, block_bytes: u32, format: LogFormat) -> anyhow::Result<D
     };
     let device = local
         .parts()
-        .attach(&local.record.volume, block_bytes, launch);
+        .attach(&local.record.volume, block_bytes, Partitions::Shown, launch);
     let device = device.map_err(|error| {
         let log = fs::read_to_string(local.log()).unwrap_or_default();
         anyhow!("{error} {}", log.lines().last().unwrap_or_default())
@@ -275,6 +299,9 @@ fn start(local: &Local, block_bytes: u32, format: LogFormat) -> anyhow::Result<D
 fn finish(local: &Local, device: Device) -> anyhow::Result<()> {
     let volume = &local.record.volume;
     device.set_read_only(local.record.attachment.read_only)?;
+    if let Standing::Connected(_) = local.standing()? {
+        partitions::add_missing(device);
+    }
     let mut others = Vec::new();
     for other in local.namesakes()? {
         others.extend(other.working_device()?.map(Device::path));

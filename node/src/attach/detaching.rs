@@ -3,10 +3,11 @@
 use super::admin::Admin;
 use super::home::{Home, HomeOptions};
 use super::local::{self, Local};
-use super::names;
 use super::patience::{Setback, note, persist};
+use super::{names, unit};
 use crate::standard_output::say;
 use anyhow::Context;
+use isthmus_attach::shutdown;
 use std::time::Duration;
 
 /// How long a client that has left may still be counted.
@@ -84,7 +85,13 @@ pub fn detach(wanted: &Detach) -> anyhow::Result<()> {
 
 fn remove(wanted: &Detach, local: &Local) -> anyhow::Result<()> {
     let (volume, record) = (&wanted.volume, &local.record);
-    let patience = Duration::from_secs(wanted.timeout.into());
+    let mut patience = Duration::from_secs(wanted.timeout.into());
+    // The node and the network go next. A device that stayed would hang the rest of the shutdown.
+    let is_last_chance = unit::is_running_this() && shutdown::is_under_way();
+    if is_last_chance {
+        shutdown::release(&local.parts().mount_point(volume));
+        patience = Duration::ZERO;
+    }
     let give_back = || -> anyhow::Result<()> {
         let admin = Admin::new(&record.home)?;
         match admin.detach(volume, &record.attachment.id, true) {
@@ -99,7 +106,7 @@ fn remove(wanted: &Detach, local: &Local) -> anyhow::Result<()> {
         }
         Ok(())
     };
-    if wanted.force {
+    if wanted.force || is_last_chance {
         local.cut_off()?;
         give_back()?;
         local

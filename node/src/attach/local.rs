@@ -7,9 +7,11 @@ use super::names;
 use super::patience::{Setback, note, persist};
 use anyhow::{Context, ensure};
 use isthmus_api::Attachment;
+use isthmus_api::text::visible;
+use isthmus_attach::Attachments;
 use isthmus_attach::device::Device;
 use isthmus_attach::route::{Place, Standing};
-use isthmus_attach::{Attachments, users};
+use isthmus_attach::users::{self, Usage};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -244,12 +246,41 @@ impl Local {
         let path = path.display();
         match users::find(device) {
             Ok(None) => Ok(()),
-            Ok(Some(usage)) => Err(Setback::NotYet(format!(
-                "volume {volume} is in use: {path} is {usage}. Unmount or close it, then try again"
+            Ok(Some(user)) => Err(Setback::NotYet(format!(
+                "volume {volume} is in use: {user}. {}",
+                self.remedy(device, &user.usage)
             ))),
             Err(error) => Err(Setback::Final(format!(
                 "can't tell whether {path} is in use: {error}"
             ))),
+        }
+    }
+
+    /// While I/O waits, nobody can unmount or close the device, so that advice would be useless.
+    fn remedy(&self, device: Device, usage: &Usage) -> String {
+        let volume = &self.record.volume;
+        let waits = |reason: &str| {
+            format!(
+                "Its I/O waits for the cluster ({reason}). Bring the cluster back, or run isthmusd detach {volume} --force, which fails the I/O and loses what was not synced"
+            )
+        };
+        let action = match usage {
+            Usage::Mounted(_) => "Unmount it",
+            Usage::MountedElsewhere(..) => "Stop that container or service",
+            Usage::Open(_) => "Close it",
+            Usage::Swap => "Run swapoff",
+            Usage::Below(_) => "Remove that with vgchange -an, cryptsetup close or losetup -d",
+            Usage::Unmounting => "Wait for umount; after umount -l, close its files",
+        };
+        match self.standing() {
+            Ok(Standing::Waiting(reason)) => waits(&visible(&reason)),
+            Ok(Standing::Connected(node)) if device.is_stalled() => waits(&format!(
+                "{node} does not answer its requests: see domain-ctl explain volume {volume}"
+            )),
+            Ok(Standing::Connected(_)) if *usage == Usage::Unmounting => format!(
+                "{action}. If umount hangs, see domain-ctl explain volume {volume}, or fail the I/O with --force"
+            ),
+            _ => format!("{action}, then try again"),
         }
     }
 

@@ -2,16 +2,19 @@
 
 use super::admin::Admin;
 use super::local::{Local, Record};
+use super::names;
 use super::patience::{Setback, persist};
 use super::places::{out_of_reach, places};
 use anyhow::Context;
 use isthmus_attach::link::Link;
 use isthmus_attach::nbd::Export;
-use isthmus_attach::process;
+use isthmus_attach::partitions::{self, Partitions};
 use isthmus_attach::requests::{Caching, Dialed};
 use isthmus_attach::route::{Places, Route, Standing};
+use isthmus_attach::{guard, process, shutdown};
 use parking_lot::Mutex;
 use std::path::Path;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
@@ -35,7 +38,7 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
         Local::at(folder)?.context("this folder holds no attachment: use isthmusd attach")?;
     let (record, parts) = (&local.record, local.parts());
     let volume = &record.volume;
-    let _lock = process::begin(&parts.lock(volume), volume, record.attachment.since_ms)?;
+    let lock = process::begin(&parts.lock(volume), volume, record.attachment.since_ms)?;
     local.report(Standing::Waiting("it is starting".to_owned()))?;
 
     let known: Places = Arc::new(Mutex::new(record.places.clone()));
@@ -43,6 +46,16 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
     let (admin, its, theirs) = (Admin::new(&record.home)?, local.clone(), Arc::clone(&known));
     let refreshing = thread::Builder::new().name("places".to_owned());
     refreshing.spawn(move || refresh(&admin, &its, &theirs, &hears))?;
+
+    let name = volume.clone();
+    let rename = move || {
+        if let Err(error) = names::follow_partitions(&name) {
+            tracing::warn!("{error:#}");
+        }
+    };
+    if let Err(error) = partitions::watch(rename) {
+        tracing::warn!(%error, "new partitions get their names only when isthmusd attach is repeated");
+    }
 
     let its = local.clone();
     let tell = move |standing: Standing| {
@@ -67,9 +80,22 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
     process::serve(
         volume,
         &parts.mount_point(volume),
+        &lock,
         export,
+        Partitions::Shown,
         route.follow(link, export, caching)?,
     )
+}
+
+/// None unless this process was started as an attachment's companion. Otherwise does its work.
+pub fn run_companion() -> Option<anyhow::Result<ExitCode>> {
+    let guarded = guard::run_if_started(|at, device| {
+        let volume = at.file_name().unwrap_or_default().to_string_lossy();
+        // The I/O must fail in any case.
+        let _ = names::withdraw_from(&volume, &device.path());
+    });
+    let ended = guarded.or_else(shutdown::run_if_started)?;
+    Some(ended.map(|()| ExitCode::SUCCESS).map_err(Into::into))
 }
 
 /// An attachment's way through these places.

@@ -1,5 +1,7 @@
 //! The one program of a machine whose kernel has an NBD client: uses volumes there by the CSI driver, and says so on the console. Started by the
 //! test `kernel_nbd`, whose machine runs the cluster, as `csi-guest NBD-PORT API-PORT`.
+//!
+//! `tests/guest/systemd/run` starts it as `csi-guest use LAUNCHER`, which leaves two volumes in use.
 
 use isthmus_csi_interface::v1::volume_capability::access_mode::Mode;
 use isthmus_csi_interface::v1::volume_capability::{AccessType, BlockVolume};
@@ -22,6 +24,11 @@ const TARGET: &str = "/run/target";
 const NODE: &str = "a1";
 
 fn main() {
+    if let [_, word, launcher] = &Vec::from_iter(std::env::args())[..]
+        && word == "use"
+    {
+        return leave_in_use(launcher);
+    }
     let ports: Vec<u16> = std::env::args()
         .skip(1)
         .map(|port| port.parse().expect("a port"))
@@ -34,6 +41,23 @@ fn main() {
     a_file_system(&driver);
     a_device(&driver);
     println!("all is well");
+}
+
+/// Publishes the existing volumes `files` and `raw` at `/var/lib/kubelet/NAME`, as kubelet would, and grows `raw`.
+fn leave_in_use(launcher: &str) {
+    let launcher = format!("--attach-launcher={launcher}");
+    let flags = ["--api", "http://127.0.0.1:9440", &launcher];
+    let driver = Driver::start_in(Path::new("/run"), "guest", &flags);
+    let block = csi::capability(AccessType::Block(BlockVolume {}), Mode::SingleNodeWriter);
+    for (id, capability) in [("files", csi::mounted("ext4")), ("raw", block)] {
+        let (used, target) = (Used { id, capability }, format!("/var/lib/kubelet/{id}"));
+        used.up_at(&driver, &format!("{target}.staged"), &target);
+        if id == "raw" {
+            used.expand_at(&driver, 32 * MIB, &target);
+        }
+    }
+    // Dropping it would unmount them.
+    std::mem::forget(driver);
 }
 
 /// The cluster's nodes are reached as on their own machine.
@@ -64,6 +88,10 @@ struct Used {
 
 impl Used {
     fn up(&self, driver: &Driver) {
+        self.up_at(driver, STAGING, TARGET);
+    }
+
+    fn up_at(&self, driver: &Driver, staging: &str, target: &str) {
         let request = ControllerPublishVolumeRequest {
             volume_id: self.id.to_owned(),
             node_id: NODE.to_owned(),
@@ -73,15 +101,15 @@ impl Used {
         driver.done(driver.controller().controller_publish_volume(request));
         let request = NodeStageVolumeRequest {
             volume_id: self.id.to_owned(),
-            staging_target_path: STAGING.to_owned(),
+            staging_target_path: staging.to_owned(),
             volume_capability: Some(self.capability.clone()),
             ..Default::default()
         };
         driver.done(driver.node().node_stage_volume(request));
         let request = NodePublishVolumeRequest {
             volume_id: self.id.to_owned(),
-            staging_target_path: STAGING.to_owned(),
-            target_path: TARGET.to_owned(),
+            staging_target_path: staging.to_owned(),
+            target_path: target.to_owned(),
             volume_capability: Some(self.capability.clone()),
             ..Default::default()
         };
@@ -124,6 +152,10 @@ impl Used {
     }
 
     fn expand(&self, driver: &Driver, bytes: i64) {
+        self.expand_at(driver, bytes, TARGET);
+    }
+
+    fn expand_at(&self, driver: &Driver, bytes: i64, target: &str) {
         let capacity_range = Some(CapacityRange {
             required_bytes: bytes,
             limit_bytes: bytes,
@@ -136,7 +168,7 @@ impl Used {
         driver.done(driver.controller().controller_expand_volume(request));
         let request = NodeExpandVolumeRequest {
             volume_id: self.id.to_owned(),
-            volume_path: TARGET.to_owned(),
+            volume_path: target.to_owned(),
             capacity_range,
             ..Default::default()
         };

@@ -13,6 +13,7 @@ mod content;
 mod diskless;
 mod kernel_nbd;
 mod kubelet;
+mod systemd_guest;
 mod takeover;
 mod two_clusters;
 mod used;

@@ -252,6 +252,54 @@ fn no_other_machine_writes_while_a_volume_is_attached_or_published() {
     }
 }
 
+#[test]
+fn partitions_get_names_and_detach_says_what_holds_the_device() {
+    let (cluster, volume) = cluster("parts");
+    let a1 = Machine::new(&cluster, "a1", &volume);
+    let part = |number: u8| format!("/dev/isthmus/{volume}-part{number}");
+    let mut table = [0; 512];
+    table[450..462].copy_from_slice(&[0x83, 0, 0, 0, 0, 8, 0, 0, 0, 0x40, 0, 0]);
+    table[510..].copy_from_slice(&[0x55, 0xaa]);
+    fs::write(a1.done("attach"), table).unwrap();
+    a1.done("detach");
+    let device = a1.done("attach");
+    assert_eq!(
+        fs::read_link(part(1)).unwrap(),
+        Path::new(&format!("{device}p1"))
+    );
+    tool::run("addpart", &[&device, "2", "20480", "2048"]);
+    wait_until("a new partition has a name", SOON, || {
+        fs::read_link(part(2)).ok()
+    });
+
+    let refusal = || a1.refused("detach --timeout 0");
+    let upper = tool::run("losetup", &["--find", "--show", &part(2)]);
+    let said = refusal();
+    tool::run("losetup", &["--detach", upper.trim()]);
+    assert!(
+        said.contains(&format!("p2 is held by {}", upper.trim())),
+        "{said}"
+    );
+    tool::run("mkfs.ext4", &["-q", &part(1)]);
+    a1.mount(&part(1));
+    let said = refusal();
+    assert!(said.contains("p1 is mounted at") && !said.contains("--force"));
+
+    // The connection stays open, and the unmount hangs.
+    fs::write(a1.mount_point.join("file"), "unsynced").unwrap();
+    let signal = |signal| [A1, B1].map(|node| cluster.signal(node, signal));
+    signal(Signal::STOP);
+    std::thread::scope(|scope| {
+        scope.spawn(|| a1.unmount());
+        let waits = || Some(refusal()).filter(|it| it.contains("unmounted. Its I/O waits"));
+        let said = tests::patience::within(SOON, waits);
+        signal(Signal::CONT);
+        assert!(said.unwrap().contains("--force"));
+    });
+    a1.done("detach");
+    assert!(!Path::new(&part(1)).is_symlink() && !Path::new(&part(2)).is_symlink());
+}
+
 fn id(cluster: &Cluster, volume: &str) -> String {
     cluster.volume(volume).unwrap().attachments.remove(0).id
 }

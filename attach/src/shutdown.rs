@@ -1,0 +1,119 @@
+//! Unmounts and flushes a device when the machine shuts down, while the node and the network are still there.
+//!
+//! systemd does that in time only for mounts with `_netdev`. It takes all others for local disks, such as kubelet's `subPath` mounts, and
+//! unmounts them after the network is gone, which hangs. It knows nothing of mounts in containers, or of raw devices.
+//!
+//! A companion process does the work: a thread that waited for its own process's device could never be killed.
+
+use crate::{Attachments, companion, mounts, users};
+use rustix::mount::UnmountFlags;
+use std::io::{self, Read};
+use std::os::fd::IntoRawFd;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+use tracing::{info, warn};
+
+const NAME: &str = "unmount-volume";
+/// How long a device's users get to stop, and how long everything may take. systemd kills a service after 90 s.
+const USERS_LIMIT: Duration = Duration::from_secs(75);
+const LIMIT: Duration = Duration::from_secs(85);
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The pipe through which the signal handler wakes its thread.
+static WAKE: AtomicI32 = AtomicI32::new(-1);
+
+/// Whether systemd is shutting the machine down.
+pub fn is_under_way() -> bool {
+    let mut command = companion::ignoring_sigterm("systemctl");
+    let state = command.arg("is-system-running").output();
+    state.is_ok_and(|state| state.stdout == b"stopping\n")
+}
+
+/// Unmounts the device of the attachment at this mount point, waits for its users, and flushes it. Gives up after 85 s.
+pub fn release(at: &Path) {
+    info!("the machine is shutting down: unmounting and flushing the device");
+    let ended = companion::start(NAME, at, Stdio::null()).and_then(|mut child| {
+        drop(child.stdin.take());
+        let end = Instant::now() + LIMIT;
+        while child.try_wait()?.is_none() {
+            if Instant::now() > end {
+                return Err(io::Error::other("the cluster does not serve the volume"));
+            }
+            thread::sleep(PAUSE);
+        }
+        Ok(())
+    });
+    if let Err(error) = ended {
+        warn!(%error, "the device was not flushed: writes that were not synced are lost");
+    }
+}
+
+/// Lets this process [`release`] its device before a SIGTERM at shutdown ends it. At other times, SIGTERM ends it at once.
+pub(crate) fn release_at_sigterm(at: &Path) -> io::Result<()> {
+    extern "C" fn wake(_: libc::c_int) {
+        // SAFETY: write(2) is async-signal-safe, and the pipe is never closed.
+        unsafe { libc::write(WAKE.load(Ordering::Relaxed), [0_u8].as_ptr().cast(), 1) };
+    }
+    let (mut reader, writer) = io::pipe()?;
+    WAKE.store(writer.into_raw_fd(), Ordering::Relaxed);
+    let at = at.to_owned();
+    let waiting = thread::Builder::new().name("shutdown".to_owned());
+    waiting.spawn(move || {
+        if reader.read_exact(&mut [0]).is_ok() && is_under_way() {
+            release(&at);
+        }
+        // SAFETY: both calls take only numbers.
+        unsafe {
+            libc::signal(libc::SIGTERM, libc::SIG_DFL);
+            libc::raise(libc::SIGTERM);
+        }
+    })?;
+    let handler = wake as extern "C" fn(libc::c_int) as libc::sighandler_t;
+    // SAFETY: see the handler.
+    unsafe { libc::signal(libc::SIGTERM, handler) };
+    Ok(())
+}
+
+/// None unless [`release`] has started this process. Otherwise does its work. A program that serves attachments calls this first.
+pub fn run_if_started() -> Option<io::Result<()>> {
+    Some(companion::wait_if_named(NAME)?.and_then(|at| unmount_and_flush(&at)))
+}
+
+fn unmount_and_flush(at: &Path) -> io::Result<()> {
+    let (Some(folder), Some(volume)) = (at.parent(), at.file_name().and_then(|it| it.to_str()))
+    else {
+        return Err(io::ErrorKind::InvalidInput.into());
+    };
+    let folder = folder.to_owned();
+    let attachments = Attachments { folder };
+    let Some(device) = attachments.device(volume).map_err(io::Error::other)? else {
+        return Ok(());
+    };
+    let end = Instant::now() + USERS_LIMIT;
+    loop {
+        for mount in users::mounts(device)?.iter().rev() {
+            if mounts::at(&mount.point)?.as_ref() == Some(mount) {
+                // A busy one is tried again.
+                let _ = rustix::mount::unmount(&mount.point, UnmountFlags::NOFOLLOW);
+            }
+        }
+        let Some(user) = users::find_active(device)? else {
+            break;
+        };
+        if Instant::now() > end {
+            rustix::fs::sync();
+            device.open()?.sync_all()?;
+            return Err(io::Error::other(format!(
+                "{user}: its I/O fails from now on"
+            )));
+        }
+        thread::sleep(PAUSE);
+    }
+    match users::find(device)? {
+        None => attachments.free_device(volume).map_err(io::Error::other),
+        Some(_) => device.open()?.sync_all(),
+    }
+}
