@@ -3,6 +3,7 @@
 use super::duration;
 use clap::Args;
 use isthmus_notation::Selector;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// What to try, and where.
@@ -12,8 +13,9 @@ use std::time::Duration;
         The drill clones the newest snapshot that covers the volumes, or takes one if there is none. \
         It opens each clone at that site and reads all its data, or runs your check on it. Then it \
         removes what it made. The exit code is 0 only if every volume passed and nothing is left.\n\n\
-        Run it on a node of that site, with the role admin.",
-    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -fp {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'"
+        It needs the role admin. Run it on a node of that site, or on any machine that reaches one \
+        by NBD, with or without TLS.",
+    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -p -E journal_only {} && e2fsck -fn {}'\n  domain-ctl drill site-b --volume logs \\\n    --check 'd=$(mktemp -d) && mount -o nouuid {} $d && umount $d && rmdir $d && xfs_repair -n {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'"
 )]
 pub struct Drill {
     /// The cluster domain that is to serve the clones
@@ -33,6 +35,9 @@ pub struct Drill {
     /// End a check, and fail it, after this long, e.g. 60s or 5m
     #[arg(long, value_parser = duration, default_value = "1h")]
     pub timeout: Duration,
+    /// Use NBD over TLS with this client certificate (see `create certificate`), which must allow 'drill-*' [default: a temporary one, if the site offers no plain NBD]
+    #[arg(long, value_name = "DIR")]
+    pub tls_certificates: Option<PathBuf>,
 }
 
 /// An empty one would pass every volume, as when a script's variable is not set.

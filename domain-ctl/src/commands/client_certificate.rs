@@ -21,7 +21,7 @@ const LIFETIME_SECONDS: u64 = 365 * 86_400;
 /// Of a certificate with its chain.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// As QEMU and libnbd look for them, with their modes.
-const FILES: [(&str, u32); 3] = [
+pub const FILES: [(&str, u32); 3] = [
     ("client-key.pem", 0o600),
     ("client-cert.pem", 0o644),
     ("ca-cert.pem", 0o644),
@@ -49,7 +49,7 @@ pub fn create(client: &Client, wanted: &CreateCertificate) -> Result<(), Failure
 }
 
 /// The files are on the disk before the certificate counts, and are removed again if it does not.
-fn issue(
+pub fn issue(
     client: &Client,
     wanted: &CreateCertificate,
     directory: &Path,

@@ -1,6 +1,6 @@
 //! `drill DOMAIN`: clones of one point in time are served at a site, looked at, and removed (decision 54).
 //!
-//! Reading order: [`site`] (where clones are opened), [`point`] (what is cloned), [`mod@run`] (the names of what a drill makes), [`trial`] (what is
+//! Reading order: [`site`] (where clones are opened) with [`tunnel`], [`point`] (what is cloned), [`mod@run`] (the names of what a drill makes), [`trial`] (what is
 //! done to each clone) with [`reading`], [`device`] and [`check`]; then [`removal`], [`report`] and [`interruption`].
 
 mod check;
@@ -13,6 +13,7 @@ mod report;
 mod run;
 mod site;
 mod trial;
+mod tunnel;
 
 use crate::arguments::Drill;
 use crate::client::Client;
@@ -24,31 +25,38 @@ use report::Report;
 use run::Run;
 use site::Site;
 use trial::Trial;
+use tunnel::Tunnel;
 
 /// Runs a drill.
 ///
 /// # Errors
 /// When it can't begin, a volume does not pass, or something of it is left.
 pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
-    let site = Site::find(client, &wanted.domain)?;
+    let certificates = wanted.tls_certificates.as_deref();
+    let site = Site::find(client, &wanted.domain, certificates.is_some())?;
     let choice = point::choose(client, wanted)?;
     let check = (wanted.check.as_deref()).map(|command| Check::new(command, wanted.timeout));
     site.check_reach(check.as_ref().is_some_and(Check::needs_device))?;
-    check_role(client)?;
+    let identity = client.call(&endpoints::whoami())?;
+    check_role(identity.role)?;
 
     interruption::catch();
     let run = Run::this();
     removal::of_earlier_drills(client, &run);
-    let outcome = choice.settle(client, &run).map(|point| {
+    let tunnel =
+        (site.needs_tls).then(|| Tunnel::new(client, &run, &identity.cluster_id, certificates));
+    let outcome = tunnel.transpose().and_then(|tunnel| {
+        let point = choice.settle(client, &run)?;
         output::tell(&report::heading(&site.name, &point));
         let trial = Trial {
             client,
             site: &site,
+            tunnel: tunnel.as_ref(),
             point: &point,
             run: &run,
             check: check.as_ref(),
         };
-        (trial.of_all(), point)
+        Ok((trial.of_all(), point))
     });
     let left = removal::of_this_drill(client, &run);
     left.iter()
@@ -58,8 +66,8 @@ pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
 }
 
 /// An operator could make the clones, but not delete them.
-fn check_role(client: &Client) -> Result<(), Failure> {
-    if client.call(&endpoints::whoami())?.role == AccessRole::Admin {
+fn check_role(role: AccessRole) -> Result<(), Failure> {
+    if role == AccessRole::Admin {
         return Ok(());
     }
     let error = ApiError::new("a drill needs the role admin")

@@ -4,8 +4,7 @@ use super::interruption;
 use crate::output;
 use isthmus_api::{ChangedRange, Progress};
 use isthmus_attach::link::Link;
-use isthmus_attach::nbd::{self, command};
-use std::io::{self, Read, Write};
+use isthmus_attach::nbd::{self, Export};
 use std::time::{Duration, Instant};
 
 const BLOCK_BYTES: u64 = 4096;
@@ -26,9 +25,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Opens it, and reads its first and its last block.
-    pub fn open(address: &str, clone: &str) -> Result<Reader, String> {
-        let (link, export) = nbd::open(address, clone).map_err(|error| error.to_string())?;
+    /// Reads its first and its last block.
+    pub fn new((link, export): (Link, Export)) -> Result<Reader, String> {
         let limited = link.socket().set_read_timeout(Some(ANSWER_WITHIN));
         limited.map_err(|error| error.to_string())?;
         let mut reader = Reader {
@@ -75,15 +73,8 @@ impl Reader {
     }
 
     fn read(&mut self, offset: u64, bytes: u64) -> Result<(), String> {
-        let mut attempt = || {
-            let request = nbd::header(command::READ, 0, offset, offset, bytes as u32);
-            self.link.write_all(&request)?;
-            match nbd::reply(&mut self.link)? {
-                (_, 0) => self.link.read_exact(&mut vec![0; bytes as usize]),
-                (_, number) => Err(io::Error::from_raw_os_error(number.cast_signed())),
-            }
-        };
-        attempt().map_err(|error| format!("it can't be read at byte {offset}: {error}"))
+        let read = nbd::read(&mut self.link, offset, &mut vec![0; bytes as usize]);
+        read.map_err(|error| format!("it can't be read at byte {offset}: {error}"))
     }
 }
 

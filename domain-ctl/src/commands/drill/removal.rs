@@ -1,13 +1,14 @@
 //! Removing what drills have made. It is found by asking the cluster, so it includes what was made by a request whose answer was lost.
 
 use super::run::Run;
-use super::{device, site};
+use super::{device, site, tunnel};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    DeleteVolumeQuery, ReasonQuery, SnapshotList, Volume, VolumeList, VolumeQuery, endpoints,
+    CredentialList, CredentialState, DeleteVolumeQuery, ReasonQuery, RevokeQuery, SnapshotList,
+    Volume, VolumeList, VolumeQuery, endpoints,
 };
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -65,7 +66,8 @@ pub fn of_this_drill(client: &Client, this: &Run) -> Vec<String> {
 /// `is_meant` gets the run that made a thing, and the thing's age in ms.
 fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> Pass {
     let mut pass = Pass::default();
-    let (volumes, snapshots) = match lists(client) {
+    tunnel::remove_folders(|run| run.is_beside(*this) && is_meant(run, 0));
+    let (volumes, snapshots, credentials) = match lists(client) {
         Ok(lists) => lists,
         Err(why) => {
             pass.left.push(format!("clones may be left: {why}"));
@@ -100,16 +102,27 @@ fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> P
             pass.delete(client, format!("snapshot {name}"), &request.untyped());
         }
     }
+    for credential in &credentials.items {
+        let name = &credential.name;
+        let is_over = |run| is_meant(run, age_ms(credential.created_ms)) && !in_use.contains(&run);
+        if credential.state == CredentialState::Valid && Run::named(name).is_some_and(is_over) {
+            let (reason, id) = ("drill".to_owned(), None);
+            let request = endpoints::revoke_credentials(name, &RevokeQuery { reason, id });
+            pass.delete(client, format!("certificate {name}"), &request.untyped());
+        }
+    }
     pass
 }
 
-fn lists(client: &Client) -> Result<(VolumeList, SnapshotList), String> {
+fn lists(client: &Client) -> Result<(VolumeList, SnapshotList, CredentialList), String> {
     let volumes = client.call(&endpoints::list_volumes());
     let volumes = volumes.map_err(Failure::into_words)?;
     let snapshots = client.call(&endpoints::list_snapshots(&VolumeQuery::default()));
     let snapshots = snapshots.map_err(Failure::into_words)?;
+    let credentials = client.call(&endpoints::list_credentials());
+    let credentials = credentials.map_err(Failure::into_words)?;
     match volumes.observed.confirmed && snapshots.observed.confirmed {
-        true => Ok((volumes, snapshots)),
+        true => Ok((volumes, snapshots, credentials)),
         false => Err("no node reaches a majority of kvdb's voters".to_owned()),
     }
 }

@@ -49,7 +49,8 @@ impl Run {
         is_its.then_some(run)
     }
 
-    fn leading(name: &str) -> Option<Run> {
+    /// The run whose name begins this one.
+    pub fn leading(name: &str) -> Option<Run> {
         let mut parts = name.strip_prefix("drill-m")?.split(['-', '.']);
         let run = Run {
             machine: u32::from_str_radix(parts.next()?, 16).ok()?,

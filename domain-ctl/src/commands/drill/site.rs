@@ -9,12 +9,14 @@ use std::net::{SocketAddr, UdpSocket};
 pub struct Site {
     /// Its name.
     pub name: String,
+    /// Whether its volumes are opened over TLS.
+    pub needs_tls: bool,
     nodes: Vec<Node>,
 }
 
 impl Site {
-    /// The one of this name.
-    pub fn find(client: &Client, name: &str) -> Result<Site, Failure> {
+    /// The one of this name. TLS is used if it is wanted, or the only way.
+    pub fn find(client: &Client, name: &str, wants_tls: bool) -> Result<Site, Failure> {
         let mut all = client.call(&endpoints::list_domains())?.domains;
         all.retain(|domain| domain.role == DomainRole::Data);
         let Some(domain) = all.iter().find(|domain| domain.name == name) else {
@@ -32,7 +34,13 @@ impl Site {
         let mut nodes = client.call(&endpoints::list_nodes())?.items;
         nodes.retain(|node| node.domain == name);
         let name = name.to_owned();
-        Ok(Site { name, nodes })
+        let mut site = Site {
+            name,
+            needs_tls: false,
+            nodes,
+        };
+        site.needs_tls = wants_tls || site.entrances().next().is_none();
+        Ok(site)
     }
 
     /// Refuses a drill that could open nothing from this machine.
@@ -45,8 +53,10 @@ impl Site {
             ApiError::new(format!("no node of {name} answers")).next("see domain-ctl status")
         } else if self.entrances().next().is_none() {
             ApiError::new(format!("this machine can't open volumes at {name}"))
-                .because("no node there offers plain NBD to other machines")
-                .next(there)
+                .because("no node there offers it NBD over TLS")
+                .next(format!(
+                    "set [listen] nbds there, or {there} without --tls-certificates"
+                ))
         } else if needs_device && !(is_root && self.own_node().is_some()) {
             ApiError::new("the check's {} is a block device, which can't be made here").next(
                 format!("{there} as root, or use {{nbd}} for the clone's NBD URI"),
@@ -67,19 +77,25 @@ impl Site {
         (self.nodes.iter()).find(|node| node.answers && is_here(node))
     }
 
-    /// The NBD address at which to open a volume: of a node that holds it, or else of one that forwards.
-    pub fn entrance(&self, volume: &Volume) -> Option<&str> {
+    /// The node and NBD address at which to open a volume: of a node that holds it, or else of one that forwards.
+    pub fn entrance(&self, volume: &Volume) -> Option<(&Node, &str)> {
         let lacks_it = |(node, _): &(&Node, &str)| !volume.in_sync.contains(&node.name);
-        self.entrances().min_by_key(lacks_it).map(|(_, it)| it)
+        self.entrances().min_by_key(lacks_it)
     }
 
     /// Another machine's loopback address would lead to this one.
     fn entrances(&self) -> impl Iterator<Item = (&Node, &str)> {
         let answering = self.nodes.iter().filter(|node| node.answers);
         answering.filter_map(|node| {
-            let address = node.nbd_address.as_deref()?;
-            let ip = address.parse::<SocketAddr>().ok()?.ip();
-            let is_global = !ip.is_loopback() && !ip.is_unspecified();
+            let address = match self.needs_tls {
+                true => node.nbds_address.as_deref()?,
+                false => node.nbd_address.as_deref()?,
+            };
+            // The TLS listener may be announced under a host name.
+            let ip = address.parse::<SocketAddr>().map(|it| it.ip());
+            let is_global = ip.map_or(self.needs_tls, |ip| {
+                !ip.is_loopback() && !ip.is_unspecified()
+            });
             (is_global || is_here(node)).then_some((node, address))
         })
     }

@@ -6,6 +6,7 @@ use super::reading::Reader;
 use super::report::Finding;
 use super::run::{LABEL, Run};
 use super::site::Site;
+use super::tunnel::Tunnel;
 use super::{device, interruption};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -14,6 +15,7 @@ use isthmus_api::{
     ChangedBlocksQuery, CloneVolume, ImageState, LabelVolume, NewVolume, OnPeerLoss, Volume,
     endpoints,
 };
+use isthmus_attach::nbd;
 use std::time::{Duration, Instant};
 
 /// How long the site may take to have the point, or to open one clone.
@@ -25,6 +27,8 @@ pub struct Trial<'a> {
     pub client: &'a Client,
     /// Where the clones are served.
     pub site: &'a Site,
+    /// The way there, if it needs TLS.
+    pub tunnel: Option<&'a Tunnel>,
     /// What is cloned.
     pub point: &'a Point,
     /// Who names the clones.
@@ -92,8 +96,15 @@ impl Trial<'_> {
 
     fn serve(&self, volume: &Volume, bytes: u64, finding: &mut Finding) -> Result<Served, String> {
         let clone = self.make_clone(volume).map_err(Failure::into_words)?;
-        let address = (self.site.entrance(&clone)).ok_or("no node of the site can be reached")?;
-        let open = || Reader::open(address, &clone.name);
+        let (node, address) =
+            (self.site.entrance(&clone)).ok_or("no node of the site can be reached")?;
+        let open = || {
+            let opened = match self.tunnel {
+                Some(tunnel) => tunnel.open(node, address, &clone.name),
+                None => nbd::open(address, &clone.name),
+            };
+            Reader::new(opened.map_err(|error| error.to_string())?)
+        };
         let mut reader = interruption::persist(READY_WITHIN, open)?;
         (finding.clone, finding.bytes) = (Some(clone.name.clone()), Some(reader.bytes));
         self.note_primary(finding)?;
@@ -102,7 +113,11 @@ impl Trial<'_> {
             finding.read_bytes = Some(reader.read_bytes);
             read?;
         }
-        let nbd = format!("nbd://{address}/{}", clone.name);
+        let nbd = match self.tunnel {
+            Some(tunnel) => (tunnel.uri(node, address, &clone.name))
+                .map_err(|error| format!("can't make a socket for the check in TMPDIR: {error}"))?,
+            None => format!("nbd://{address}/{}", clone.name),
+        };
         let (device, _reader) = match self.check.is_some_and(Check::needs_device) {
             false => (None, Some(reader)),
             true => {

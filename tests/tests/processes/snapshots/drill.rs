@@ -1,6 +1,7 @@
 //! `domain-ctl drill`.
 
 use super::twin::Twin;
+use crate::attaching::machine::Machine;
 use crate::rounds::{DEMO, SOON, check_at, history, load_at, steady};
 use isthmus_api::{DeletedVolumeList, SnapshotList, VolumeList};
 use rustix::process::{Pid, Signal, kill_process};
@@ -9,6 +10,7 @@ use std::fs;
 use std::process::{Child, Stdio};
 use tests::Node::{A1, B1};
 use tests::cluster::{Cluster, Options};
+use tests::length::short_or_long;
 use tests::load::Pattern;
 use tests::patience::wait_until;
 use tests::{binaries, tool};
@@ -103,6 +105,45 @@ fn a_drill_serves_clones_at_the_other_site_tells_the_truth_and_leaves_nothing() 
     cluster.kill(B1);
     let said = cluster.refused(&["drill", "site-b"]);
     assert!(said.contains("no node of site-b answers"), "{said}");
+}
+
+#[test]
+fn the_examples_pass_a_mounted_file_system_and_fail_a_damaged_one() {
+    let volume = format!("example-{}", std::process::id());
+    let cluster = Cluster::start(&Options::with_volume(BYTES).and_volume(&volume, 320 << 20, &[]));
+    let a1 = Machine::new(&cluster, "a1", &volume);
+    let help = cluster.done(&["drill", "--help"]);
+    let page = fs::read_to_string(binaries::workspace().join("docs/drill.md")).unwrap();
+    // Each damage is one that the checker could repair.
+    let ext4 = (
+        "mkfs.ext4 -qF",
+        "e2fsck",
+        "debugfs -w -R 'sif file links_count 5'",
+    );
+    let xfs = (
+        "mkfs.xfs -qf",
+        "xfs_repair",
+        "xfs_db -x -c 'path /file' -c 'write core.nlinkv2 5'",
+    );
+    for (mkfs, checker, damage) in short_or_long(vec![ext4], vec![ext4, xfs]) {
+        let check = help.split('\'').find(|it| it.contains(checker)).unwrap();
+        assert!(page.contains(check), "{check}");
+        let device = a1.done("attach");
+        tool::run("sh", &["-c", &format!("{mkfs} {device}")]);
+        a1.mount(&device);
+        fs::write(a1.mount_point.join("file"), "data").unwrap();
+        let orphan = tempfile::tempfile_in(&a1.mount_point).unwrap();
+        orphan.sync_all().unwrap();
+        drill(&cluster, &["--volume", &volume, "--check", check], 0);
+        drop(orphan);
+        a1.unmount();
+        tool::run(
+            "sh",
+            &["-c", &format!("{damage} {device} && sync {device}")],
+        );
+        let report = drill(&cluster, &["--volume", &volume, "--check", check], 1);
+        assert!(report["volumes"][0]["check_exit_code"].is_number());
+    }
 }
 
 #[track_caller]
