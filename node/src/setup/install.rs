@@ -195,6 +195,13 @@ impl Plan {
                 write(&path, drop_in(data_dir).as_bytes(), 0o644, None)?;
             }
         }
+        if let Ok(path) = root.place(layout::NEEDRESTART)
+            && path.parent().is_some_and(Path::is_dir)
+            && !files::exists(&path)
+        {
+            let text = include_bytes!("../../../deploy/systemd/needrestart.conf");
+            write(&path, text, 0o644, None)?;
+        }
         let folder = root.place(layout::CONFIG_FOLDER)?;
         files::hand_over(&folder.join("tls"), 0o755, owner)?;
         for (part, bytes) in &self.writes {

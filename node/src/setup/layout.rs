@@ -11,6 +11,8 @@ pub const CONFIG_FOLDER: &str = "/etc/isthmus";
 pub const DATA_DIR: &str = "/var/lib/isthmus";
 /// Tells the unit about any other data directory.
 pub const DROP_IN: &str = "/etc/systemd/system/isthmusd.service.d/data-dir.conf";
+/// Keeps needrestart from restarting the units. The Debian package has this file, too.
+pub const NEEDRESTART: &str = "/etc/needrestart/conf.d/isthmus.conf";
 
 /// A node's files, in the order in which they are installed. The configuration is last: a node that has it is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

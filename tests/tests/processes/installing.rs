@@ -75,7 +75,9 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
 
     check_the_sandbox(b1);
     move_and_fail_over(a1, b1);
+    drill_over_tls(a1);
     upgrade(a1);
+    keep_needrestart_away(a1, a2, folder.path());
     detach(a1, w1);
     add_a_node_with_another_data_directory(a1, a2);
     remove_and_keep_the_data(a1, a2);
@@ -139,6 +141,50 @@ fn upgrade(a1: &Host) {
     a1.run("systemctl stop var-lib-isthmus.mount; ! systemctl is-active isthmusd");
     a1.run("systemctl start isthmusd; mountpoint /var/lib/isthmus");
     writes_go_on(a1);
+}
+
+/// From `a1`, site-b offers only TLS.
+fn drill_over_tls(a1: &Host) {
+    a1.run("domain-ctl drill site-b --volume db --check 'qemu-img info {nbd} && nbdinfo {nbd}'");
+    a1.run(
+        "domain-ctl get credentials | grep drill-.*Revoked; test -z \"$(ls /tmp | grep drill-)\"",
+    );
+    a1.run("domain-ctl create certificate own --volume 'drill-*' --directory own");
+    a1.run("domain-ctl drill site-b --volume db --tls-certificates own");
+}
+
+/// `a1` has just been upgraded, so its device runs a deleted program. `a2` has the archive.
+fn keep_needrestart_away(a1: &Host, a2: &Host, folder: &Path) {
+    let file = "/etc/needrestart/conf.d/isthmus.conf";
+    assert_eq!(
+        a1.run(&format!("cat {file}")),
+        a2.run(&format!("cat {file}"))
+    );
+    if short_or_long(true, false) {
+        return;
+    }
+    let packages = "needrestart libintl-perl libproc-processtable-perl libsort-naturally-perl libterm-readkey-perl libmodule-find-perl";
+    tool::run(
+        "sh",
+        &[
+            "-c",
+            &format!(
+                "cd {}/a1 && apt-get download -qq {packages}",
+                folder.display()
+            ),
+        ],
+    );
+    a1.run("for package in needrestart*.deb lib*.deb; do dpkg -x $package /tmp/unpacked; done; cp -r /tmp/unpacked/{etc,usr} /");
+    a1.run("cp /usr/bin/isthmusd /usr/bin/new; mv /usr/bin/new /usr/bin/isthmusd");
+    let restart = || a1.run("needrestart -l -r a -u NeedRestart::UI::stdio 2>&1");
+    let before = a1.run(PROCESS);
+    assert!(restart().contains("isthmusd.service"));
+    assert_eq!(a1.run(PROCESS), before);
+    writes_go_on(a1);
+    a1.run(&format!("mv {file} .; echo '$nrconf{{override_rc}}{{qr(attach)}} = 0;' >/etc/needrestart/conf.d/attach.conf"));
+    restart();
+    assert_ne!(a1.run(PROCESS), before, "without the file, it restarts");
+    a1.until(HEALTHY);
 }
 
 fn writes_go_on(a1: &Host) {
