@@ -20,6 +20,15 @@ const DEVICES_MAX: u32 = 4096;
 /// A device that completes none of its requests for so long is stalled.
 const STALLED_AFTER: Duration = Duration::from_millis(500);
 
+/// Whether this machine gets devices for a volume's partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partitions {
+    /// As for any disk.
+    Shown,
+    /// They belong to a pod or a virtual machine.
+    Hidden,
+}
+
 /// A block device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Device {

@@ -1,6 +1,7 @@
 //! The partitions of a device: listing, adding, removing and watching them.
 
 use crate::device::Device;
+pub use crate::device::Partitions;
 use rustix::io::Errno;
 use rustix::ioctl::{self, Setter};
 use rustix::net::netlink::{self, SocketAddrNetlink};
@@ -22,15 +23,6 @@ const KERNEL_EVENTS: u32 = 1;
 /// How long reading the table may take, and how long a partition may stay open (udev looks at new ones).
 const LIMIT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(5);
-
-/// Whether this machine gets devices for a volume's partitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Partitions {
-    /// As for any disk.
-    Shown,
-    /// They belong to a pod or a virtual machine.
-    Hidden,
-}
 
 /// `struct blkpg_ioctl_arg`.
 #[repr(C)]

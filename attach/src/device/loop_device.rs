@@ -1,9 +1,8 @@
 //! Loop devices: a block device over a file.
 
-use super::{DEVICES_MAX, Device};
+use super::{DEVICES_MAX, Device, Partitions};
 use crate::mark::mark;
 use crate::mounts;
-use crate::partitions::Partitions;
 use rustix::ioctl::{self, Getter, IntegerSetter, NoArg, Setter};
 use std::fs::File;
 use std::io;
