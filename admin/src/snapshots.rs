@@ -1,11 +1,12 @@
 //! Handlers of snapshots, clones and restores.
 //!
-//! Reading order: [`holdings`] (asks the nodes for their images), [`taking`], [`listing`], [`deleting`], [`clones`], [`restores`],
+//! Reading order: [`holdings`] (asks the nodes for their images), [`taking`], [`listing`], [`deleting`], [`clones`], [`flattening`], [`restores`],
 //! [`changed_blocks`], [`origins`] (of replicas that come and go).
 
 pub mod changed_blocks;
 pub mod clones;
 pub mod deleting;
+pub mod flattening;
 mod holdings;
 pub mod listing;
 pub mod origins;

@@ -147,12 +147,22 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
 /// A clone's replica can do nothing until its node has the original's snapshot.
 fn origin_cure(facts: &Facts, clone: VolumeId) -> String {
     let origin = facts.catalog.volumes.get(&clone).and_then(|it| it.origin);
-    match origin.and_then(|it| facts.catalog.volumes.get(&it.volume)) {
+    let cure = match origin.and_then(|it| facts.catalog.volumes.get(&it.volume)) {
         Some(original) => format!(
             "bring its original in sync there: domain-ctl explain volume {}",
             original.name
         ),
         None => "wait until its deleted original has resynced there".to_owned(),
+    };
+    match facts.catalog.volumes.get(&clone) {
+        Some(_) if facts.catalog.is_flattening(clone) || origin.is_none() => {
+            "wait: it resyncs once the clone is flattened, see domain-ctl get jobs".to_owned()
+        }
+        Some(record) if facts.catalog.level >= isthmus_catalog::Level::THIRD => format!(
+            "{cure}; or make the clone independent: domain-ctl flatten volume {}",
+            record.name
+        ),
+        _ => cure,
     }
 }
 

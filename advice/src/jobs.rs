@@ -4,6 +4,7 @@ use crate::evacuation;
 use crate::facts::Facts;
 use crate::observation::reports;
 use crate::rejection::{Rejection, Unavailable};
+use crate::snapshots::flattening;
 use crate::snapshots::names::volume_name;
 use isthmus_api::{
     ApiError, Finding, Job, JobKind, JobList, JobState, MoveState, ObservedJob, Progress,
@@ -91,6 +92,7 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
 pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
     let kind = match job.kind {
         Kind::Evacuation(_) => JobKind::Evacuation,
+        Kind::Flatten { .. } => JobKind::Flatten,
         Kind::Restore { .. } => JobKind::Restore,
     };
     let state = match job.end.as_ref().map(|it| &it.outcome) {
@@ -139,6 +141,7 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
     };
     match &record.kind {
         Kind::Evacuation(it) => add_evacuation(facts, reports, record, it, &mut job),
+        Kind::Flatten { volume } => add_flatten(facts, reports, *volume, &mut job),
         Kind::Restore { volume, .. } => add_restore(facts, reports, record, *volume, &mut job),
     }
     match &record.end {
@@ -255,6 +258,25 @@ fn add_restore(facts: &Facts, reports: &Reports, record: &JobRecord, id: VolumeI
         }
         None if job.state == JobState::Failed => (String::new(), explain),
         None => return,
+    };
+}
+
+fn add_flatten(facts: &Facts, reports: &Reports, id: VolumeId, job: &mut Job) {
+    let name = volume_name(&facts.whole_catalog, id);
+    let obstacle = flattening::obstacle(facts, reports, id).filter(|_| job.ended_ms.is_none());
+    (job.reason, job.next) = match (obstacle, job.state) {
+        (Some(obstacle), _) => obstacle,
+        (None, JobState::Blocked) => (
+            without_progress(&name, ""),
+            format!("domain-ctl explain volume {name}"),
+        ),
+        (None, JobState::Failed) if facts.catalog.volumes.contains_key(&id) => (
+            String::new(),
+            format!(
+                "the volume is still a clone; remove the cause, then repeat domain-ctl flatten volume {name}"
+            ),
+        ),
+        (None, _) => return,
     };
 }
 

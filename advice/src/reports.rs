@@ -3,7 +3,7 @@
 use crate::telemetry::NodeTelemetry;
 use isthmus_api::{FaultKind, NodeProblemKind, VolumeRole, VolumeRuntime};
 use isthmus_catalog::{Catalog, Level, NodeTerms};
-use isthmus_control::{Process, ReplicaReport, Report, RotationReport, Space};
+use isthmus_control::{Process, Progress, ReplicaReport, Report, RotationReport, Space};
 use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
 use std::time::Duration;
 
@@ -101,5 +101,11 @@ fn replica(said: &VolumeRuntime) -> ReplicaReport {
         used_bytes: said.used_bytes,
         resynced_bytes: (said.absent.iter()).fold(0, |sum, it| it.done_bytes.saturating_add(sum)),
         restored_bytes: (said.images.as_ref()).and_then(|it| Some(it.restoring?.done_bytes)),
+        flattening: said.images.and_then(|it| it.flattening).map(|it| Progress {
+            done_bytes: it.done_bytes,
+            total_bytes: it.total_bytes,
+        }),
+        bad_origin_offset: said.images.and_then(|it| it.bad_origin_offset),
+        is_origin_missing: said.images.is_some_and(|it| it.origin_missing),
     }
 }

@@ -122,6 +122,10 @@ endpoints! {
     /// Restores a volume to one of its snapshots, after taking another
     restore_volume: Admin POST "/v1/volumes/{name}/restore" (name: VOLUME) body(RestoreVolume)
         => RestoreBegun [202 "Started; the volume's `restore` and `last_restore` show the progress"];
+    /// Makes a clone independent of its origin, while clients keep using it
+    /// This begins or joins a job. For a volume that was flattened already, it returns that job.
+    flatten_volume: Operator POST "/v1/volumes/{name}/flatten" (name: VOLUME) body(FlattenVolume)
+        => ObservedJob [202 "The job"] or [409 "The volume is not a clone, a disk lacks the space, or the cluster is below level 3"];
     /// One page of the ranges that were written, zeroed or trimmed between two snapshots
     get_changed_blocks: Viewer GET "/v1/volumes/{name}/changed-blocks" (name: VOLUME) query(ChangedBlocksQuery)
         => ChangedBlocks [200 "OK"] or [409 "No replica can list the changes", 503 "No majority of kvdb's voters answers"];

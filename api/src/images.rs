@@ -18,4 +18,13 @@ pub struct ImagesRuntime {
     pub reclaiming: Option<Progress>,
     /// Set on a primary while it restores the volume.
     pub restoring: Option<Progress>,
+    /// Set while the replica of a clone copies its origin. It is complete once the copy is durable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flattening: Option<Progress>,
+    /// The offset of a bad block of the origin that holds that copy up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bad_origin_offset: Option<u64>,
+    /// Set while the replica of a clone can't read its origin.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub origin_missing: bool,
 }

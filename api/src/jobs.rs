@@ -14,6 +14,8 @@ pub enum JobKind {
     Evacuation,
     /// Restores a volume to one of its snapshots.
     Restore,
+    /// Makes a clone independent of its origin.
+    Flatten,
 }
 
 /// The state of a job.
@@ -98,9 +100,19 @@ pub struct CancelJob {
     pub reason: String,
 }
 
+/// Makes a clone independent of its origin.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct FlattenVolume {
+    /// Begin even if the copy may not fit. The job fails, and frees its copy, if a disk gets nearly full.
+    pub force: bool,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
 impl JobKind {
     /// All kinds.
-    pub const ALL: [JobKind; 2] = [JobKind::Evacuation, JobKind::Restore];
+    pub const ALL: [JobKind; 3] = [JobKind::Evacuation, JobKind::Restore, JobKind::Flatten];
 }
 
 impl JobState {

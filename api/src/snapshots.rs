@@ -57,7 +57,7 @@ pub struct SnapshotVolume {
     pub bytes: u64,
     /// The data that it refers to on one replica; null until that is measured.
     pub used_bytes: Option<u64>,
-    /// The part of `used_bytes` that nothing else refers to. Deleting the snapshot frees it.
+    /// The part of `used_bytes` that nothing else refers to, so 0 while it has clones. Deleting the snapshot frees it.
     pub exclusive_bytes: Option<u64>,
     /// The volumes that were cloned from it.
     pub clones: Vec<String>,

@@ -8,6 +8,7 @@
 //! The caller does what is in brackets. A controller has one turn at a time, and the turns of different ones overlap: one that waits for
 //! nodes or for kvdb delays no other. A turn with [`Detail::Roster`] goes from `begin` straight to `look`.
 
+use crate::clones::Flattener;
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::cuts::Cuts;
 use crate::deletions::Purger;
@@ -74,11 +75,13 @@ pub enum Topic {
     Switches,
     /// [`Returns`].
     Returns,
+    /// [`Flattener`].
+    Clones,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 14] = [
+    pub const ALL: [Topic; 15] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -93,6 +96,7 @@ impl Topic {
         Topic::Jobs,
         Topic::Switches,
         Topic::Returns,
+        Topic::Clones,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -111,6 +115,7 @@ impl Topic {
             Topic::Jobs => Box::new(Runner::default()),
             Topic::Returns => Box::new(Returns::default()),
             Topic::Switches => Box::new(Switches),
+            Topic::Clones => Box::new(Flattener::default()),
         }
     }
 }

@@ -141,6 +141,12 @@ pub struct ReplicaReport {
     pub resynced_bytes: u64,
     /// On a primary: how far a restore has come through the volume.
     pub restored_bytes: Option<u64>,
+    /// How far it is with copying a clone's origin. It is done once the copy is durable.
+    pub flattening: Option<Progress>,
+    /// The offset of a bad block of the origin that holds that up.
+    pub bad_origin_offset: Option<u64>,
+    /// Whether it can't read its origin right now. The fault of `lacks_origin` outlasts this by a pause.
+    pub is_origin_missing: bool,
 }
 
 impl ReplicaReport {

@@ -3,6 +3,7 @@
 mod access;
 pub mod applications;
 mod drill;
+mod flatten;
 mod jobs;
 mod labels;
 mod recovery;
@@ -15,6 +16,7 @@ mod volumes;
 
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use drill::Drill;
+pub use flatten::Flatten;
 pub use jobs::NamedJob;
 pub use labels::Label;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};

@@ -13,6 +13,7 @@ mod evacuation;
 mod events;
 mod explain;
 mod failovers;
+mod flatten;
 mod jobs;
 mod labels;
 mod latencies;
@@ -173,6 +174,12 @@ pub enum Command {
         /// What to restore.
         #[command(subcommand)]
         what: Restore,
+    },
+    /// Make a clone independent of its origin
+    Flatten {
+        /// What to flatten.
+        #[command(subcommand)]
+        what: Flatten,
     },
     /// Cancel a job
     Cancel {
@@ -496,7 +503,7 @@ pub enum Describe {
 /// What to cancel.
 #[derive(Debug, Subcommand)]
 pub enum Cancel {
-    /// An evacuation, which removes its unfinished copies; or a restore, which goes back to the content before
+    /// An evacuation or a flatten job, which removes its unfinished copies; or a restore, which goes back to the content before
     #[command(
         alias = "jobs",
         after_help = "Examples:\n  domain-ctl cancel job 7\n  domain-ctl cancel job 7 --wait --reason 'wrong node'"
@@ -634,6 +641,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             what: Cancel::Job { job, reason },
         } => jobs::cancel(&client, &job, reason),
         Command::Restore { what } => restores::run(&client, what),
+        Command::Flatten { what } => flatten::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),
         Command::Evacuate { what } => evacuation::run(&client, &what),

@@ -135,6 +135,7 @@ macro_rules! context {
             inflow: &mut $host.inflow,
             questions: &mut $host.questions,
             turns: &mut $host.turns,
+            clones: &$host.origins.clones,
         }
     };
 }

@@ -2,7 +2,7 @@
 //! effects, and speaks the replicas' wire format. It is synchronous: facts come in as calls with the time, what is to be done outside
 //! (frames, replies to clients, questions to kvdb) goes out in [`Outputs`]. The simulator drives the same code as `isthmusd`.
 //!
-//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `credit` (flow control), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `questions` (which answer is to which), `rescue` (of damaged records), [`host`], [`writers`] (which clients may write), [`salvage`], [`proposal`], [`status`], [`figures`].
+//! Reading order: [`output`], [`event`], [`wire`], [`digest`] (of what is committed), [`replica`] (one volume), `credit` (flow control), `pace` and `turns` (of resyncs), `paths` (of files), `lives` (whose records are whose), `local_clones`, `questions` (which answer is to which), `rescue` (of damaged records), [`host`], [`writers`] (which clients may write), [`salvage`], [`proposal`], [`status`], [`figures`].
 
 mod credit;
 pub mod digest;
@@ -10,6 +10,7 @@ pub mod event;
 pub mod figures;
 pub mod host;
 mod lives;
+mod local_clones;
 pub mod output;
 mod pace;
 mod paths;
@@ -31,6 +32,6 @@ pub use output::{
 };
 pub use proposal::command_of;
 pub use status::{
-    CopyProgress, FaultKind, ImageStatus, ImagesStatus, Obstacle, OlderCopy, Overdue, Overwritten,
-    ReplicaFault, Sizes, VolumeStatus,
+    CopyProgress, FaultKind, FlatteningStatus, ImageStatus, ImagesStatus, Obstacle, OlderCopy,
+    Overdue, Overwritten, ReplicaFault, Sizes, VolumeStatus,
 };

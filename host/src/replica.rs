@@ -31,6 +31,7 @@ pub(crate) use recovery::{Offline, Stored};
 use crate::credit::Ledger;
 use crate::digest::Digest;
 use crate::lives::stream_of;
+use crate::local_clones::LocalClones;
 use crate::output::Outputs;
 use crate::pace::Pace;
 use crate::questions::QuestionNumbers;
@@ -84,6 +85,8 @@ pub struct Context<'a, R> {
     pub(crate) questions: &'a mut QuestionNumbers,
     /// Who may begin to bring a replica back.
     pub(crate) turns: &'a mut Turns,
+    /// Which images the clones on this node read.
+    pub(crate) clones: &'a LocalClones,
 }
 
 impl<R> Context<'_, R> {

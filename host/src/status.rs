@@ -117,6 +117,15 @@ pub enum OlderCopy {
     GivenUp,
 }
 
+/// How far a clone's replica is with copying its origin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FlatteningStatus {
+    /// Through the volume. Nothing is left once the whole copy is durable.
+    pub progress: CopyProgress,
+    /// A block of the origin that can't be read, and holds the copy up.
+    pub bad_block: Option<u64>,
+}
+
 /// A replica's images.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImagesStatus {
@@ -128,6 +137,10 @@ pub struct ImagesStatus {
     pub merging: Option<CopyProgress>,
     /// Only on a primary: how far a restore has come through the volume.
     pub restoring: Option<CopyProgress>,
+    /// While a flatten job runs, or the replica catches up on one.
+    pub flattening: Option<FlatteningStatus>,
+    /// It is a clone, and can't read its origin on this node.
+    pub lacks_origin: bool,
     /// Only while it is not whole.
     pub older_copy: Option<OlderCopy>,
 }

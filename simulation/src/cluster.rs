@@ -199,6 +199,8 @@ pub struct Summary {
     pub evacuated: u64,
     /// Jobs that ended as cancelled.
     pub jobs_cancelled: u64,
+    /// Clones that were made independent.
+    pub flattened: u64,
 }
 
 impl Summary {
@@ -245,6 +247,7 @@ impl Summary {
             (&mut self.kvdb_restored, other.kvdb_restored),
             (&mut self.evacuated, other.evacuated),
             (&mut self.jobs_cancelled, other.jobs_cancelled),
+            (&mut self.flattened, other.flattened),
         ] {
             *sum += more;
         }

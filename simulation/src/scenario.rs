@@ -537,6 +537,10 @@ pub enum Wish {
     DeleteSnapshot { volume: usize, age: Age },
     /// `domain-ctl create volume --from-snapshot`: makes the volume with the index `to`, unless it has been made.
     CloneVolume { volume: usize, age: Age, to: usize },
+    /// `domain-ctl flatten volume`.
+    FlattenVolume { volume: usize },
+    /// `domain-ctl cancel job`, of the volume's running flatten job.
+    CancelFlatten { volume: usize },
     /// `domain-ctl restore volume --force`.
     RestoreVolume { volume: usize, age: Age },
     /// `domain-ctl restore volume`, which is refused while the volume has clients.

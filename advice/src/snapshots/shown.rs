@@ -116,6 +116,8 @@ impl Part<'_> {
             (facts.in_active_domain(node) && record.deletion.is_none())
                 .then(|| format!("nbd://{address}/{}@{}", record.name, taken.name))
         });
+        // Clones keep the whole image, so deleting the snapshot frees nothing.
+        let is_cloned = facts.whole_catalog.volumes.is_cloned(self.id, snapshot);
         let cut = taken.members.get(&self.id).and_then(|it| it.cut);
         SnapshotVolume {
             name: record.name.clone(),
@@ -123,7 +125,7 @@ impl Part<'_> {
             deleted: record.deletion.is_some(),
             bytes: cut.map_or(record.bytes, |cut| cut.bytes),
             used_bytes: sizes.map(|(used, _)| used),
-            exclusive_bytes: sizes.map(|(_, exclusive)| exclusive),
+            exclusive_bytes: sizes.map(|(_, exclusive)| if is_cloned { 0 } else { exclusive }),
             clones: names::clones(&facts.catalog, self.id, Some(snapshot)),
             replicas: nodes.map(|node| self.replica(node)).collect(),
             nbd: addresses.collect(),

@@ -126,6 +126,9 @@ fn summary(status: &VolumeStatus, catalog: &Catalog) -> Option<ImagesRuntime> {
         exclusive_bytes: images.live.as_ref().map(|it| it.exclusive_bytes),
         reclaiming: images.merging.map(progress),
         restoring: images.restoring.map(progress),
+        flattening: images.flattening.map(|it| progress(it.progress)),
+        bad_origin_offset: (images.flattening).and_then(|it| Some(it.bad_block? * BLOCK_BYTES)),
+        origin_missing: images.lacks_origin,
     };
     let is_clone = (catalog.volumes.get(&status.volume)).is_some_and(|it| it.origin.is_some());
     (is_clone || summary != ImagesRuntime::default()).then_some(summary)

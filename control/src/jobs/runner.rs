@@ -1,7 +1,7 @@
 //! The controller of all jobs: proposes their steps, ends them, and records when one is blocked.
 
 use super::survey::Survey;
-use super::{evacuation, restore};
+use super::{evacuation, flatten, restore};
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::Reports;
 use isthmus_catalog::{Catalog, Command, JobCommand, JobId, JobKind, JobRecord};
@@ -39,6 +39,7 @@ impl Runner {
     pub fn survey(catalog: &Catalog, reports: &Reports, id: JobId, job: &JobRecord) -> Survey {
         match &job.kind {
             JobKind::Evacuation(it) => evacuation::survey(catalog, reports, (id, job), it),
+            JobKind::Flatten { volume } => flatten::survey(catalog, reports, (id, job), *volume),
             JobKind::Restore { volume, .. } => restore::survey(catalog, reports, job, *volume),
         }
     }

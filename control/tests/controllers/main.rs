@@ -4,6 +4,7 @@
 
 mod agenda;
 mod calendar;
+mod clones;
 mod cluster;
 mod cuts;
 mod deletions;

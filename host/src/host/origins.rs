@@ -1,8 +1,11 @@
 //! Between the replicas of one node: clones read their origins' images, and hear whether these are there. And clients who read an image.
 
 use super::{Host, context};
+use crate::event::Event;
+use crate::local_clones::LocalClones;
 use crate::output::{ClientError, ImageRequest, Outcome, Outputs};
 use crate::replica::{OriginQuestion, Recipient, Replica};
+use isthmus_catalog::Origin;
 use isthmus_engine::{SnapshotId, Time, VolumeId};
 use isthmus_journal::Disk;
 use isthmus_volume::{BLOCKS_MAX, StoreEvent};
@@ -11,7 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The clones on this node, and what they wait for.
 #[derive(Debug, Default)]
 pub(super) struct Origins {
-    clones: BTreeSet<VolumeId>,
+    pub clones: LocalClones,
+    /// Volumes that have lost a reader, and may have been kept only for it.
+    released: BTreeSet<VolumeId>,
     /// Some image has come or gone since the clones were told.
     is_unseen: bool,
     asked: BTreeMap<u64, Asked>,
@@ -25,6 +30,12 @@ struct Asked {
     question: OriginQuestion,
     /// The size of the image.
     blocks: u64,
+}
+
+impl Origins {
+    fn note(&mut self, volume: VolumeId, origin: Option<Origin>) {
+        self.released.extend(self.clones.set(volume, origin));
+    }
 }
 
 impl<D: Disk, R> Host<D, R> {
@@ -61,7 +72,7 @@ impl<D: Disk, R> Host<D, R> {
         };
         if replica.take_image_news() {
             self.origins.is_unseen = true;
-            self.origins.clones.extend(replica.origin().map(|_| volume));
+            self.origins.note(volume, replica.inherits_from());
         }
         let questions = replica.take_origin_questions();
         let answers = replica.take_answers_for_clones();
@@ -84,7 +95,7 @@ impl<D: Disk, R> Host<D, R> {
         question: OriginQuestion,
         outputs: &mut Outputs<R>,
     ) {
-        let Some(origin) = self.replicas.get(&clone).and_then(Replica::origin) else {
+        let Some(origin) = self.replicas.get(&clone).and_then(Replica::inherits_from) else {
             return;
         };
         let replica = self.replicas.get_mut(&origin.volume);
@@ -128,9 +139,44 @@ impl<D: Disk, R> Host<D, R> {
         }
     }
 
+    /// A new catalog concerns these volumes. Their origins must be known before anything is removed.
+    pub(super) fn note_origins(&mut self, volumes: &BTreeSet<VolumeId>) {
+        for volume in volumes {
+            if let Some(origin) = self.replicas.get(volume).and_then(Replica::inherits_from) {
+                self.origins.note(*volume, Some(origin));
+                let record = self.catalog.volumes.get(volume);
+                self.origins.is_unseen |= record.is_some_and(|it| it.origin.is_none());
+            }
+        }
+    }
+
+    /// Whether a clone on this node still reads the volume's replica.
+    pub(super) fn is_read_by_clone(&self, volume: VolumeId) -> bool {
+        let clones = &self.origins.clones;
+        !(clones.images_read(&self.catalog, self.me.node, volume)).is_empty()
+    }
+
+    /// Whether the volume was flattened without this replica, which can never copy its origin. It holds no usable data.
+    fn is_orphan(&self, clone: VolumeId) -> bool {
+        let of = |volume: VolumeId| self.replicas.get(&volume)?.origin();
+        let mut chain = std::iter::successors(of(clone), |it| of(it.volume));
+        let is_there = |it: Origin| {
+            let replica = self.replicas.get(&it.volume);
+            replica.is_some_and(|replica| replica.has_whole_image(it.snapshot))
+        };
+        self.catalog.volumes.get(&clone).is_some_and(|record| {
+            record.origin.is_none()
+                && record.replicas.contains(&self.me.node)
+                && !record.in_sync.contains(&self.me)
+                && !record.opened_set.contains(&self.me)
+                && !self.catalog.is_unproven(clone)
+                && !chain.all(is_there)
+        })
+    }
+
     /// A replica is removed.
     pub(super) fn forget_origin(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
-        self.origins.clones.remove(&volume);
+        self.origins.note(volume, None);
         self.origins.is_unseen = true;
         let (over, others) = (std::mem::take(&mut self.origins.asked).into_iter())
             .partition(|(_, it)| it.clone == volume || it.origin == volume);
@@ -146,15 +192,28 @@ impl<D: Disk, R> Host<D, R> {
         if self.catalog.revision == 0 || !std::mem::take(&mut self.origins.is_unseen) {
             return;
         }
-        for clone in &self.origins.clones {
-            let origin = self.replicas.get(clone).and_then(Replica::origin);
-            let image =
-                origin.and_then(|it| self.replicas.get(&it.volume)?.image_blocks(it.snapshot));
-            if let Some(replica) = self.replicas.get_mut(clone)
+        for clone in Vec::from_iter(self.origins.clones.all()) {
+            let Some(origin) = self.replicas.get(&clone).and_then(Replica::origin) else {
+                continue;
+            };
+            let replica = self.replicas.get(&origin.volume);
+            let image = replica.and_then(|it| it.image_blocks(origin.snapshot));
+            if image.is_none() && self.is_orphan(clone) {
+                let reason =
+                    "the volume was flattened, and this node lacks its former origin".into();
+                outputs.events.push((clone, Event::MadeAnew { reason }));
+                self.remove(now, clone, outputs);
+                self.catch_up(now, clone, outputs);
+            } else if let Some(replica) = self.replicas.get_mut(&clone)
                 && replica.lacks_origin() != image.is_none()
             {
-                self.schedule.wake(*clone);
+                self.schedule.wake(clone);
                 replica.on_origin(context!(self, now, outputs), image.is_some());
+            }
+        }
+        while let Some(volume) = self.origins.released.pop_last() {
+            if self.replicas.contains_key(&volume) {
+                self.catch_up(now, volume, outputs);
             }
         }
     }

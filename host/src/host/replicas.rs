@@ -25,6 +25,7 @@ impl<D: Disk, R> Host<D, R> {
         let unseen = self.schedule.unseen();
         unseen.by_catalog.clear();
         unseen.by_marks.extend(&concerned);
+        self.note_origins(&concerned);
         let gone: Vec<VolumeId> = concerned
             .iter()
             .filter(|volume| self.replicas.contains_key(volume))
@@ -35,6 +36,7 @@ impl<D: Disk, R> Host<D, R> {
                     || (Mutation::RemoveDeletedReplicas.is_on() && catalog.is_deleted(**volume))
             })
             .copied()
+            .filter(|volume| !self.is_read_by_clone(*volume))
             .collect();
         for volume in gone {
             self.remove(now, volume, outputs);
@@ -51,7 +53,8 @@ impl<D: Disk, R> Host<D, R> {
     /// Tells a replica that was made aside what kvdb has committed by now.
     pub(super) fn catch_up(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         let catalog = Arc::clone(&self.catalog);
-        if catalog.was_deleted(volume) || self.was_removed(&catalog, volume) {
+        let is_gone = catalog.was_deleted(volume) || self.was_removed(&catalog, volume);
+        if is_gone && !self.is_read_by_clone(volume) {
             self.remove(now, volume, outputs);
         } else if let Some(record) = catalog.volumes.get(&volume) {
             self.follow(now, &catalog, volume, record, outputs);
@@ -128,6 +131,13 @@ impl<D: Disk, R> Host<D, R> {
             replica.on_session_up(context!(self, now, outputs), peer);
         }
         replica.on_slow_peers(context!(self, now, outputs), &self.slow);
+        if let Some(origin) = replica.origin()
+            && let Some(source) = self.replicas.get_mut(&origin.volume)
+        {
+            // After a crash only the catalog could show that the cut is committed, and it forgets the snapshot once the clone is flattened.
+            source.want_checkpoint();
+            self.schedule.wake(origin.volume);
+        }
         self.replicas.insert(volume, replica);
         self.ledger.set_replicas(self.replicas.len());
         self.schedule.wake(volume);
@@ -140,7 +150,7 @@ impl<D: Disk, R> Host<D, R> {
         self.remove(now, volume, outputs);
     }
 
-    fn remove(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
+    pub(super) fn remove(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.damaged.remove(&volume);
         self.unmade.remove(&volume);
         if let Some(mut replica) = self.replicas.remove(&volume) {

@@ -56,6 +56,11 @@ impl Checkpoint {
         self.running.is_some()
     }
 
+    /// One runs, and the next is due already.
+    pub(super) fn is_behind(&self) -> bool {
+        self.is_running() && self.applied_bytes >= WORTH_BYTES
+    }
+
     /// None runs, and none was asked for.
     pub(super) fn is_idle(&self) -> bool {
         !self.wanted && self.running.is_none()
@@ -114,6 +119,8 @@ pub(super) struct Behind {
     pub findings: StoredFindings,
     /// Its images. Left out where there never were any.
     pub images: Table,
+    /// The block up to which a clone has copied its origin. Left out if 0.
+    pub flattened: u64,
 }
 
 impl Behind {
@@ -124,6 +131,9 @@ impl Behind {
         state.extend(encode_state(&self.findings));
         if self.images != Table::default() {
             state.extend(encode_state(&self.images));
+        }
+        if self.flattened > 0 {
+            state.extend(encode_state(&self.flattened));
         }
     }
 
@@ -138,7 +148,9 @@ impl Behind {
             behind.digest = digest;
             let (findings, rest) = decode_state(rest)?;
             behind.findings = findings;
-            (behind.images, _) = decode_state(rest)?;
+            let (images, rest) = decode_state(rest)?;
+            behind.images = images;
+            (behind.flattened, _) = decode_state(rest)?;
             Ok::<_, Malformed>(())
         };
         // Where it ends, an older version wrote it.
@@ -251,6 +263,7 @@ impl<R> Replica<R> {
             digest: self.digest,
             findings: self.comparison.stored(self.checkpoint.was_full),
             images: self.images.table().clone(),
+            flattened: self.checkpoint_flattening(),
         };
         behind.encode_to(&mut state);
         self.checkpoint = Checkpoint {
@@ -332,6 +345,7 @@ mod tests {
             life: 3,
             findings: StoredFindings::default(),
             images: Table::default(),
+            flattened: 0,
             digest: Some(Digest::default()),
         };
         let mut state = Vec::new();

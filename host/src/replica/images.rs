@@ -11,11 +11,12 @@
 //! * A dropped image parts the layers until a checkpoint that knows of the drop is durable.
 //! * Outside the to-do map, every image is right.
 //!
-//! Modules in reading order: `table` (which layers are whose), `following` (the catalog), `cutting`, `reading`, `origin` (of a clone),
+//! Modules in reading order: `table` (which layers are whose), `following` (the catalog), `cutting`, `reading`, `origin` (of a clone), `flattening`,
 //! `restoring`, `rebasing` (what a joiner lacks), `fallback` (what it held before), `merging`, `sizes`, `repair` (of bad blocks).
 
 mod cutting;
 mod fallback;
+mod flattening;
 mod following;
 mod merging;
 mod origin;
@@ -43,7 +44,7 @@ pub(super) struct Images<R> {
     is_unseen: bool,
     /// What can be read has changed since the clones on this node were told.
     is_news: bool,
-    /// The catalog wants a cut or a restore, for which there has to be a primary.
+    /// The catalog wants a cut, a restore or flattening, for which there has to be a primary.
     needs_primary: bool,
     /// The revision of the last catalog that has dropped an image.
     dropped_at: u64,
@@ -55,6 +56,7 @@ pub(super) struct Images<R> {
     cutting: cutting::Cutting,
     readers: reading::Readers<R>,
     origin: origin::Questions,
+    flattening: flattening::Flattening,
     restoring: restoring::Restoring,
     merging: merging::Merging,
     sizes: sizes::Measuring,
@@ -62,7 +64,8 @@ pub(super) struct Images<R> {
 }
 
 impl<R> Images<R> {
-    pub fn new(table: Table) -> Images<R> {
+    /// `flattened`: how far a clone has copied its origin.
+    pub fn new(table: Table, flattened: u64) -> Images<R> {
         Images {
             table,
             is_unseen: true,
@@ -75,6 +78,7 @@ impl<R> Images<R> {
             cutting: cutting::Cutting::default(),
             readers: reading::Readers::new(),
             origin: origin::Questions::default(),
+            flattening: flattening::Flattening::resumed_at(flattened),
             restoring: restoring::Restoring::default(),
             merging: merging::Merging::default(),
             sizes: sizes::Measuring::default(),
@@ -98,6 +102,11 @@ impl<R> Images<R> {
         self.dropped_at
     }
 
+    /// Whether there are images, or layers of dropped ones that wait to be merged.
+    pub fn may_merge(&self) -> bool {
+        !self.table.images.is_empty() || self.merging.is_under_way()
+    }
+
     pub fn needs_primary(&self) -> bool {
         self.needs_primary
     }
@@ -115,9 +124,11 @@ impl<R> Replica<R> {
             self.look_at_restoring(context);
         }
         if self.store.is_layered() {
+            self.look_at_flattening(context.now);
             self.look_at_merging(context.now);
             self.look_at_sizes(context.now);
             self.look_at_repairs(context);
+            self.release_origin_if_unused();
         }
     }
 
@@ -132,6 +143,8 @@ impl<R> Replica<R> {
             images.merging.next_look(),
             self.next_look_at_sizes(),
             images.repairs.next_look(),
+            self.next_look_at_flattening(),
+            self.may_release_origin().then_some(Time::default()),
         ];
         looks.into_iter().flatten().min()
     }
@@ -147,6 +160,8 @@ impl<R> Replica<R> {
             live: self.images.sizes.live(),
             older_copy: self.older_copy(),
             merging: self.merging_progress(),
+            flattening: self.flattening_status(),
+            lacks_origin: self.lacks_origin(),
             restoring: self.images.restoring.progress(self.bytes),
         }
     }

@@ -169,7 +169,7 @@ impl<R> Recovering<R> {
             outbox: Outbox::default(),
             maps,
             resync: Resync::default(),
-            images: Images::new(behind.images),
+            images: Images::new(behind.images, behind.flattened),
             digest: behind.digest,
             checkpoint: Checkpoint::default(),
             health: Health::default(),
@@ -390,7 +390,9 @@ impl<R> Recovering<R> {
             return Ok(None);
         }
         let (table, _) = decode_value::<Table>(TAG_IMAGES, rest).map_err(|error| error.0)?;
-        match table.is_sound(BLOCKS_MAX) && table.origin == self.replica.origin() {
+        // A clone may have been flattened since the checkpoint, which then holds the whole copy.
+        let is_ours = table.origin.is_none() || table.origin == self.replica.origin();
+        match table.is_sound(BLOCKS_MAX) && is_ours {
             true => Ok(Some(table)),
             false => Err("a log was taken over whose images make no sense".into()),
         }

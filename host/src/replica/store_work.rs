@@ -39,6 +39,8 @@ pub(super) enum StoreWork {
     Repair,
     Checkpoint,
     Image(ImageWork),
+    /// A step of copying a clone's origin.
+    Flatten,
 }
 
 impl StoreWork {
@@ -56,6 +58,7 @@ impl StoreWork {
             | StoreWork::Mend(..)
             | StoreWork::Scrub
             | StoreWork::Repair
+            | StoreWork::Flatten
             | StoreWork::Checkpoint => false,
         }
     }
@@ -102,6 +105,10 @@ impl StoreWorks {
     #[inline]
     pub fn get(&self, op: StoreOp) -> Option<&StoreWork> {
         self.open.get(&op)
+    }
+
+    pub fn oldest(&self) -> Option<StoreOp> {
+        self.open.keys().next().copied()
     }
 
     pub fn under_way(&self) -> impl Iterator<Item = &StoreWork> {
@@ -174,12 +181,18 @@ impl<R> Replica<R> {
     }
 
     pub(super) fn on_store(&mut self, context: &mut Context<'_, R>, event: StoreEvent) {
-        if self.store.is_layered()
-            && let Some(StoreWork::Image(work)) = self.works.get(event.op())
-        {
-            let work = *work;
-            self.works.end(event.op());
-            return self.image_work_done(context, work, event);
+        if self.store.is_layered() {
+            match self.works.get(event.op()) {
+                Some(&StoreWork::Image(work)) => {
+                    self.works.end(event.op());
+                    return self.image_work_done(context, work, event);
+                }
+                Some(StoreWork::Flatten) => {
+                    self.works.end(event.op());
+                    return self.flatten_work_done(context, event);
+                }
+                _ => {}
+            }
         }
         match event {
             StoreEvent::Applied { op } => match self.works.end(op) {
@@ -273,7 +286,8 @@ impl<R> Replica<R> {
                 | StoreWork::Scrub
                 | StoreWork::Comparison(_)
                 | StoreWork::TargetRead { .. }
-                | StoreWork::Image(_),
+                | StoreWork::Image(_)
+                | StoreWork::Flatten,
             )
             | None => {}
             Some(StoreWork::MergeRead { .. }) => {

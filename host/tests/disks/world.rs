@@ -374,7 +374,10 @@ impl World {
         for volume in outputs.demoted {
             self.demoted.push((index, volume));
             let (now, mut outputs) = (Time(self.now), Outputs::default());
-            self.host(index).detach(now, volume, &mut outputs);
+            let replica = self.host(index).replicas().get(&volume);
+            if replica.is_some_and(|it| it.status(now).clients > 0) {
+                self.host(index).detach(now, volume, &mut outputs);
+            }
             self.take(index, outputs);
         }
         for (volume, proposal) in outputs.proposals {

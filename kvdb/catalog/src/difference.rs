@@ -32,7 +32,7 @@ impl Catalog {
             next_snapshot: _,
             unheard_images: _,
             schedules: _,
-            jobs: _,
+            jobs,
             cluster_name: _,
             revision: _,
             next_volume: _,
@@ -56,6 +56,8 @@ impl Catalog {
             return Concerned::All;
         }
         let mut concerned: BTreeSet<VolumeId> = differing(volumes, &other.volumes).collect();
+        let flattening = [jobs, &other.jobs].map(|it| BTreeSet::from_iter(it.flattening()));
+        concerned.extend(&flattening[0] ^ &flattening[1]);
         for item in snapshots.diff(&other.snapshots) {
             let records = match item {
                 ordmap::DiffItem::Add(_, it) | ordmap::DiffItem::Remove(_, it) => [it, it],

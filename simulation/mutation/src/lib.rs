@@ -152,6 +152,8 @@ pub enum Mutation {
     MergeKeepsOlder,
     /// A restore leaves blocks as they are that are empty in the image.
     RestoreSkipsZeroes,
+    /// Flattening skips the inherited blocks that only a clone's snapshots still show.
+    FlattenOnlyTheVolume,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -184,7 +186,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 86] = [
+    pub const ALL: [Mutation; 87] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -257,6 +259,7 @@ impl Mutation {
         Mutation::ClearLeavesNoWhiteout,
         Mutation::MergeKeepsOlder,
         Mutation::RestoreSkipsZeroes,
+        Mutation::FlattenOnlyTheVolume,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

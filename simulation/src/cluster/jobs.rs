@@ -31,6 +31,20 @@ impl Simulation {
         self.cancel(volume.and_then(|volume| catalog.jobs.restore_of(volume)));
     }
 
+    pub(super) fn wish_flatten(&mut self, volume: usize) {
+        if let Some(volume) = self.volume_numbered(volume)
+            && self.kvdb.catalog().level >= Level::THIRD
+        {
+            self.ask_kvdb(Command::Job(JobCommand::Flatten { volume }));
+        }
+    }
+
+    pub(super) fn cancel_flatten(&mut self, volume: usize) {
+        let catalog = Arc::clone(self.kvdb.catalog());
+        let volume = self.volume_numbered(volume);
+        self.cancel(volume.and_then(|volume| catalog.jobs.flatten_of(volume)));
+    }
+
     fn cancel(&mut self, job: Option<(JobId, &JobRecord)>) {
         if let Some((job, _)) = job.filter(|(_, record)| record.end.is_none()) {
             self.cancel_job(job);
@@ -55,6 +69,8 @@ impl Simulation {
                 continue;
             };
             self.summary.jobs_cancelled += u64::from(end.outcome == JobOutcome::Cancelled);
+            let is_flatten = matches!(job.kind, JobKind::Flatten { .. });
+            self.summary.flattened += u64::from(is_flatten && end.outcome == JobOutcome::Succeeded);
             self.summary.evacuated += job.evacuation().map_or(0, |it| it.moved.len() as u64);
         }
         for (volume, old) in &before.volumes {
@@ -88,6 +104,7 @@ impl Simulation {
         for (id, job) in catalog.jobs.running() {
             let needs_cancel = match &job.kind {
                 JobKind::Evacuation(it) => self.can_never_empty(&catalog, it.node),
+                JobKind::Flatten { volume } => self.lacks_origin(&catalog, *volume),
                 JobKind::Restore { volume, .. } if self.is_given_up(&catalog, *volume) => continue,
                 JobKind::Restore { volume, .. } if job.fault.is_some() => {
                     if may_ask && self.can_never_revert(&catalog, *volume) {

@@ -115,6 +115,8 @@ impl Simulation {
             Wish::CloneVolume { volume, age, to } => self.wish_clone(volume, age, to),
             Wish::RestoreVolume { volume, age } => self.wish_restore(volume, age, true),
             Wish::RestoreUnusedVolume { volume, age } => self.wish_restore(volume, age, false),
+            Wish::FlattenVolume { volume } => self.wish_flatten(volume),
+            Wish::CancelFlatten { volume } => self.cancel_flatten(volume),
             Wish::CancelRestore { volume } => self.cancel_restore(volume),
             Wish::CancelRestoreHalfway { volume } => {
                 let volume = self.volume_numbered(volume);

@@ -160,6 +160,7 @@ mod searching {
                 | Mutation::ClearLeavesNoWhiteout
                 | Mutation::MergeKeepsOlder
                 | Mutation::RestoreSkipsZeroes
+                | Mutation::FlattenOnlyTheVolume
         )
     }
 

@@ -85,6 +85,7 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
             wish(scenario, at, Wish::TakeSnapshot { volumes });
         }
     }
+    add_flattening(scenario, random);
     scenario.wishes.retain(|planned| planned.at_us < end);
     scenario.wishes.sort_by_key(|planned| planned.at_us);
 }
@@ -189,6 +190,28 @@ fn add_clone(scenario: &mut Scenario, random: &mut Random) {
     if random.chance(1, 2) {
         let deleted = pick(random, &[volume, volume, to]);
         delete_volume(scenario, deleted, made + SECOND + random.below(end / 2));
+    }
+}
+
+/// Most clones are flattened: at any time, or around a fault. Some jobs are cancelled while they copy.
+fn add_flattening(scenario: &mut Scenario, random: &mut Random) {
+    let end = scenario.world.faults_end_us;
+    for volume in 0..scenario.volumes.len() {
+        if !scenario.volumes[volume].is_clone {
+            continue;
+        }
+        for _ in 0..random.below(4) {
+            let faults = Vec::from_iter(scenario.faults.iter().map(|it| it.at_us));
+            let at = match !faults.is_empty() && random.chance(1, 2) {
+                true => (pick(random, &faults) + 100 * MS).saturating_sub(random.below(400 * MS)),
+                false => end / 4 + random.below(end),
+            };
+            wish(scenario, at, Wish::FlattenVolume { volume });
+            if random.chance(1, 4) {
+                let at = at + random.below(300 * MS);
+                wish(scenario, at, Wish::CancelFlatten { volume });
+            }
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod drill;
 mod failures;
+mod flattening;
 mod ledger;
 mod postgres;
 mod taker;

@@ -104,7 +104,8 @@ impl VolumeStore {
         // Earlier ones may hold an earlier process's ballast.
         let slot = match self.slots.first_unallocated_from(self.kept_before) {
             Some(slot) => slot,
-            None => self.add_bare_slots(GROUP_SLOTS, disk)?,
+            // Few at first: their headers take space.
+            None => self.add_bare_slots(self.slots.capacity().clamp(1, GROUP_SLOTS), disk)?,
         };
         self.reserve_headers(slot, 1, disk)?;
         assert!(self.slots.take_exactly(slot), "slot {slot} is free");

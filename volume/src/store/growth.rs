@@ -8,8 +8,6 @@ use std::io;
 /// Slots by which the files grow at least and at most: small at first, so that a small volume stays small.
 pub(super) const GROWTH_SLOTS_MIN: u32 = 16;
 const GROWTH_SLOTS_MAX: u32 = 64;
-/// The same for ballast, which no write uses up.
-const BALLAST_SLOTS: u32 = 4;
 /// Free slots that are looked at in one go for space that they have kept: each costs a call to the file system.
 const KEPT_TRIES_MAX: u32 = 256;
 /// Pairs of pages by which the map file grows.
@@ -95,7 +93,7 @@ impl VolumeStore {
             }
             return Ok(self.slots.take_ready().expect("there is one"));
         }
-        self.grow_files(disk)?;
+        self.grow_files(1, disk)?;
         Ok(self.slots.take().expect("the files have just grown"))
     }
 
@@ -140,8 +138,9 @@ impl VolumeStore {
         if self.map_pages_ready() < slots {
             return self.grow_map(slots, disk);
         }
-        let Some((first, count)) = self.slots.unallocated_run(self.run_slots_max()) else {
-            return self.grow_files(disk);
+        let lacking = slots - self.slots.ready_count();
+        let Some((first, count)) = self.slots.unallocated_run(self.run_slots_max(lacking)) else {
+            return self.grow_files(lacking, disk);
         };
         if self.allocate_slots(first, count, disk).is_err()
             && let Err(error) = self.allocate_slots(first, 1, disk)
@@ -152,9 +151,10 @@ impl VolumeStore {
     }
 
     /// Free slots that get their space at once. Thin slots and successors leave many bare ones behind, so it follows what is in use.
-    fn run_slots_max(&self) -> u32 {
+    /// No write uses ballast up, so none is reserved ahead.
+    fn run_slots_max(&self, lacking: u32) -> u32 {
         match self.is_layered {
-            true => BALLAST_SLOTS,
+            true => lacking,
             false => self.map.mapped().clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX),
         }
     }
@@ -200,7 +200,11 @@ impl VolumeStore {
     /// Gives the space of free slots back, but for `slots_needed` and a few. Slots that a checkpoint refers to follow after the next one.
     pub fn give_trimmed_space_back(&mut self, slots_needed: u32) {
         self.may_have_spare_space = false;
-        let kept = slots_needed.saturating_add(GROWTH_SLOTS_MIN);
+        self.give_spare_slots_back(slots_needed.saturating_add(GROWTH_SLOTS_MIN));
+    }
+
+    /// Gives the space of free slots back, but for so many.
+    pub fn give_spare_slots_back(&mut self, kept: u32) {
         let spare: Vec<u32> = self.slots.ready().skip(kept as usize).collect();
         self.give_space_back(spare);
     }
@@ -235,7 +239,7 @@ impl VolumeStore {
     }
 
     /// Makes room for more slots: a good many at once, or a single one where no more fits.
-    fn grow_files<D: Disk>(&mut self, disk: &mut D) -> io::Result<()> {
+    fn grow_files<D: Disk>(&mut self, lacking: u32, disk: &mut D) -> io::Result<()> {
         let capacity = self.slots.capacity();
         let before = u64::from(capacity) * SLOT_BYTES;
         let mut grow_to = |capacity: u32| -> io::Result<()> {
@@ -253,7 +257,7 @@ impl VolumeStore {
         };
         let mut grown = capacity
             + match self.is_layered {
-                true => BALLAST_SLOTS,
+                true => lacking,
                 false => capacity.clamp(GROWTH_SLOTS_MIN, GROWTH_SLOTS_MAX),
             };
         if grow_to(grown).is_err() {

@@ -1,6 +1,6 @@
 //! Layers that no image parts any more become one, extent by extent, and the blocks that they hid give their space back.
 //!
-//! Of two slots, the one with fewer blocks to bring is copied into the other. A crash in between finds both as the last checkpoint
+//! Of two slots, the one with fewer blocks to bring is copied into the other, unless that would keep the space of cleared blocks. A crash in between finds both as the last checkpoint
 //! has them: what was overwritten in the lower one is hidden, and what was added to the upper one is not in its header.
 
 use super::block_set::BlockSet;
@@ -111,10 +111,13 @@ impl VolumeStore {
 
     fn begin_merging(&mut self, extent: u32, part: Part, upper: u32, lower: u32) {
         let above = self.headers.get(upper).clone();
-        let shining = (self.headers.get(lower).present).without(above.cover().all());
+        let below = self.headers.get(lower).present;
+        let shining = below.without(above.cover().all());
+        // Cleared blocks would keep their space in the lower slot.
+        let frees_more = below.intersects(above.cleared);
         let (up, down) = ((lower, shining), (upper, above.present));
         let ((from, blocks), other_way) =
-            match shining.count() < above.present.count() || shining.is_empty() {
+            match shining.count() < above.present.count() || shining.is_empty() || frees_more {
                 true => (up, down),
                 false => (down, up),
             };

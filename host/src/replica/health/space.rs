@@ -9,7 +9,7 @@ use crate::replica::{Context, Replica};
 use crate::status::FaultKind;
 use crate::wire::{COPY_BLOCKS_MAX, Copying};
 use bytes::Bytes;
-use isthmus_engine::{BlockRange, NodeId, Position, Time};
+use isthmus_engine::{BlockRange, NodeId, Position, Seq, Time};
 use isthmus_journal::Disk;
 use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent, ballast_for};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,10 @@ const SLOTS_ASKED_MAX: u32 = 1024;
 const BELIEVED: Duration = Duration::from_secs(3);
 /// How long trimmed space is kept: the trims of one `fstrim` share a checkpoint, and a busy volume makes few more.
 const TRIMMED_KEPT: Duration = Duration::from_secs(5);
+/// How long a layered replica keeps its ballast after the last write. Reserving it again costs one system call.
+const BALLAST_KEPT: Duration = Duration::from_secs(2);
+/// Slots of ballast that an idle replica with images keeps, so that deleting a snapshot can make room on a full disk.
+const MERGE_SLOTS: u32 = 2;
 
 /// What is known of this replica's space.
 #[derive(Debug, Default)]
@@ -50,6 +54,8 @@ pub(in crate::replica) struct Space {
     looked_for: Option<Position>,
     /// When trimmed space goes back to the file system.
     give_back_at: Option<Time>,
+    /// When the ballast does, unless the log or a flattening moves on from these positions.
+    idle: Option<(Time, (Seq, u64))>,
 }
 
 impl Space {
@@ -84,7 +90,8 @@ impl Space {
     }
 
     pub fn give_back_at(&self) -> Option<Time> {
-        self.give_back_at
+        let idle_at = self.idle.map(|(at, _)| at);
+        self.give_back_at.into_iter().chain(idle_at).min()
     }
 }
 
@@ -243,12 +250,35 @@ impl<R> Replica<R> {
 
     /// Gives trimmed space back to the file system in time, though nothing else may call for a checkpoint.
     pub(in crate::replica) fn look_at_trimmed_space(&mut self, now: Time) {
+        if self.store.is_layered() {
+            self.look_at_ballast(now);
+        }
         if !self.store.holds_trimmed_space() || !self.health.is_able() {
             self.space.give_back_at = None;
         } else if now >= *self.space.give_back_at.get_or_insert(now + TRIMMED_KEPT) {
             self.space.give_back_at = None;
             self.store.give_trimmed_space_back(self.slots_needed(&[]));
             self.want_checkpoint();
+            self.works.wake();
+        }
+    }
+
+    /// An idle replica gives its ballast back. Otherwise each of a thousand small clones would hold several MiB.
+    fn look_at_ballast(&mut self, now: Time) {
+        let kept = MERGE_SLOTS * u32::from(self.images.may_merge());
+        if self.store.slots_ready() <= kept || !self.health.is_able() {
+            self.space.idle = None;
+            return;
+        }
+        let position = (self.engine.log().end(), self.flattened_blocks());
+        let (at, seen) = *(self.space.idle).get_or_insert((now + BALLAST_KEPT, position));
+        if now < at {
+            return;
+        }
+        self.space.idle = Some((now + BALLAST_KEPT, position));
+        if seen == position && self.requests.count() == 0 && self.slots_needed(&[]) == 0 {
+            self.space.idle = None;
+            self.store.give_spare_slots_back(kept);
             self.works.wake();
         }
     }

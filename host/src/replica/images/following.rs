@@ -48,11 +48,17 @@ impl<R> Replica<R> {
     /// kvdb has committed something, or the table has changed.
     pub fn follow_snapshots(&mut self, context: &mut Context<'_, R>) {
         self.commit_noted_cuts(context);
+        self.follow_flattening(context);
         let (catalog, volume) = (context.catalog, self.volume);
+        // A clone's replica that has missed its flatten job still reads an image that the catalog has let go.
+        let mut read = context
+            .clones
+            .images_read(catalog, self.engine.me().node, volume);
+        read.retain(|snapshot| self.has_whole_image(*snapshot));
         let is_dropped = |image: &Image| {
             let record = catalog.snapshots.get(&image.snapshot);
             let noted = record.and_then(|record| record.members.get(&volume)?.cut);
-            catalog.is_image_dropped(image.snapshot, volume)
+            (catalog.is_image_dropped(image.snapshot, volume) && !read.contains(&image.snapshot))
                 || noted.is_some_and(|cut| cut.position != image.cut)
         };
         if self.images.table.kept().any(is_dropped) {
@@ -65,7 +71,8 @@ impl<R> Replica<R> {
         self.on_restore(context, restore);
         let cutting = catalog.snapshots.cutting(volume);
         self.images.cutting.keep_only(cutting.map(|(id, _)| id));
-        let needs_primary = cutting.is_some() || restore.is_some();
+        let needs_primary =
+            cutting.is_some() || restore.is_some() || self.images.flattening.has_job();
         if std::mem::replace(&mut self.images.needs_primary, needs_primary) || needs_primary {
             self.tell_wanted(context);
             // So that this replica is looked at, and writes go on that were held.

@@ -58,6 +58,10 @@ impl Merging {
         self.due.get_or_insert_default();
     }
 
+    pub fn is_under_way(&self) -> bool {
+        self.due.is_some()
+    }
+
     pub fn wait_for_checkpoint(&mut self) {
         self.rebase = Durability::Recent;
     }
@@ -99,6 +103,7 @@ impl<R> Replica<R> {
 
     /// That checkpoint is durable.
     pub(in crate::replica) fn images_are_checkpointed(&mut self, dropped: &[u32]) {
+        self.images.flattening.on_checkpointed();
         let merging = &mut self.images.merging;
         merging.is_punching = merging.steps != Durability::Durable;
         for change in [&mut merging.rebase, &mut merging.steps] {

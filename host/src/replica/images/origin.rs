@@ -8,14 +8,16 @@ use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
 use bytes::BytesMut;
 use isthmus_catalog::Origin;
-use isthmus_engine::{BLOCK_BYTES, BlockRange, VolumeId, block_checksum};
-use isthmus_volume::{StoreEvent, unknown_checksum};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, SnapshotId, VolumeId, block_checksum};
+use isthmus_volume::{StoreEvent, StoreOp, unknown_checksum};
 
 /// What a clone has to ask its origin, and whether that is there.
 #[derive(Debug, Default)]
 pub(super) struct Questions {
     waiting: Vec<OriginQuestion>,
     is_missing: bool,
+    /// The origin of a flattened replica, and the first operation that does not need it.
+    retired: Option<(Origin, StoreOp)>,
 }
 
 /// An answer of a clone's store, while it lacks what is inherited.
@@ -28,6 +30,19 @@ pub(crate) struct OriginQuestion {
 }
 
 impl OriginQuestion {
+    fn new(event: StoreEvent, needs_checksums: bool) -> OriginQuestion {
+        let (StoreEvent::Read { inherited, .. } | StoreEvent::Status { inherited, .. }) = &event
+        else {
+            unreachable!("{event:?} inherits nothing")
+        };
+        let (first, last) = (inherited[0], inherited[inherited.len() - 1]);
+        OriginQuestion {
+            range: BlockRange::new(first.start, last.end() - first.start),
+            event,
+            needs_checksums,
+        }
+    }
+
     /// What to ask of an image of so many blocks; nothing if it ends before: a clone may be larger.
     pub fn request(&self, blocks: u64) -> Option<ImageRequest> {
         let range = self.range.intersection(BlockRange::new(0, blocks))?;
@@ -156,6 +171,39 @@ impl<R> Replica<R> {
         self.images.table.origin
     }
 
+    /// The image that this replica needs on its node. After flattening, older reads and the last checkpoint still need it for a moment.
+    #[inline]
+    pub(crate) fn inherits_from(&self) -> Option<Origin> {
+        (self.origin()).or(self.images.origin.retired.map(|(origin, _)| origin))
+    }
+
+    /// Layer 0 takes the origin's place.
+    pub(super) fn retire_origin(&mut self) {
+        let origin = self.change_images(super::Table::drop_origin);
+        self.images.origin.retired = origin.map(|it| (it, StoreOp(self.works.number())));
+        self.images.origin.is_missing = false;
+    }
+
+    pub(super) fn may_release_origin(&self) -> bool {
+        self.images.origin.retired.is_some_and(|(_, first)| {
+            self.works.oldest().is_none_or(|oldest| oldest > first)
+                && self.images.table.dropped().all(|layer| layer > 0)
+        })
+    }
+
+    pub(super) fn release_origin_if_unused(&mut self) {
+        if self.may_release_origin() {
+            self.images.origin.retired = None;
+            self.note_image_news();
+            self.works.wake();
+        }
+    }
+
+    /// Whether this replica has all of the image, be it unreadable for now.
+    pub(crate) fn has_whole_image(&self, snapshot: SnapshotId) -> bool {
+        (self.images.table.get(snapshot)).is_some_and(|image| self.is_whole(image))
+    }
+
     pub(crate) fn lacks_origin(&self) -> bool {
         self.images.origin.is_missing
     }
@@ -168,11 +216,9 @@ impl<R> Replica<R> {
         else {
             return Some(event);
         };
-        let (Some(_), Some(first), Some(last)) =
-            (self.origin(), inherited.first(), inherited.last())
-        else {
+        if inherited.is_empty() || self.inherits_from().is_none() {
             return Some(event);
-        };
+        }
         let needs_checksums = match self.works.get(*op) {
             Some(StoreWork::ClientRead { .. } | StoreWork::MergeRead { .. }) => false,
             Some(StoreWork::Image(ImageWork::Read(number))) if self.is_about_changes(*number) => {
@@ -182,13 +228,13 @@ impl<R> Replica<R> {
             Some(work) if work.is_about_all_layers() => true,
             _ => return Some(event),
         };
-        let range = BlockRange::new(first.start, last.end() - first.start);
-        self.images.origin.waiting.push(OriginQuestion {
-            event,
-            range,
-            needs_checksums,
-        });
+        (self.images.origin.waiting).push(OriginQuestion::new(event, needs_checksums));
         None
+    }
+
+    /// Has the inherited blocks of this read or status filled in, and then hands it to its work.
+    pub(super) fn ask_origin(&mut self, event: StoreEvent) {
+        (self.images.origin.waiting).push(OriginQuestion::new(event, true));
     }
 
     #[inline]

@@ -174,6 +174,21 @@ impl Table {
         self.top += 1;
     }
 
+    /// Layer 0 holds a copy of the origin, and takes its place. It enters as a dropped image: nothing is merged or written into it while a
+    /// crash could bring the origin back.
+    pub(super) fn drop_origin(&mut self) -> Option<Origin> {
+        let base = Image {
+            snapshot: SnapshotId(0),
+            cut: Position::default(),
+            blocks: 1,
+            layer: 0,
+            standing: Standing::Dropped,
+        };
+        self.images.insert(0, base);
+        self.whole_below = self.whole_below.max(1);
+        self.origin.take()
+    }
+
     /// Returns whether there was any.
     pub(super) fn drop_where(&mut self, is_dropped: impl Fn(&Image) -> bool) -> bool {
         let kept = self.images.iter_mut().filter(|image| image.is_kept());

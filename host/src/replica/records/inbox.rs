@@ -357,7 +357,7 @@ impl<R> Replica<R> {
                 self.on_survey(context, from, id, range, settles)
             }
             Copying::Surveyed { id, end, extents } => {
-                self.on_surveyed(context, from, id, end, extents)
+                self.on_surveyed(context, from, id, (end, extents), body)
             }
             Copying::AskUsed => {
                 self.tell_used(context, from);

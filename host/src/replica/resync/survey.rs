@@ -31,6 +31,11 @@ const PATIENCE: Duration = Duration::from_millis(250);
 /// How long the space of what was shed is waited for: clients that trim all the time always have some on its way.
 const FREEING_MAX: Duration = Duration::from_secs(2);
 
+/// The body of an answer, if the primary's empty extents read as zeroes, and if they show its origin. Without a body, the primary is of a
+/// level at which all replicas are alike in that.
+const FLAT: &[u8] = &[0];
+const INHERITS: &[u8] = &[1];
+
 /// The joiner's side.
 #[derive(Debug)]
 pub(super) struct Survey {
@@ -181,7 +186,12 @@ impl<R> Replica<R> {
                 true => self.engine.log().committed(),
                 false => Seq::ZERO,
             };
-            let frame = self.copying_frame(from, &answer, Bytes::new());
+            let body = match self.origin() {
+                Some(_) => INHERITS,
+                None if context.catalog.level >= Level::THIRD => FLAT,
+                None => &[],
+            };
+            let frame = self.copying_frame(from, &answer, Bytes::from_static(body));
             self.answer_when_held(context, id, as_of, frame);
         }
         Ok(())
@@ -192,8 +202,8 @@ impl<R> Replica<R> {
         context: &mut Context<'_, R>,
         from: NodeId,
         id: u64,
-        end: u64,
-        theirs: Vec<u32>,
+        (end, theirs): (u64, Vec<u32>),
+        body: &[u8],
     ) -> Result<(), Malformed> {
         let Some(survey) = self
             .resync
@@ -211,6 +221,12 @@ impl<R> Replica<R> {
                 "a survey of {asked:?} that ends at {end}, with {} extents",
                 theirs.len()
             )));
+        }
+        // Only one of the two has been flattened, so an extent that is empty at both may still differ.
+        if body == self.origin().map_or(INHERITS, |_| FLAT) {
+            self.resync.survey = None;
+            self.begin_asking(context);
+            return Ok(());
         }
         let answered = BlockRange::new(asked.start, end - asked.start);
         let (mut ours, end) = self.store.in_use(answered, SURVEY_EXTENTS_MAX);

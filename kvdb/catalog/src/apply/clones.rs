@@ -3,6 +3,7 @@
 use super::volumes::check_bytes;
 use super::{Outcome, check_name};
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Catalog, Origin, VolumePolicy, VolumeRecord};
 use isthmus_engine::{NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
@@ -32,8 +33,16 @@ impl Catalog {
         }
         self.check_volume(bytes, source.block_bytes, policy, Some(origin.volume))?;
         if self.origins_of(origin.volume).count() >= Catalog::CLONE_DEPTH_MAX {
+            let next = match self.level >= Level::THIRD {
+                true => format!(
+                    "make it independent first, with domain-ctl flatten volume {} --wait{}",
+                    source.name,
+                    source.undeletion_hint()
+                ),
+                false => "copy its data to a new volume".to_owned(),
+            };
             return Err(Refusal::Invalid(format!(
-                "volume {} ends a chain of {} clones of clones, which is the most: copy its data to a new volume",
+                "volume {} ends a chain of {} clones of clones, which is the most: {next}",
                 source.name,
                 Catalog::CLONE_DEPTH_MAX
             )));

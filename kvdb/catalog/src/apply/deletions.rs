@@ -129,7 +129,7 @@ impl Catalog {
     }
 
     /// A clone of this image has gone. Returns its volume, if that is overdue.
-    fn release_origin(&mut self, origin: Origin) -> Option<VolumeId> {
+    pub(super) fn release_origin(&mut self, origin: Origin) -> Option<VolumeId> {
         if (self.snapshots.get(&origin.snapshot)).is_some_and(|it| it.is_deleted) {
             self.drop_snapshot(origin.snapshot);
         }

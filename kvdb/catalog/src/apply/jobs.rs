@@ -5,9 +5,10 @@
 //!              │  ▲ Advance
 //!              └─ Cancel ──▶ undoing ── End ──▶ cancelled or failed
 //! ```
-//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations` and `restores`.
+//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `flattening` and `restores`.
 
 mod evacuations;
+mod flattening;
 mod restores;
 
 use super::{Outcome, cut};
@@ -42,6 +43,7 @@ impl Catalog {
         let at_ms = cause.at_ms;
         match *command {
             JobCommand::Evacuate { node } => self.begin_evacuation(node, cause),
+            JobCommand::Flatten { volume } => self.begin_flatten(volume, cause),
             JobCommand::Advance {
                 job,
                 fence,
@@ -85,6 +87,7 @@ impl Catalog {
         for (id, job) in self.jobs.running.clone() {
             let outcome = match &job.kind {
                 JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
+                JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
                 JobKind::Restore { volume, since_ms } => {
                     self.restore_outcome(&job, *volume, *since_ms)
                 }
@@ -214,6 +217,8 @@ impl Catalog {
             }
             (JobKind::Evacuation(_), Some(why)) => JobOutcome::Failed(why.to_owned()),
             (JobKind::Evacuation(it), None) => self.finish_evacuation(it.node, completed(job))?,
+            (JobKind::Flatten { .. }, Some(why)) => JobOutcome::Failed(why.to_owned()),
+            (&JobKind::Flatten { volume }, None) => return self.finish_flatten(id, volume, at_ms),
         };
         let what = self.end_job(id, outcome, at_ms);
         Ok(Outcome::Audited(Answer::Done, what))
@@ -232,6 +237,7 @@ impl Catalog {
         let mut what = format!("cancels job {id} ({})", job.title);
         let undone = match job.kind {
             JobKind::Evacuation(_) => false,
+            JobKind::Flatten { .. } => true,
             JobKind::Restore { volume, .. } => self.revert_restore(id, volume, cause.at_ms),
         };
         self.jobs.edit(id, |job| {

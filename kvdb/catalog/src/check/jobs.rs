@@ -22,6 +22,11 @@ impl Catalog {
                         && self.jobs.evacuation_of(it.node).map(|it| it.0) == Some(id),
                     "an evacuation is the only one of a member",
                 ),
+                JobKind::Flatten { volume } => rule(
+                    (self.volumes.get(volume)).is_some_and(|it| it.origin.is_some())
+                        && self.jobs.flatten_of(*volume).map(|it| it.0) == Some(id),
+                    "a flatten job is the only one of a clone",
+                ),
                 JobKind::Restore { volume, since_ms } => {
                     let restore = self.volumes.get(volume).and_then(|it| it.restore);
                     rule(

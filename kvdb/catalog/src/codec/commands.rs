@@ -264,6 +264,8 @@ forms! {
             = [Job(J::Cancel { job })];
         ReturnPrimary(volume: VolumeId, epoch: Epoch, to: NodeId)
             = [Volume(V::Return { volume, epoch, to })];
+        Flatten(volume: VolumeId)
+            = [Job(J::Flatten { volume })];
     }
 }
 

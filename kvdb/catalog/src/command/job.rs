@@ -12,6 +12,11 @@ pub enum JobCommand {
         /// The node to empty.
         node: NodeId,
     },
+    /// Begins to flatten a clone, unless that is running.
+    Flatten {
+        /// The clone.
+        volume: VolumeId,
+    },
     /// Records a job's stage and worker, and whether it is blocked. Another worker gets a new fencing number.
     Advance {
         /// The job.

@@ -47,6 +47,11 @@ pub enum JobKind {
         /// Identifies the restore: see [`crate::Restore::since_ms`].
         since_ms: u64,
     },
+    /// Makes a clone independent of its origin (decision 64).
+    Flatten {
+        /// The clone.
+        volume: VolumeId,
+    },
 }
 
 /// The state of an evacuation. The moves under way are in [`crate::VolumeRecord::successors`].
@@ -99,6 +104,8 @@ pub enum JobStage {
     Writing,
     /// A cancelled restore goes back to the snapshot that it took first.
     Reverting,
+    /// Each replica of a clone copies the blocks that it inherits.
+    Flattening,
 }
 
 /// How and when a job ended.
@@ -130,6 +137,7 @@ impl JobRecord {
             (JobKind::Evacuation(_), true) => &[JobStage::Withdrawing],
             (JobKind::Restore { .. }, false) => &[JobStage::Snapshotting, JobStage::Writing],
             (JobKind::Restore { .. }, true) => &[JobStage::Reverting],
+            (JobKind::Flatten { .. }, _) => &[JobStage::Flattening],
         }
     }
 
@@ -147,7 +155,7 @@ impl JobRecord {
     pub fn evacuation(&self) -> Option<&EvacuationJob> {
         match &self.kind {
             JobKind::Evacuation(evacuation) => Some(evacuation),
-            JobKind::Restore { .. } => None,
+            JobKind::Restore { .. } | JobKind::Flatten { .. } => None,
         }
     }
 }
@@ -160,6 +168,7 @@ impl fmt::Display for JobStage {
             JobStage::Snapshotting => "saving the present content",
             JobStage::Writing => "writing",
             JobStage::Reverting => "going back to the content before",
+            JobStage::Flattening => "copying inherited data",
         })
     }
 }

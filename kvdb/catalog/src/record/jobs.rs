@@ -55,6 +55,20 @@ impl Jobs {
             .rfind(|(_, job)| matches!(job.kind, JobKind::Restore { volume, .. } if volume == id))
     }
 
+    /// The volume's newest flatten job.
+    #[must_use]
+    pub fn flatten_of(&self, volume: VolumeId) -> Option<(JobId, &JobRecord)> {
+        (self.iter()).rfind(|(_, job)| job.kind == JobKind::Flatten { volume })
+    }
+
+    /// The clones that have a running flatten job.
+    pub fn flattening(&self) -> impl Iterator<Item = VolumeId> {
+        self.running().filter_map(|(_, job)| match job.kind {
+            JobKind::Flatten { volume } => Some(volume),
+            _ => None,
+        })
+    }
+
     pub(crate) fn edit(&mut self, id: JobId, change: impl FnOnce(&mut JobRecord)) {
         if let Some(job) = self.running.get_mut(&id) {
             change(Arc::make_mut(job));

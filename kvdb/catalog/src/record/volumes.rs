@@ -58,6 +58,11 @@ impl Volumes {
         from.map_while(move |(of, snapshot, clone)| (*of == origin).then_some((*snapshot, *clone)))
     }
 
+    /// All clones, deleted ones too.
+    pub fn clones(&self) -> impl Iterator<Item = VolumeId> {
+        self.clones.iter().map(|(_, _, clone)| *clone)
+    }
+
     /// Whether a clone reads this image.
     #[must_use]
     pub fn is_cloned(&self, origin: VolumeId, snapshot: SnapshotId) -> bool {

@@ -174,3 +174,41 @@ fn the_limit_on_deleted_volumes_passes_over_an_origin() {
     cluster.done(erase(CLONE));
     assert_eq!(volumes(&cluster)[..2], [2, 5]);
 }
+
+#[test]
+fn flattening_releases_the_origin_but_only_of_a_clone_that_has_been_opened() {
+    use crate::{Concerned, JobCommand, JobId, JobOutcome};
+    let flatten = |volume| Command::Job(JobCommand::Flatten { volume });
+    let end = |job| {
+        let (job, fence, failure) = (JobId(job), 1, None);
+        Command::Job(JobCommand::End {
+            job,
+            fence,
+            failure,
+        })
+    };
+    let mut cluster = cloned();
+    cluster.refused(flatten(DEMO));
+    let before = cluster.catalog.clone();
+    (0..2).for_each(|_| _ = cluster.done(flatten(CLONE)));
+    assert_eq!(
+        cluster.catalog.difference(&before),
+        Concerned::Volumes([CLONE].into())
+    );
+    cluster.refused(end(1));
+    cluster.catalog.volumes.get_mut(&CLONE).unwrap().served = true;
+
+    cluster.done(discard(CLONE));
+    let ended = cluster.catalog.jobs.get(JobId(1)).unwrap().end.clone();
+    assert!(matches!(ended.unwrap().outcome, JobOutcome::Failed(_)));
+    let (volume, name) = (CLONE, "clone".to_owned());
+    cluster.done(Command::Volume(VolumeCommand::Undelete { volume, name }));
+    for command in [flatten(CLONE), delete("base"), erase(DEMO), end(2)] {
+        cluster.done(command);
+    }
+    assert_eq!(
+        (volumes(&cluster), cluster.catalog.snapshots.len()),
+        (vec![2, 3], 0)
+    );
+    assert_eq!(cluster.catalog.volumes[&CLONE].origin, None);
+}
