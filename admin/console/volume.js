@@ -20,6 +20,7 @@ const SERVICE = {
 const TIMED = { write: 'Writes', read: 'Reads', journal: 'Journal' };
 
 export function service(volume) {
+  if (volume.half_restored) return ['down', 'half restored'];
   if (volume.restore && ['Idle', 'Opening', 'Serving'].includes(volume.service)) return ['warning', 'Restoring'];
   return SERVICE[volume.service] ?? ['warning', spaced(volume.service)];
 }

@@ -154,6 +154,13 @@ pub enum ImageQuestion {
         /// Where the page begins, in bytes.
         offset: u64,
     },
+    /// How much data a restore to this snapshot would write. Version 0.2 does not answer it.
+    RestoreBytes {
+        /// Of which volume.
+        volume: VolumeId,
+        /// The snapshot.
+        to: SnapshotId,
+    },
 }
 
 impl ImageQuestion {
@@ -173,6 +180,8 @@ pub enum ImageAnswer {
         /// Where the next page begins; none behind the last.
         next: Option<u64>,
     },
+    /// The bytes; only those that were counted in time, if the difference is very large.
+    RestoreBytes(u64),
     /// Why it can't say.
     Unable(String),
 }

@@ -33,7 +33,12 @@ impl Handler for endpoints::list_schedules {
 
 impl Handler for endpoints::get_schedule {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        shown(&api, &self.name).await
+        let mut shown = shown(&api, &self.name).await?;
+        if shown.schedule.snapshots > 0 {
+            let facts = gather::facts(api.cluster.as_ref()).await;
+            shown.schedule.space_bytes = view::space_bytes(&facts, &self.name);
+        }
+        Ok(shown)
     }
 }
 
@@ -97,6 +102,7 @@ async fn set<A: ClusterAccess>(
             .next("install this version on all nodes, then run domain-ctl upgrade finish");
         return Err(HttpError::conflict(error));
     }
+    let space_bytes_max = wanted.plan.space_bytes_max;
     // The search for a day that never comes goes through thousands of years.
     let (known, at_ms) = (Arc::clone(&catalog), cause.at_ms);
     let checked = spawn_blocking(move || plan::checked(wanted.plan, &known, at_ms)).await;
@@ -112,6 +118,7 @@ async fn set<A: ClusterAccess>(
         name: wanted.name.clone(),
         plan,
         replaces,
+        space_bytes_max,
     });
     propose(api, id, cause, command).await?;
     shown(api, &wanted.name).await

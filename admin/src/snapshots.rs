@@ -1,6 +1,6 @@
 //! Handlers of snapshots, clones and restores.
 //!
-//! Reading order: [`holdings`] (asks the nodes for their images), [`taking`], [`listing`], [`deleting`], [`clones`], [`flattening`], [`restores`],
+//! Reading order: [`holdings`] (asks the nodes for their images), [`taking`], [`listing`], [`holds`], [`deleting`], [`clones`], [`flattening`], [`restores`],
 //! [`changed_blocks`], [`origins`] (of replicas that come and go).
 
 pub mod changed_blocks;
@@ -8,6 +8,7 @@ pub mod clones;
 pub mod deleting;
 pub mod flattening;
 mod holdings;
+pub mod holds;
 pub mod listing;
 pub mod origins;
 pub mod restores;

@@ -69,6 +69,7 @@ pub const NODES: [(u32, &str, &str); 3] = [
 
 pub fn runtime(node: u32) -> NodeTelemetry {
     NodeTelemetry {
+        snapshots_read: Vec::new(),
         node,
         name: NODES[node as usize - 1].1.to_owned(),
         version: "0".to_owned(),
@@ -711,6 +712,7 @@ fn serving_at_a1(memory: &Memory) {
 /// What a node says of a replica that nobody uses.
 fn idle(volume: VolumeId) -> VolumeRuntime {
     VolumeRuntime {
+        schedule_bytes: [].into(),
         volume: volume.0,
         epoch: (0, 3),
         role: VolumeRole::Idle,

@@ -21,6 +21,7 @@ pub fn list(catalog: &Catalog, observed: Observed) -> DeletedVolumeList {
             deleted_ms: deletion.at_ms,
             kept_until_ms: deletion.until_ms,
             clones: names::clones(catalog, id, None),
+            held_snapshots: held_snapshots(catalog, id),
         })
     });
     DeletedVolumeList {
@@ -69,7 +70,12 @@ pub fn gone(
         kept_seconds,
         snapshots: names::count(catalog, volume),
         clones: names::clones(catalog, volume, None),
+        held_snapshots: held_snapshots(catalog, volume),
     }
+}
+
+fn held_snapshots(catalog: &Catalog, volume: VolumeId) -> Vec<String> {
+    (catalog.held_snapshots(volume).map(|it| it.name.clone())).collect()
 }
 
 /// A deleted volume and its name. An earlier try of the same request may have erased it, or brought it back.

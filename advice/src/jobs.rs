@@ -11,7 +11,7 @@ use isthmus_api::{
     VerdictLevel,
 };
 use isthmus_catalog::{
-    Catalog, EvacuationJob, JobId, JobKind as Kind, JobOutcome, JobRecord, Level, Refusal,
+    Catalog, EvacuationJob, JobId, JobKind as Kind, JobOutcome, JobRecord, JobStage, Level, Refusal,
 };
 use isthmus_control::Reports;
 use isthmus_control::jobs::evacuation::moves_left;
@@ -99,7 +99,7 @@ pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
         Some(JobOutcome::Succeeded) => JobState::Succeeded,
         Some(JobOutcome::Cancelled) => JobState::Cancelled,
         Some(JobOutcome::Failed(_)) => JobState::Failed,
-        None if job.blocked_since_ms.is_some() || job.fault.is_some() => JobState::Blocked,
+        None if job.blocked_since_ms.is_some() => JobState::Blocked,
         None if job.cancelled_by.is_some() => JobState::Cancelling,
         None => JobState::Running,
     };
@@ -142,7 +142,7 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
     match &record.kind {
         Kind::Evacuation(it) => add_evacuation(facts, reports, record, it, &mut job),
         Kind::Flatten { volume } => add_flatten(facts, reports, *volume, &mut job),
-        Kind::Restore { volume, .. } => add_restore(facts, reports, record, *volume, &mut job),
+        Kind::Restore { volumes, .. } => add_restore(facts, reports, record, volumes, &mut job),
     }
     match &record.end {
         Some(end) => {
@@ -220,29 +220,41 @@ fn add_evacuation(
     }
 }
 
-fn add_restore(facts: &Facts, reports: &Reports, record: &JobRecord, id: VolumeId, job: &mut Job) {
-    let Some(volume) = facts.catalog.volumes.get(&id) else {
+fn add_restore(
+    facts: &Facts,
+    reports: &Reports,
+    record: &JobRecord,
+    volumes: &[VolumeId],
+    job: &mut Job,
+) {
+    let catalog = &facts.whole_catalog;
+    let (blocked, obstacle) = restore::obstacle(catalog, reports, record)
+        .filter(|_| record.end.is_none())
+        .unzip();
+    let is_open = |id: &VolumeId| {
+        let volume = catalog.volumes.get(id);
+        volume.is_some_and(|it| it.restore_to_write().is_some() || it.is_half_restored())
+    };
+    let id = blocked
+        .or(volumes.iter().copied().find(is_open))
+        .or(volumes.first().copied());
+    let Some((&id, volume)) = id.and_then(|id| facts.catalog.volumes.get_key_value(&id)) else {
         return;
     };
     let name = &volume.name;
     let explain = format!("domain-ctl explain volume {name}");
-    let obstacle = restore::obstacle(&facts.whole_catalog, reports, record, id);
-    (job.reason, job.next) = match obstacle.filter(|_| record.end.is_none()) {
-        Some(restore::Obstacle::Fault) => (
-            format!(
-                "volume {name} is half restored, and can't go back: {}",
-                record.fault.as_deref().unwrap_or_default()
-            ),
-            format!(
-                "repair that and repeat domain-ctl cancel job {}, or restore the volume to another snapshot",
-                job.id
-            ),
-        ),
+    (job.reason, job.next) = match obstacle {
         Some(restore::Obstacle::NoSpace(node)) => {
             let node = facts.node_name(node);
             (
                 format!("the disk of {node} is full"),
-                format!("make room on the disk of {node}, or grow it"),
+                match record.stage {
+                    JobStage::Reverting => format!("make room on the disk of {node}, or grow it"),
+                    _ => format!(
+                        "make room on the disk of {node}, or undo the restore with domain-ctl cancel job {}",
+                        job.id
+                    ),
+                },
             )
         }
         Some(restore::Obstacle::Unserved) => (

@@ -38,6 +38,7 @@ pub mod rollbacks;
 pub mod schedules;
 pub mod seen;
 pub mod snapshots;
+mod space;
 pub mod telemetry;
 pub mod timeline;
 pub mod verdict;

@@ -4,7 +4,7 @@ use crate::telemetry::NodeTelemetry;
 use isthmus_api::{FaultKind, NodeProblemKind, VolumeRole, VolumeRuntime};
 use isthmus_catalog::{Catalog, Level, NodeTerms};
 use isthmus_control::{Process, Progress, ReplicaReport, Report, RotationReport, Space};
-use isthmus_engine::{Epoch, NodeId, Seq, VolumeId};
+use isthmus_engine::{Epoch, NodeId, Seq, SnapshotId, VolumeId};
 use std::time::Duration;
 
 /// The problems for which a node gets no further replica.
@@ -53,6 +53,16 @@ pub fn report(catalog: &Catalog, node: NodeId, said: &NodeTelemetry, heard_at_ms
             lease_ms: terms.lease_ms,
         }),
         sessions: sessions.map(|peers| peers.iter().copied().map(NodeId).collect()),
+        snapshots_read: said
+            .snapshots_read
+            .iter()
+            .copied()
+            .map(SnapshotId)
+            .collect(),
+        schedule_bytes: (said.volumes.iter())
+            .filter(|it| !it.schedule_bytes.is_empty())
+            .map(|it| (VolumeId(it.volume), it.schedule_bytes.clone()))
+            .collect(),
         replicas: replicas
             .map(|said| (VolumeId(said.volume), replica(said)))
             .collect(),

@@ -56,6 +56,9 @@ pub struct NodeTelemetry {
     pub store_bytes_free: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_bytes_used: Option<u64>,
+    /// The ids of the snapshots that clients have open on its replicas.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub snapshots_read: Vec<u64>,
 }
 
 impl NodeTelemetry {

@@ -51,7 +51,16 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             it.snapshot
         )
     });
-    let reason = joined(restoring, reason);
+    let (reason, next) = match record.is_half_restored() {
+        false => (joined(restoring, reason), next),
+        true => (
+            joined(
+                "it may be half restored, and takes no clients".to_owned(),
+                reason,
+            ),
+            joined(next, format!("domain-ctl explain volume {}", record.name)),
+        ),
+    };
     let places = places(facts, id, record);
     Volume {
         name: record.name.clone(),
@@ -78,6 +87,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
         snapshots: names::count(&facts.whole_catalog, id),
         origin: of_volume::origin(facts, record),
         restore,
+        half_restored: record.is_half_restored(),
         last_restore: of_volume::last_restore(record),
         reclaiming: of_volume::reclaiming(facts, id, record),
         epoch: record.epoch.to_string(),
@@ -346,7 +356,7 @@ pub fn over_tls(facts: &Facts, node: NodeId, record: &VolumeRecord) -> Option<St
 /// Where a client may open the volume now: at the node that forwards if it is published to one, else at its primary, or while there is none at
 /// any in-sync replica that has kept all that it held.
 pub fn places(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<(NodeId, String)> {
-    if facts.catalog.is_unproven(id) || record.restore.is_some() {
+    if facts.catalog.is_unproven(id) || record.is_closed_by_restore() {
         return Vec::new();
     }
     let published = facts.catalog.published(id);

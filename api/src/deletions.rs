@@ -23,6 +23,9 @@ pub struct DeletedVolume {
     /// Its clones. It is kept beyond `kept_until_ms` until the last clone is erased.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clones: Vec<String>,
+    /// Its snapshots that are held. It is not erased before they are released.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held_snapshots: Vec<String>,
 }
 
 /// All deleted volumes that are kept.

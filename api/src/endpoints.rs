@@ -118,7 +118,16 @@ endpoints! {
     get_snapshot: Viewer GET "/v1/snapshots/{name}" (name: SNAPSHOT)
         => ObservedSnapshot [200 "OK"] or [503 "This node does not know the snapshot, and reaches no majority"];
     /// Deletes a snapshot; its space is freed in the background
-    delete_snapshot: Admin DELETE "/v1/snapshots/{name}" (name: SNAPSHOT) query(ReasonQuery) => SnapshotDeleted [200 "Done"];
+    delete_snapshot: Admin DELETE "/v1/snapshots/{name}" (name: SNAPSHOT) query(DeleteSnapshotQuery) => SnapshotDeleted [200 "Done"];
+    /// Keeps a snapshot from being deleted, and its deleted volumes from being erased
+    hold_snapshot: Operator POST "/v1/snapshots/{name}/hold" (name: SNAPSHOT) body(ChangeHold) => SnapshotHolds [200 "Done, or it had that hold already"];
+    /// Ends a hold
+    release_snapshot: Operator POST "/v1/snapshots/{name}/release" (name: SNAPSHOT) body(ChangeHold)
+        => SnapshotHolds [200 "Done, or it had no hold"] or [409 "It has holds, but none with that tag"];
+    /// Restores the volumes of a snapshot together: all of them, or none
+    restore_group: Admin POST "/v1/snapshots/{name}/restore" (name: SNAPSHOT) body(RestoreGroup) => GroupRestoreBegun [202 "Started; the job shows the progress"];
+    /// Lets clients use a volume that may be half restored
+    accept_half_restore: Admin POST "/v1/volumes/{name}/accept-half-restore" (name: VOLUME) body(AcceptHalfRestore) => ObservedVolume [200 "Done"];
     /// Restores a volume to one of its snapshots, after taking another
     restore_volume: Admin POST "/v1/volumes/{name}/restore" (name: VOLUME) body(RestoreVolume)
         => RestoreBegun [202 "Started; the volume's `restore` and `last_restore` show the progress"];

@@ -351,6 +351,9 @@ pub struct VolumeRuntime {
     /// Its snapshots; omitted if it has none and is not a clone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<ImagesRuntime>,
+    /// For each schedule, the space that its snapshots take on this replica, without those that are held or cloned.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub schedule_bytes: std::collections::BTreeMap<String, u64>,
     /// What it waits for, or what stopped it; otherwise empty.
     #[serde(default)]
     pub reason: String,

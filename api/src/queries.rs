@@ -47,6 +47,18 @@ pub struct DeleteVolumeQuery {
     pub keep_seconds: Option<u64>,
 }
 
+/// How a snapshot is deleted.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct DeleteSnapshotQuery {
+    /// The reason to record in the audit trail; at most 512 bytes.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// Delete it even if it is held.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
 /// Selects one page of the changes between two snapshots.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -34,6 +34,42 @@ pub struct RestoreBegun {
     pub job: Option<String>,
 }
 
+/// Restores several volumes of a snapshot together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct RestoreGroup {
+    /// The volumes' names; all of the snapshot's if there are none.
+    #[schemars(length(max = 256))]
+    pub volumes: Vec<String>,
+    /// Disconnect their clients, and end their attachments and publications.
+    pub force: bool,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+}
+
+/// A group's restore has begun. None of its volumes takes clients until all are restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GroupRestoreBegun {
+    /// The volumes' names.
+    pub volumes: Vec<String>,
+    /// The snapshot that they are restored to.
+    pub snapshot: String,
+    /// The snapshot that keeps their previous content.
+    pub before: String,
+    /// The restore's job.
+    pub job: String,
+}
+
+/// Lets clients use a volume that may be half restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct AcceptHalfRestore {
+    /// The reason to record in the audit trail; at most 512 bytes.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+}
+
 /// A restore that is under way. The volume takes no clients meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Restoring {

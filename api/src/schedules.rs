@@ -21,6 +21,9 @@ pub struct Schedule {
     pub next: Option<LocalTime>,
     /// The number of its ready snapshots.
     pub snapshots: u64,
+    /// The space that they take on one replica of each volume, without held and cloned ones. Only for a single schedule, once it is measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub space_bytes: Option<u64>,
     /// Runs that succeeded since it was created.
     pub succeeded: u64,
     /// Runs that failed.
@@ -49,6 +52,9 @@ pub struct SchedulePlan {
     pub selector: Option<String>,
     /// The retention rules.
     pub keep: Keep,
+    /// While its snapshots take more space than this on one replica of each volume, the oldest are deleted, whatever `keep` says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub space_bytes_max: Option<u64>,
 }
 
 /// What a run does.

@@ -1,5 +1,6 @@
 //! Snapshots of one volume or of several, and clones of them.
 
+use crate::holds::Hold;
 use crate::observed::Observed;
 use crate::progress::Progress;
 use crate::volumes::{Durability, OnPeerLoss};
@@ -30,6 +31,12 @@ pub struct Snapshot {
     pub created_ms: u64,
     /// The schedule that took it, if one did.
     pub schedule: Option<String>,
+    /// Its holds. It can't be deleted while it has any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holds: Vec<Hold>,
+    /// The nodes at which clients read it. Its schedule does not delete it meanwhile.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_at: Vec<String>,
     /// The total size of its volumes.
     pub bytes: u64,
     /// The data that it refers to on one replica of each volume; null until all are measured.
@@ -162,6 +169,9 @@ pub struct SnapshotDeleted {
     pub volumes: Vec<String>,
     /// The clones that keep its data until they are erased.
     pub clones: Vec<String>,
+    /// The holds that `force` has overridden.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holds: Vec<Hold>,
 }
 
 /// Creates a volume from a snapshot. Omitted settings are copied from the original.

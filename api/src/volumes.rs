@@ -138,6 +138,9 @@ pub struct Volume {
     /// The restore that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restoring>,
+    /// Whether it may hold half of a restore that is not running. It takes no clients until it is restored again, or that is accepted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub half_restored: bool,
     /// How its last restore ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_restore: Option<RestoreEnded>,
@@ -397,6 +400,9 @@ pub struct VolumeDeleted {
     /// Its clones. It is not erased before the last of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clones: Vec<String>,
+    /// Its snapshots that are held. It is not erased before they are released.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held_snapshots: Vec<String>,
 }
 
 const fn is_zero(count: &u32) -> bool {

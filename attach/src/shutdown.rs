@@ -6,7 +6,7 @@
 //! A companion process does the work: a thread that waited for its own process's device could never be killed.
 
 use crate::{Attachments, companion, mounts, users};
-use rustix::mount::UnmountFlags;
+use rustix::mount::{MountFlags, UnmountFlags};
 use std::io::{self, Read};
 use std::os::fd::IntoRawFd;
 use std::path::Path;
@@ -74,6 +74,8 @@ pub(crate) fn release_at_sigterm(at: &Path) -> io::Result<()> {
     let handler = wake as extern "C" fn(libc::c_int) as libc::sighandler_t;
     // SAFETY: see the handler.
     unsafe { libc::signal(libc::SIGTERM, handler) };
+    // SAFETY: it takes only numbers. In a login session's scope, SIGHUP follows SIGTERM at once.
+    unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
     Ok(())
 }
 
@@ -94,10 +96,16 @@ fn unmount_and_flush(at: &Path) -> io::Result<()> {
     };
     let end = Instant::now() + USERS_LIMIT;
     loop {
-        for mount in users::mounts(device)?.iter().rev() {
-            if mounts::at(&mount.point)?.as_ref() == Some(mount) {
-                // A busy one is tried again.
-                let _ = rustix::mount::unmount(&mount.point, UnmountFlags::NOFOLLOW);
+        let all = users::mounts(device)?;
+        for mount in all.iter().rev() {
+            // A busy one is tried again.
+            let is_unmounted = mounts::at(&mount.point)?.as_ref() == Some(mount)
+                && rustix::mount::unmount(&mount.point, UnmountFlags::NOFOLLOW).is_ok();
+            let mut outer = all.iter().filter(|it| it.point != mount.point);
+            if is_unmounted && !outer.any(|it| mount.point.starts_with(&it.point)) {
+                // A service that is still stopping must get errors, and not write to the directory below.
+                let _ =
+                    rustix::mount::mount("none", &mount.point, "tmpfs", MountFlags::RDONLY, None);
             }
         }
         let Some(user) = users::find_active(device)? else {

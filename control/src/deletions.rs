@@ -108,8 +108,8 @@ impl Purger {
     }
 }
 
-/// The deleted volumes that a purge would change, oldest first. The others go by themselves with their last clone.
+/// The deleted volumes that a purge would change, oldest first. The others go by themselves with their last clone or hold.
 fn pending(catalog: &Catalog) -> impl Iterator<Item = (VolumeId, Deletion)> {
     let deleted = catalog.volumes.deleted();
-    deleted.filter(|(id, it)| !it.is_overdue() || catalog.clones_of(*id).next().is_none())
+    deleted.filter(|(id, it)| !it.is_overdue() || !catalog.is_volume_needed(*id))
 }

@@ -1,7 +1,7 @@
 //! What a node says of itself, and whose word counts.
 
 use isthmus_catalog::{Catalog, NodeTerms, starts_counted};
-use isthmus_engine::{Epoch, Incarnation, NodeId, Seq, VolumeId};
+use isthmus_engine::{Epoch, Incarnation, NodeId, Seq, SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -31,6 +31,10 @@ pub struct Report {
     pub terms: Option<NodeTerms>,
     /// The nodes to which it has a session, if its version says so.
     pub sessions: Option<BTreeSet<NodeId>>,
+    /// The snapshots that clients have open on its replicas.
+    pub snapshots_read: BTreeSet<SnapshotId>,
+    /// For each replica that was asked for: the space that deleting each schedule's snapshots would free, as far as it is measured.
+    pub schedule_bytes: BTreeMap<VolumeId, BTreeMap<String, u64>>,
     /// Its replicas, if they were asked for.
     pub replicas: BTreeMap<VolumeId, ReplicaReport>,
 }

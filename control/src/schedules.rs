@@ -4,13 +4,15 @@
 //! a time is due ──▶ Settle: a run, its failure, or a miss ──▶ (the run ends in the catalog) ──▶ Prune
 //! ```
 //!
-//! * A time runs at most once, whoever leads: `Settle` compares and sets how far time is settled.
+//! * A time yields at most one snapshot, whoever leads: `Settle` compares and sets how far time is settled.
 //! * Time is what most clocks have passed, and the keep rules never ask what time it is.
 //!
-//! Reading order: [`calendar`] (when), [`subjects`] (which volumes), [`retention`] (what stays), [`scheduler`].
+//! Reading order: [`calendar`] (when), [`subjects`] (which volumes), [`retention`] (what stays), [`budget`] (their space), `readers`, [`scheduler`].
 
+pub mod budget;
 pub mod calendar;
 mod cron;
+mod readers;
 pub mod retention;
 pub mod scheduler;
 pub mod subjects;

@@ -45,7 +45,7 @@ spec:
             - --api=http://127.0.0.1:9440
             - --attach-dir=/var/lib/kubelet/plugins/csi.isthmus.dev/attached
             - --attach-program=/var/lib/isthmus-csi/isthmus-csi
-            - --attach-launcher=nsenter --target=1 --mount --uts --ipc --net -- systemd-run --quiet --collect --slice=system-isthmus_csi.slice --property=After=network-online.target --property=After=network.target --property=After=isthmusd.service --property=RefuseManualStop=yes --unit=isthmus-attached-{volume} --
+            - --attach-launcher=nsenter --target=1 --mount --uts --ipc --net -- systemd-run --quiet --collect --slice=system-isthmus_csi.slice --property=After=network-online.target --property=After=network.target --property=After=isthmusd.service --property=RefuseManualStop=yes --property=TimeoutStopSec=120 --unit=isthmus-attached-{volume} --
             - --metrics-listen=127.0.0.1:9445
             - --log-format=json
           securityContext:

@@ -22,7 +22,9 @@ pub use labels::Label;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
 pub use schedules::{CreateSchedule, NamedSchedule};
-pub use snapshots::{ChangedBlocks, CreateSnapshot, DeleteSnapshot, Restore, Snapshots};
+pub use snapshots::{
+    ChangedBlocks, CreateSnapshot, DeleteSnapshot, Restore, RestoreManner, Snapshots,
+};
 pub use upgrade::Upgrade;
 pub use upkeep::{Evacuate, SupportBundle};
 pub use volumes::{

@@ -14,6 +14,7 @@ mod events;
 mod explain;
 mod failovers;
 mod flatten;
+mod holds;
 mod jobs;
 mod labels;
 mod latencies;
@@ -169,7 +170,19 @@ pub enum Command {
         #[command(subcommand)]
         what: Undelete,
     },
-    /// Put a volume back to one of its snapshots
+    /// Keep a snapshot from being deleted, by schedules or by hand
+    Hold {
+        /// What to hold.
+        #[command(subcommand)]
+        what: holds::Hold,
+    },
+    /// End a hold on a snapshot
+    Release {
+        /// What to release.
+        #[command(subcommand)]
+        what: holds::Release,
+    },
+    /// Put a volume, or all volumes of a snapshot, back to that snapshot
     Restore {
         /// What to restore.
         #[command(subcommand)]
@@ -640,6 +653,8 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Cancel {
             what: Cancel::Job { job, reason },
         } => jobs::cancel(&client, &job, reason),
+        Command::Hold { what } => holds::hold(&client, what),
+        Command::Release { what } => holds::release(&client, what),
         Command::Restore { what } => restores::run(&client, what),
         Command::Flatten { what } => flatten::run(&client, what),
         Command::Add { what } => members::add(&client, &what),

@@ -105,6 +105,11 @@ pub enum ImageRequest {
         /// Where the page begins.
         offset: u64,
     },
+    /// One page of what the volume has written or trimmed since the image.
+    LaterChanges {
+        /// Where the page begins.
+        offset: u64,
+    },
 }
 
 /// Bytes that may differ between two images.

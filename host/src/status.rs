@@ -135,6 +135,8 @@ pub struct ImagesStatus {
     pub live: Option<Sizes>,
     /// The space of dropped images is on its way back: bytes of the extents that are to be merged.
     pub merging: Option<CopyProgress>,
+    /// The space that deleting the snapshots of each schedule would free, but for those that are held or cloned. Empty until it is measured.
+    pub schedule_bytes: std::collections::BTreeMap<String, u64>,
     /// Only on a primary: how far a restore has come through the volume.
     pub restoring: Option<CopyProgress>,
     /// While a flatten job runs, or the replica catches up on one.

@@ -105,6 +105,7 @@ impl OwnState {
             clients: u32::try_from(clients).ok(),
             volumes,
             freezes: state.freezes,
+            snapshots_read: state.snapshots_read.iter().map(|it| it.0).collect(),
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),

@@ -12,6 +12,7 @@ mod cuts;
 pub mod evacuations;
 mod failing_over;
 mod flushing;
+mod half_restores;
 mod handover;
 pub mod history;
 mod images;
@@ -112,6 +113,8 @@ pub struct Checkers {
     pub writers: writers::Writers,
     /// What the schedule has taken and deleted.
     pub schedules: schedules::Schedules,
+    /// Where restores lie in the logs.
+    pub half_restores: half_restores::HalfRestores,
     /// Answered well.
     pub answered: u64,
 }
@@ -131,6 +134,7 @@ impl Checkers {
             losing: BTreeMap::new(),
             accepted: BTreeSet::new(),
             schedules: schedules::Schedules::default(),
+            half_restores: half_restores::HalfRestores::default(),
             serving: Serving::default(),
             clocks_are_good,
             rotten: BTreeSet::new(),

@@ -15,6 +15,7 @@ mod deletions;
 mod facts;
 mod faults;
 mod generations;
+mod half_restores;
 mod hangs;
 mod images;
 mod jobs;

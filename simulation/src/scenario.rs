@@ -545,6 +545,10 @@ pub enum Wish {
     RestoreVolume { volume: usize, age: Age },
     /// `domain-ctl restore volume`, which is refused while the volume has clients.
     RestoreUnusedVolume { volume: usize, age: Age },
+    /// `domain-ctl restore snapshot --force`, of a snapshot of this volume.
+    RestoreGroup { volume: usize, age: Age },
+    /// `domain-ctl hold snapshot`.
+    HoldSnapshot { volume: usize, age: Age },
     /// `domain-ctl cancel job`, of the volume's running restore.
     CancelRestore { volume: usize },
     /// The same, as soon as a restore of the volume begins to write.
@@ -650,7 +654,7 @@ impl Scenario {
     }
 
     /// Whether all nodes go back in time together.
-    fn all_go_back(&self) -> bool {
+    pub(crate) fn all_go_back(&self) -> bool {
         let is_all = |set: NodeSet| Vec::from(set).len() == self.world.nodes();
         (self.faults.iter())
             .any(|it| matches!(it.fault, Fault::Restore { nodes, .. } if is_all(nodes)))
@@ -680,7 +684,9 @@ impl Scenario {
         self.has_wish(|it| {
             matches!(
                 it,
-                Wish::RestoreVolume { .. } | Wish::RestoreUnusedVolume { .. }
+                Wish::RestoreVolume { .. }
+                    | Wish::RestoreUnusedVolume { .. }
+                    | Wish::RestoreGroup { .. }
             )
         })
     }

@@ -86,7 +86,9 @@ async fn ask(
             let why = match cluster.about_images(*node, question.clone()).await {
                 Some(ImageAnswer::Changes { ranges, next }) => return Ok((ranges, next)),
                 Some(ImageAnswer::Unable(why)) => why,
-                Some(ImageAnswer::Held(_)) | None => "it does not answer".to_owned(),
+                Some(ImageAnswer::Held(_) | ImageAnswer::RestoreBytes(_)) | None => {
+                    "it does not answer".to_owned()
+                }
             };
             reasons.push(format!("{}: {why}", catalog.node_name(*node)));
         }

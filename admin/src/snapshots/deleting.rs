@@ -3,7 +3,7 @@
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, earlier, propose};
 use crate::handler::{Call, Handler, Reply};
-use isthmus_advice::snapshots::names;
+use isthmus_advice::snapshots::{holds, names};
 use isthmus_api::{SnapshotDeleted, endpoints};
 use isthmus_catalog::{Command, SnapshotCommand};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ impl Handler for endpoints::delete_snapshot {
         let Self { name, query } = self;
         let cause = call.cause(&query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-        let (mut volumes, mut clones) = (Vec::new(), Vec::new());
+        let (mut volumes, mut clones, mut overridden) = (Vec::new(), Vec::new(), Vec::new());
         // An earlier try of this very request may have deleted it, and its answer was lost on the way.
         if earlier(&catalog, call.id).is_none() {
             let (snapshot, record) = names::snapshot_named(&catalog, &name)?;
@@ -27,13 +27,18 @@ impl Handler for endpoints::delete_snapshot {
                     keeping => clones.extend(keeping),
                 }
             }
-            let command = SnapshotCommand::Delete { name: name.clone() };
+            overridden = holds::shown(record);
+            let command = match query.force && !overridden.is_empty() {
+                true => SnapshotCommand::DeleteHeld { name: name.clone() },
+                false => SnapshotCommand::Delete { name: name.clone() },
+            };
             propose(&api, call.id, cause, Command::Snapshot(command)).await?;
         }
         Ok(SnapshotDeleted {
             name,
             volumes,
             clones,
+            holds: overridden,
         })
     }
 }

@@ -58,6 +58,7 @@ pub fn serve(memory: &Memory, node: u32, role: VolumeRole, reason: &str) {
     let mut observations = memory.observations.lock();
     let runtime = observations.get_mut(&NodeId(node)).unwrap();
     runtime.runtime.as_mut().unwrap().volumes = vec![VolumeRuntime {
+        schedule_bytes: [].into(),
         volume: id.0,
         epoch: (1, 2),
         role,

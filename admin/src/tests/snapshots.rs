@@ -28,7 +28,9 @@ pub fn answer(node: NodeId, mut held: Vec<HeldImage>, question: ImageQuestion) -
                 next: None,
             }
         }
-        ImageQuestion::Changes { .. } => ImageAnswer::Unable("it lacks it".to_owned()),
+        ImageQuestion::Changes { .. } | ImageQuestion::RestoreBytes { .. } => {
+            ImageAnswer::Unable("it lacks it".to_owned())
+        }
     }
 }
 
@@ -307,17 +309,25 @@ async fn a_restore_needs_force_against_a_client_and_says_how_it_goes() {
             "{path}"
         );
     }
-    commit(
-        &memory,
-        SnapshotCommand::EndRestore {
-            volume: db,
-            primary: A1,
-            epoch: memory.local().volumes[&db].epoch,
-            to,
-            since_ms: begun["since_ms"].as_u64().unwrap(),
-            failure: Some("a bad block".to_owned()),
-        },
-    );
+    // The failure turns the restore back, and the way back succeeds.
+    for failure in [Some("a bad block".to_owned()), None] {
+        let record = memory.local().volumes[&db].clone();
+        commit(
+            &memory,
+            SnapshotCommand::EndRestore {
+                volume: db,
+                primary: A1,
+                epoch: record.epoch,
+                to: if failure.is_some() {
+                    to
+                } else {
+                    record.restore.unwrap().before
+                },
+                since_ms: begun["since_ms"].as_u64().unwrap(),
+                failure,
+            },
+        );
+    }
     let last = &get(&memory, "/v1/volumes/db").await.1["last_restore"];
     assert_eq!(last["since_ms"], begun["since_ms"]);
     assert!(last["failure"].as_str().unwrap().ends_with("a bad block"));

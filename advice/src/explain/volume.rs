@@ -1,5 +1,6 @@
 //! A volume explained.
 
+use super::restores;
 use super::wording::{activate, all_of, deactivate, remedy};
 use crate::facts::Facts;
 use crate::replicas::{self, clock_time};
@@ -35,21 +36,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     }));
     remedies.extend(story.service_remedies());
     remedies.extend(story.sync_remedies());
-    remedies.extend(shown.restore.iter().flat_map(|restore| {
-        [
-            remedy(
-                format!("domain-ctl get volumes {} --watch", shown.name),
-                "shows when the restore ends; it goes on by itself, also after a failover",
-            ),
-            remedy(
-                format!(
-                    "domain-ctl restore volume {} --snapshot {}",
-                    shown.name, restore.before
-                ),
-                "goes back to what it held before instead",
-            ),
-        ]
-    }));
+    remedies.extend(restores::remedies(&facts.whole_catalog, record));
     remedies.extend(differences::remedies(facts, id, record));
     if remedies.is_empty() {
         remedies = overdue::remedies(facts, id, record);
@@ -88,7 +75,11 @@ impl Story<'_> {
         }));
         facts.extend(overdue::fact(self.facts, self.id, self.record));
         facts.extend(self.path_faults().map(|it| it.reason));
-        facts.extend(self.restore());
+        facts.extend(restores::facts(
+            &self.facts.whole_catalog,
+            self.record,
+            shown,
+        ));
         facts.extend(shown.origin.as_ref().map(|origin| format!("it is a clone of volume {}: each replica reads what it has not written from that volume's snapshot on the same node", origin.volume)));
         facts.extend(self.distant_primary().map(|(fact, _)| fact));
         facts.extend(self.grants());
@@ -129,20 +120,6 @@ impl Story<'_> {
         let holds = |node| self.record.replicas.contains(&node);
         let faults = network::faults(self.facts).into_iter();
         faults.filter_map(move |(one, other, fault)| (holds(one) && holds(other)).then_some(fault))
-    }
-
-    fn restore(&self) -> Option<String> {
-        let Some(restore) = &self.shown.restore else {
-            let failure = self.shown.last_restore.as_ref()?.failure.as_ref()?;
-            return Some(format!("its last restore failed: {failure}"));
-        };
-        let progress = restore
-            .progress
-            .map_or_else(String::new, |it| format!(" ({it})"));
-        Some(format!(
-            "it is being restored to snapshot {}{progress}; snapshot {} keeps what it held before",
-            restore.snapshot, restore.before
-        ))
     }
 
     fn distant_primary(&self) -> Option<(String, Remedy)> {
@@ -200,8 +177,8 @@ impl Story<'_> {
     fn rule(&self) -> String {
         let suspend = self.shown.on_peer_loss == OnPeerLoss::Suspend;
         match self.shown.service {
-            ServiceState::Idle | ServiceState::Serving if self.shown.restore.is_some() => {
-                "a volume takes no clients during a restore: they would see a mixture of two points in time".to_owned()
+            ServiceState::Idle | ServiceState::Serving if self.record.is_closed_by_restore() => {
+                "a volume takes no clients until a restore is finished or undone: they would see a mixture of two points in time".to_owned()
             }
             ServiceState::Idle => {
                 "a replica becomes primary when a client opens the volume (NBD GO) at its node, and only if it is in sync".to_owned()

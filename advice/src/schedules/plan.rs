@@ -27,6 +27,12 @@ pub fn checked(
             Catalog::TEXT_BYTES_MAX
         )));
     }
+    if wanted.space_bytes_max == Some(0) {
+        return Err(wrong(
+            "a space budget of 0 would keep only the newest snapshot: leave it out for no limit"
+                .to_owned(),
+        ));
+    }
     let pace = pace(wanted.every_seconds, wanted.cron)?;
     let zone = Some(wanted.time_zone.as_str()).filter(|it| !it.is_empty());
     let calendar = Calendar::new(&pace, zone.unwrap_or("UTC")).map_err(wrong)?;

@@ -1,10 +1,52 @@
 //! A schedule's record, as the API shows it.
 
+use crate::facts::Facts;
+use crate::observation::reports;
 use isthmus_api::schedules as api;
+use isthmus_api::{Finding, VerdictLevel};
 use isthmus_catalog::{
-    Catalog, Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
+    Catalog, Keep, Pace, Run, RunState, ScheduleAction, ScheduleRecord, Subjects,
 };
-use isthmus_control::schedules::{Calendar, subjects};
+use isthmus_control::schedules::{Calendar, budget, subjects};
+
+/// A run that has not begun this long after its time is overdue.
+const OVERDUE_MS: u64 = 60_000;
+
+/// A warning for each schedule whose last run has failed, was missed or is overdue.
+pub fn findings(facts: &Facts) -> impl Iterator<Item = Finding> {
+    facts.catalog.schedules.iter().filter_map(|(name, record)| {
+        let is_overdue = || {
+            let calendar = Calendar::new(&record.plan.pace, &record.plan.time_zone).ok()?;
+            let next_ms = calendar.next_after(record.settled_ms?)?;
+            // The leader's clocks decide what is due, and this node's may be ahead.
+            let clocks = facts
+                .observations
+                .values()
+                .filter_map(|it| Some(it.said()?.observed_at_ms));
+            Some(clocks.min()?.saturating_sub(next_ms) > OVERDUE_MS)
+        };
+        let text = match (record.failure(), record.owed_ms()) {
+            (Some(why), None) => format!("the last run of schedule {name} failed: {why}"),
+            (Some(why), Some(_)) => {
+                format!(
+                    "the last run of schedule {name} failed, and is retried when it can be: {why}"
+                )
+            }
+            (None, None) if is_overdue() != Some(true) => return None,
+            (None, _) => {
+                format!("schedule {name} has missed a run, which is made up when it can be")
+            }
+        };
+        let next = format!("domain-ctl describe schedule {name}");
+        Some(Finding::new(VerdictLevel::Warning, text, next))
+    })
+}
+
+/// The space that a schedule's snapshots take, if it is measured.
+pub fn space_bytes(facts: &Facts, name: &str) -> Option<u64> {
+    let catalog = &facts.whole_catalog;
+    budget::space_bytes(catalog, &reports(catalog, &facts.observations), name, 0)
+}
 
 /// One schedule.
 pub fn schedule(
@@ -34,12 +76,13 @@ pub fn schedule(
     let snapshots = catalog.snapshots_by(name).filter(|(_, it)| it.is_ready());
     api::Schedule {
         name: name.to_owned(),
-        plan: plan(&record.plan),
+        plan: plan(record),
         created_ms: record.created_ms,
         suspended: record.is_suspended,
         matched,
         next: next.map(time),
         snapshots: snapshots.count() as u64,
+        space_bytes: None,
         succeeded: record.succeeded,
         failed: record.failed,
         missed: record.missed,
@@ -47,7 +90,8 @@ pub fn schedule(
     }
 }
 
-fn plan(plan: &SchedulePlan) -> api::SchedulePlan {
+fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
+    let plan = &record.plan;
     let (every_seconds, cron) = match &plan.pace {
         Pace::Every { seconds } => (Some(u64::from(*seconds)), None),
         Pace::Cron(expression) => (None, Some(expression.clone())),
@@ -77,6 +121,7 @@ fn plan(plan: &SchedulePlan) -> api::SchedulePlan {
             weekly,
             monthly,
         },
+        space_bytes_max: record.space_bytes_max,
     }
 }
 

@@ -1,11 +1,12 @@
 //! Plans a restore.
 
-use super::names::volume_name;
+use super::names::{self, volume_name};
 use crate::facts::Facts;
 use crate::rejection::Rejection;
-use isthmus_api::RestoreBegun;
+use isthmus_api::{ApiError, GroupRestoreBegun, RestoreBegun};
 use isthmus_catalog::{Catalog, Command, JobKind, SnapshotCommand};
 use isthmus_engine::{SnapshotId, VolumeId};
+use std::collections::BTreeSet;
 
 /// Something that uses a volume, so that a restore needs `--force`.
 pub struct User {
@@ -70,6 +71,68 @@ pub fn command(
     })
 }
 
+/// A snapshot, and those of its volumes that are named; all if none is.
+///
+/// # Errors
+/// The snapshot is unknown or not ready, does not cover a volume, or one of the volumes is deleted.
+pub fn group(
+    catalog: &Catalog,
+    name: &str,
+    named: &[String],
+) -> Result<(SnapshotId, BTreeSet<VolumeId>), Rejection> {
+    let (snapshot, record) = names::snapshot_named(catalog, name)?;
+    let member = |volume: &String| Ok(names::image_named(catalog, name, Some(volume))?.1);
+    let volumes: BTreeSet<VolumeId> = match named {
+        [] => record.members.keys().copied().collect(),
+        _ => named.iter().map(member).collect::<Result<_, Rejection>>()?,
+    };
+    for id in &volumes {
+        let volume = volume_name(catalog, *id);
+        if catalog.is_deleted(*id) {
+            let error = ApiError::new(format!("volume {volume} of snapshot {name} is deleted"));
+            let next = format!(
+                "run domain-ctl undelete volume {volume} first, or name the others with --volume"
+            );
+            return Err(Rejection::conflict(error.next(next)));
+        }
+        names::snapshot_of(catalog, *id, name)?;
+    }
+    Ok((snapshot, volumes))
+}
+
+/// The command that begins a group's restore.
+pub fn group_command(
+    catalog: &Catalog,
+    volumes: BTreeSet<VolumeId>,
+    snapshot: SnapshotId,
+    force: bool,
+) -> Command {
+    Command::Snapshot(SnapshotCommand::RestoreGroup {
+        volumes,
+        snapshot,
+        before: name_before(catalog, &catalog.snapshot_name(snapshot)),
+        force,
+    })
+}
+
+/// The group's restore that was just committed.
+pub fn group_begun(
+    catalog: &Catalog,
+    volumes: &BTreeSet<VolumeId>,
+    snapshot: String,
+) -> Option<GroupRestoreBegun> {
+    let first = *volumes.first()?;
+    let RestoreBegun {
+        snapshot, before, ..
+    } = begun(catalog, first, snapshot)?;
+    Some(GroupRestoreBegun {
+        volumes: volumes.iter().map(|id| volume_name(catalog, *id)).collect(),
+        snapshot,
+        before,
+        job: catalog.jobs.restore_of(first)?.0.to_string(),
+    })
+}
+
 /// A free name for the snapshot that is taken first.
 fn name_before(catalog: &Catalog, volume: &str) -> String {
     let mut number = catalog.next_snapshot;
@@ -90,7 +153,9 @@ pub fn begun(catalog: &Catalog, volume: VolumeId, snapshot: String) -> Option<Re
     let restore = (record.restore).or(record.last_restore.as_ref().map(|it| it.restore))?;
     let before = catalog.snapshots.get(&restore.before);
     let (job, since_ms) = (catalog.jobs.restore_of(volume), restore.since_ms);
-    let job = job.filter(|(_, job)| job.kind == JobKind::Restore { volume, since_ms });
+    let job = job.filter(
+        |(_, job)| matches!(job.kind, JobKind::Restore { since_ms: its, .. } if its == since_ms),
+    );
     Some(RestoreBegun {
         volume: record.name.clone(),
         snapshot,

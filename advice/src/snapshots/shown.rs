@@ -1,7 +1,7 @@
 //! Snapshots as the API shows them. The facts include deleted volumes.
 
 use super::held::Holdings;
-use super::names;
+use super::{holds, names};
 use crate::facts::Facts;
 use crate::replicas;
 use isthmus_api::{
@@ -47,6 +47,11 @@ pub fn snapshot(
         state,
         created_ms: record.created_ms,
         schedule: record.schedule.clone(),
+        holds: holds::shown(record),
+        read_at: (facts.observations.values())
+            .filter_map(|it| it.said().filter(|it| it.snapshots_read.contains(&id.0)))
+            .map(|it| it.name.clone())
+            .collect(),
         bytes: sum(|it| Some(it.bytes)).unwrap_or_default(),
         used_bytes: sum(|it| it.used_bytes),
         exclusive_bytes: sum(|it| it.exclusive_bytes),

@@ -41,6 +41,7 @@ pub fn closed(volume: VolumeId, reason: &str) -> VolumeRuntime {
         moved_bytes: 0,
         used_bytes: None,
         images: None,
+        schedule_bytes: [].into(),
         reason: reason.to_owned(),
         frozen_since_ms: None,
         overdue: None,
@@ -90,6 +91,7 @@ pub fn runtime(
         moved_bytes: status.moved_bytes,
         used_bytes: Some(status.used_bytes),
         images: summary(status, catalog),
+        schedule_bytes: status.images.schedule_bytes.clone(),
         reason,
         frozen_since_ms: status
             .frozen_for

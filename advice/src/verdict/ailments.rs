@@ -175,13 +175,20 @@ impl Case<'_> {
             problems.iter().any(|it| it.kind == NodeProblemKind::Space)
         };
         (since_ms.is_some() || self.members().all(is_full)).then(|| {
-            let text = "[has|have] run out of space, writes that need more fail";
+            let mut text = "[has|have] run out of space, writes that need more fail".to_owned();
+            if self.shown.snapshots > 0 || self.shown.origin.is_some() {
+                text += ", and so does overwriting data that a snapshot shares";
+            }
             let next = format!("make room on the disk of {}", facts.node_name(primary));
             Ailment::new(Down, text, next).at(primary, since_ms)
         })
     }
 
     fn restore(&self) -> Option<Ailment> {
+        if self.shown.half_restored {
+            let text = "may be half restored, and [takes|take] no clients until you decide";
+            return Some(Ailment::new(Down, text, self.explain()));
+        }
         let restore = self.shown.restore.as_ref()?;
         let text = "[is|are] being restored, and [takes|take] no clients";
         let next = format!("wait: domain-ctl describe volume {}", self.shown.name);

@@ -2,8 +2,8 @@
 
 use super::ailments;
 use super::silence::{self, Silences};
-use crate::facts::Facts;
-use crate::{causes, domains, jobs, majority, network};
+use crate::facts::{Facts, node_named};
+use crate::{causes, domains, jobs, majority, network, schedules, space};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     DiskNoticeKind, Finding, LinkState, NodeProblem, NodeProblemKind, ServiceState, Status,
@@ -61,7 +61,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     }
     findings.extend(full_disks(facts, status));
     findings.extend(jobs::findings(facts));
-    findings.extend(failing_schedules(facts));
+    findings.extend(schedules::view::findings(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));
     Verdict::of(findings)
 }
@@ -126,12 +126,17 @@ fn strangers(status: &Status) -> Option<Finding> {
 }
 
 fn of_problem(facts: &Facts, problem: &NodeProblem) -> Finding {
-    let text = format!("node {}: {}", problem.node, problem.reason);
-    about(
-        facts,
-        &problem.node,
-        Finding::new(Warning, text, &problem.next),
-    )
+    let (text, next) = (
+        format!("node {}: {}", problem.node, problem.reason),
+        problem.next.clone(),
+    );
+    let (text, next) = match node_named(&facts.catalog, &problem.node) {
+        Ok(node) if problem.kind == NodeProblemKind::Space => {
+            space::explained(facts, node, text, next)
+        }
+        _ => (text, next),
+    };
+    about(facts, &problem.node, Finding::new(Warning, text, next))
 }
 
 /// A site that is silent as a whole has one finding. That of an inactive site says enough about its nodes.
@@ -325,8 +330,8 @@ fn unsafe_sites(status: &Status) -> impl Iterator<Item = Finding> {
 }
 
 fn full_disks(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding> {
-    let answering = facts.observations.values().filter_map(|seen| seen.said());
-    answering.filter_map(|said| {
+    let answering = (facts.observations.iter()).filter_map(|(id, seen)| Some((*id, seen.said()?)));
+    answering.filter_map(|(node, said)| {
         let free = said.store_bytes_free?;
         let name = &said.name;
         let is_said = |it: &NodeProblem| it.node == *name && it.kind == NodeProblemKind::Space;
@@ -334,27 +339,17 @@ fn full_disks(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding> {
             _ if said.is_disk_nearly_full() => "nearly full".to_owned(),
             Some(NEARLY_FULL_PERCENT..) => "nearly full".to_owned(),
             Some(percent @ FILLING_PERCENT..) => format!("{percent} % full"),
+            _ if space::is_filled_by_snapshots(facts, node, free) => {
+                "too full for its volumes to be overwritten".to_owned()
+            }
             _ => return None,
         };
         (!status.node_problems.iter().any(is_said)).then(|| {
             let text = format!("the disk of {name} is {how} ({} free)", size::format(free));
             let next = format!("make room on the disk of {name}, or grow it");
+            let (text, next) = space::explained(facts, node, text, next);
             about(facts, name, Finding::new(Warning, text, next))
         })
-    })
-}
-
-fn failing_schedules(facts: &Facts) -> impl Iterator<Item = Finding> {
-    facts.catalog.schedules.iter().filter_map(|(name, record)| {
-        let text = format!(
-            "the last run of schedule {name} failed: {}",
-            record.failure()?
-        );
-        Some(Finding::new(
-            Warning,
-            text,
-            format!("domain-ctl describe schedule {name}"),
-        ))
     })
 }
 

@@ -2,28 +2,36 @@
 
 use super::survey::Survey;
 use crate::report::{Progress, Reports, can_serve, replica};
-use isthmus_catalog::{Catalog, JobRecord, JobStage};
+use isthmus_catalog::{Catalog, JobRecord, JobStage, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 
 /// Why a restore can't continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Going back has failed: see [`JobRecord::fault`].
-    Fault,
     /// No replica can be primary now, or the primary does not answer.
     Unserved,
     /// This member refuses writes for lack of space.
     NoSpace(NodeId),
 }
 
-/// The obstacle of a running restore, if one is known.
+/// The first volume of a running restore that can't continue, and why.
 pub fn obstacle(
     catalog: &Catalog,
     reports: &Reports,
     job: &JobRecord,
+) -> Option<(VolumeId, Obstacle)> {
+    let mut volumes = catalog
+        .restored_by(job)
+        .filter(|(_, it)| it.restore_to_write().is_some());
+    volumes.find_map(|(id, volume)| Some((id, obstacle_of(catalog, reports, id, volume)?)))
+}
+
+fn obstacle_of(
+    catalog: &Catalog,
+    reports: &Reports,
     id: VolumeId,
+    volume: &VolumeRecord,
 ) -> Option<Obstacle> {
-    let volume = catalog.volumes.get(&id)?;
     let members = || volume.in_sync.iter().map(|it| it.node);
     let is_served = match volume.primary {
         Some(primary) => can_serve(reports, primary.node, id),
@@ -31,9 +39,7 @@ pub fn obstacle(
     };
     let is_full =
         |node: &NodeId| replica(reports, *node, id).is_some_and(|it| it.is_short_of_space);
-    if job.fault.is_some() {
-        Some(Obstacle::Fault)
-    } else if let Some(node) = members().find(is_full) {
+    if let Some(node) = members().find(is_full) {
         Some(Obstacle::NoSpace(node))
     } else {
         (!is_served || catalog.is_unproven(id)).then_some(Obstacle::Unserved)
@@ -44,26 +50,27 @@ pub(super) fn survey(
     catalog: &Catalog,
     reports: &Reports,
     job: &JobRecord,
-    id: VolumeId,
+    volumes: &[VolumeId],
 ) -> Survey {
     let mut survey = Survey::unchanged(job);
-    let Some(volume) = catalog.volumes.get(&id) else {
-        return survey;
-    };
-    let before = volume
-        .restore
-        .and_then(|it| catalog.snapshots.get(&it.before));
+    let records = || (volumes.iter()).filter_map(|id| Some((*id, catalog.volumes.get(id)?)));
+    let before = records().find_map(|(_, it)| catalog.snapshots.get(&it.restore?.before));
     if job.stage == JobStage::Snapshotting && before.is_some_and(|it| it.is_ready()) {
         survey.stage = JobStage::Writing;
     }
-    survey.worker = volume.primary.map(|it| it.node);
-    let said = survey.worker.and_then(|node| replica(reports, node, id));
-    survey.progress = said
-        .and_then(|it| it.restored_bytes)
-        .map(|done_bytes| Progress {
-            done_bytes,
-            total_bytes: volume.bytes,
-        });
-    survey.is_obstructed = obstacle(catalog, reports, job, id).is_some();
+    let (mut sum, mut is_known) = (Progress::default(), false);
+    for (id, volume) in records() {
+        let primary = volume.primary.map(|it| it.node);
+        let done_bytes = match volume.restore_to_write() {
+            None => Some(volume.bytes),
+            Some(_) => primary.and_then(|node| replica(reports, node, id)?.restored_bytes),
+        };
+        is_known |= done_bytes.is_some();
+        sum.done_bytes += done_bytes.unwrap_or(0).min(volume.bytes);
+        sum.total_bytes += volume.bytes;
+        survey.worker = primary.filter(|_| volumes.len() == 1);
+    }
+    survey.progress = is_known.then_some(sum);
+    survey.is_obstructed = obstacle(catalog, reports, job).is_some();
     survey
 }

@@ -40,7 +40,7 @@ impl Runner {
         match &job.kind {
             JobKind::Evacuation(it) => evacuation::survey(catalog, reports, (id, job), it),
             JobKind::Flatten { volume } => flatten::survey(catalog, reports, (id, job), *volume),
-            JobKind::Restore { volume, .. } => restore::survey(catalog, reports, job, *volume),
+            JobKind::Restore { volumes, .. } => restore::survey(catalog, reports, job, volumes),
         }
     }
 }

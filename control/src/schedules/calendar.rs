@@ -7,7 +7,7 @@ use jiff::{Timestamp, Zoned};
 
 /// Times of a cron expression that one look goes through. Of a longer outage, the rest is not counted.
 const COUNTED_MAX: u64 = 2000;
-/// A run begins this late at most. Its name would else promise a time that it does not hold.
+/// A run that begins later than this is a make-up run, and is named by the time at which it begins.
 pub const LATE_MS_MAX: u64 = 5 * 60_000;
 
 /// A pace in its time zone.

@@ -2,14 +2,46 @@
 //! jump of the clocks makes nothing expire.
 
 use super::calendar::Calendar;
-use isthmus_catalog::Keep;
-use isthmus_engine::SnapshotId;
+use isthmus_catalog::{Catalog, Keep};
+use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use jiff::Zoned;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Numbers the hour, day, week or month of a time.
 type Period = fn(&Zoned) -> i64;
+
+/// Those that no rule names for any of their volumes. A volume that later runs lack, such as a deleted one, so keeps its last snapshots.
+#[must_use]
+pub fn surplus_for_all(
+    catalog: &Catalog,
+    keep: Keep,
+    calendar: &Calendar,
+    taken: &[(SnapshotId, u64)],
+) -> BTreeSet<SnapshotId> {
+    let mut going = surplus(keep, calendar, taken);
+    let can_return = |id: &&VolumeId| {
+        let deletion = catalog.volumes.get(*id).and_then(|it| it.deletion);
+        deletion.is_none_or(|it| !it.is_overdue()) && !Mutation::PruneDeletedVolumes.is_on()
+    };
+    let mut series: BTreeMap<VolumeId, Vec<(SnapshotId, u64)>> = BTreeMap::new();
+    for snapshot in taken.iter().filter(|_| !going.is_empty()) {
+        let members = catalog
+            .snapshots
+            .get(&snapshot.0)
+            .into_iter()
+            .flat_map(|it| it.members.keys());
+        (members.filter(can_return)).for_each(|id| series.entry(*id).or_default().push(*snapshot));
+    }
+    // The rules name nothing more in a series that only began later.
+    for own in BTreeSet::from_iter(series.values().filter(|it| !taken.ends_with(it))) {
+        let unnamed = surplus(keep, calendar, own);
+        for (id, _) in own.iter().filter(|(id, _)| !unnamed.contains(id)) {
+            going.remove(id);
+        }
+    }
+    going
+}
 
 /// Those that no rule names. `taken` has the ready ones with their times, oldest first. The newest always stays.
 #[must_use]

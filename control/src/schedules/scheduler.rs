@@ -1,11 +1,13 @@
 //! The controller of all schedules.
 
 use super::calendar::{Calendar, run_name};
-use super::{retention, subjects};
+use super::readers::Readers;
+use super::{budget, retention, subjects};
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::time::Clocks;
 use isthmus_catalog::{
-    Catalog, Command, DueRun, RunState, ScheduleAction, ScheduleCommand, ScheduleRecord, Subjects,
+    Catalog, Command, DueRun, Keep, OnPeerLoss, RunState, ScheduleAction, ScheduleCommand,
+    ScheduleRecord, Subjects,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +17,8 @@ use std::time::Duration;
 const PERIOD: Duration = Duration::from_secs(1);
 /// While a run is under way; and at least, since clocks that stand still must not make it spin.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
+/// A failed run is retried no sooner than this after it began.
+const RETRY_AFTER_MS: u64 = 5000;
 
 /// Begins runs, and applies the keep rules.
 #[derive(Debug, Default)]
@@ -23,17 +27,24 @@ pub struct Scheduler {
     pruned_at: Option<u64>,
     /// Schedules that this version can't read: so that it is said once.
     unreadable: BTreeSet<String>,
+    readers: Readers,
 }
 
 impl Controller for Scheduler {
     fn needs(&self, catalog: &Catalog) -> Option<Detail> {
-        let mut all = catalog.schedules.values();
-        all.any(|it| !it.is_suspended).then_some(Detail::Nodes)
+        let running = catalog.schedules.values().filter(|it| !it.is_suspended);
+        let details = running.map(|it| match it.space_bytes_max {
+            Some(_) => Detail::Replicas,
+            None => Detail::Nodes,
+        });
+        details.max()
     }
 
     fn look(&mut self, view: &View<'_>) -> Findings {
         let catalog = view.catalog;
         let clocks = Clocks::of_nodes_or_voters(view);
+        self.readers.hear(view);
+        let mut is_settled = true;
         let taken = match self.pruned_at == Some(catalog.revision) {
             true => BTreeMap::new(),
             false => ready_by_schedule(catalog),
@@ -59,12 +70,29 @@ impl Controller for Scheduler {
             let why = |text: &str| format!("{text} schedule {name}");
             (findings.commands)
                 .extend(command.map(|it| (Command::Schedule(it), why("by the times of"))));
-            let pruning = taken
-                .get(name.as_str())
-                .and_then(|it| schedule.prune(catalog, it));
-            prunings.extend(pruning.map(|it| (Command::Schedule(it), why("by the keep rules of"))));
+            let Some(taken) = taken.get(name.as_str()) else {
+                continue;
+            };
+            let ScheduleAction::Snapshot(keep) = record.plan.action;
+            let (mut going, mut reason) = (
+                schedule.surplus(catalog, keep, taken),
+                "by the keep rules of",
+            );
+            // Readers leave and snapshots grow without a commit.
+            is_settled &= going.is_empty() && record.space_bytes_max.is_none();
+            going.retain(|id| !self.readers.read(*id));
+            if going.is_empty() {
+                going.extend(schedule.over_budget(view, taken, &self.readers));
+                reason = "by the space budget of";
+            }
+            let pruning = (!going.is_empty()).then(|| ScheduleCommand::Prune {
+                name: name.clone(),
+                plan: Box::new(record.plan.clone()),
+                snapshots: going,
+            });
+            prunings.extend(pruning.map(|it| (Command::Schedule(it), why(reason))));
         }
-        self.pruned_at = prunings.is_empty().then_some(catalog.revision);
+        self.pruned_at = is_settled.then_some(catalog.revision);
         // Runs have a time, so they go first.
         findings.commands.extend(prunings);
         findings
@@ -115,15 +143,41 @@ impl Schedule<'_> {
         {
             return (None, PAUSE_MIN);
         }
-        match self.calendar.next_after(settled_ms) {
-            None => (None, PERIOD),
-            Some(next_ms) if next_ms > now_ms => (None, Duration::from_millis(next_ms - now_ms)),
-            Some(_) => {
-                let due = self.calendar.due(settled_ms, now_ms);
-                let run = due.run_ms.map(|due_ms| Box::new(self.run(view, due_ms)));
-                (Some(settle(now_ms, due.missed, run)), PAUSE_MIN)
-            }
+        let next_ms = self.calendar.next_after(settled_ms);
+        if next_ms.is_some_and(|it| it <= now_ms) {
+            let due = self.calendar.due(settled_ms, now_ms);
+            let run = match (due.run_ms, due.missed) {
+                (Some(due_ms), _) => Some(self.run(view, due_ms)),
+                (None, missed) => missed.map(|(_, due_ms)| self.make_up(view, due_ms, now_ms)),
+            };
+            return (
+                Some(settle(now_ms, due.missed, run.map(Box::new))),
+                PAUSE_MIN,
+            );
         }
+        // There is one retry, so it waits until nothing is known to be in its way.
+        let owed_ms =
+            (self.record.owed_ms()).filter(|_| now_ms.saturating_sub(settled_ms) >= RETRY_AFTER_MS);
+        let retry = owed_ms.map(|due_ms| self.make_up(view, due_ms, now_ms));
+        match retry.filter(|run| run.volumes.as_ref().is_ok_and(|it| can_succeed(view, it))) {
+            Some(run) => (Some(settle(now_ms, None, Some(Box::new(run)))), PAUSE_MIN),
+            None => (
+                None,
+                next_ms.map_or(PERIOD, |it| Duration::from_millis(it - now_ms)),
+            ),
+        }
+    }
+
+    /// A run for a time that was missed or has failed. Its name tells the time that it holds.
+    fn make_up(&self, view: &View<'_>, due_ms: u64, now_ms: u64) -> DueRun {
+        let mut run = self.run(view, due_ms);
+        run.name = run_name(self.name, now_ms);
+        let late = format!("made up at {}", self.calendar.show(now_ms));
+        run.note = match run.note.as_str() {
+            "" => late,
+            note => format!("{late}, {note}"),
+        };
+        run
     }
 
     fn run(&self, view: &View<'_>, due_ms: u64) -> DueRun {
@@ -154,16 +208,52 @@ impl Schedule<'_> {
         }
     }
 
-    fn prune(&self, catalog: &Catalog, taken: &[(SnapshotId, u64)]) -> Option<ScheduleCommand> {
-        let ScheduleAction::Snapshot(keep) = self.record.plan.action;
-        let mut snapshots = retention::surplus(keep, &self.calendar, taken);
-        snapshots.retain(|id| catalog.restored_with(*id).is_none());
-        (!snapshots.is_empty()).then(|| ScheduleCommand::Prune {
-            name: self.name.to_owned(),
-            plan: Box::new(self.record.plan.clone()),
-            snapshots,
+    fn surplus(
+        &self,
+        catalog: &Catalog,
+        keep: Keep,
+        taken: &[(SnapshotId, u64)],
+    ) -> BTreeSet<SnapshotId> {
+        let mut snapshots = retention::surplus_for_all(catalog, keep, &self.calendar, taken);
+        snapshots.retain(|id| !catalog.is_snapshot_needed(*id));
+        snapshots
+    }
+
+    /// The oldest snapshot that can go, if they take too much space. What the next one frees is known only afterwards.
+    fn over_budget(
+        &self,
+        view: &View<'_>,
+        taken: &[(SnapshotId, u64)],
+        readers: &Readers,
+    ) -> Option<SnapshotId> {
+        let (catalog, bytes_max) = (view.catalog, self.record.space_bytes_max?);
+        budget::space_bytes(catalog, view.reports, self.name, catalog.revision)
+            .filter(|it| *it > bytes_max)?;
+        let newest = Keep {
+            last: 1,
+            ..Keep::default()
+        };
+        let mut older = self.surplus(catalog, newest, taken).into_iter();
+        older.find(|id| {
+            let mut members = catalog.snapshots[id].members.keys();
+            !readers.read(*id) && members.any(|it| !catalog.volumes.is_cloned(*it, *id))
         })
     }
+}
+
+/// Whether the catalog would begin the snapshot, and each volume has a member that answers and may serve.
+fn can_succeed(view: &View<'_>, volumes: &BTreeSet<VolumeId>) -> bool {
+    let catalog = view.catalog;
+    let is_there = |node| view.registered(node).is_some() && catalog.in_active_domain(node);
+    let mut records = volumes.iter().filter_map(|id| catalog.volumes.get(id));
+    catalog.may_take_snapshot(volumes)
+        && records.all(
+            |volume| match (volume.primary, volume.policy.on_peer_loss) {
+                (_, OnPeerLoss::Suspend) => volume.in_sync.iter().all(|it| is_there(it.node)),
+                (Some(primary), _) => is_there(primary.node),
+                (None, _) => volume.in_sync.iter().any(|it| is_there(it.node)),
+            },
+        )
 }
 
 /// What room is left is for writes.

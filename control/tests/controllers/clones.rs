@@ -19,6 +19,7 @@ fn extend(catalog: &mut Catalog) -> Answer {
     let (position, bytes) = (Position::default(), 4096);
     let (cut, has_held) = (Some(Cut { position, bytes }), true);
     let record = SnapshotRecord {
+        holds: [].into(),
         name: format!("s{}", volume.0),
         created_ms: 0,
         state: SnapshotState::Ready,

@@ -18,6 +18,8 @@ pub const NODES: [(u32, &str, &str); 3] = [
 /// Of a node that is well, and has acted on everything.
 pub fn report(node: u32) -> Report {
     Report {
+        snapshots_read: [].into(),
+        schedule_bytes: [].into(),
         process: Process {
             incarnation: Some(Incarnation(u64::from(node))),
             starts: 1,

@@ -1,7 +1,7 @@
 use crate::cluster::{done, look, report, serve, with_volumes};
 use isthmus_catalog::{
-    Catalog, Command, Cut, Keep, Pace, RunState, ScheduleAction, ScheduleCommand, SchedulePlan,
-    SnapshotCommand, Subjects, VolumeCommand,
+    Catalog, Command, Cut, Keep, Level, Pace, RunState, ScheduleAction, ScheduleCommand,
+    SchedulePlan, SnapshotCommand, Subjects, VolumeCommand,
 };
 use isthmus_control::Reports;
 use isthmus_control::schedules::{Scheduler, subjects};
@@ -23,6 +23,7 @@ fn create(last: u16) -> Command {
         }),
     };
     Command::Schedule(ScheduleCommand::Create {
+        space_bytes_max: None,
         name: "often".to_owned(),
         plan: Box::new(plan),
         replaces: true,
@@ -245,4 +246,112 @@ fn a_selector_finds_the_volumes_that_meet_all_its_parts() {
     for wrong in ["", "app,", "=shop", "app in (shop", "!app=shop"] {
         assert_eq!(found(wrong), None, "{wrong}");
     }
+}
+
+#[test]
+fn a_failed_run_is_retried_once_when_its_obstacle_is_gone() {
+    let mut catalog = scheduled();
+    for second in [60, 70] {
+        let mut reports = clocks([second; 3]);
+        reports.get_mut(&NodeId(2)).unwrap().is_short_of_room = true;
+        turn(&mut catalog, &reports);
+    }
+    assert_eq!(counts(&catalog), [0, 1, 0]);
+    turn(&mut catalog, &clocks([80; 3]));
+    assert_eq!(names(&catalog), ["080120z"]);
+    let (snapshot, why) = (catalog.snapshots.cutting(DATA).unwrap().0, "no".to_owned());
+    done(
+        &mut catalog,
+        Command::Snapshot(SnapshotCommand::Fail { snapshot, why }),
+    );
+    assert_eq!(decided(&catalog, &clocks([119; 3])), []);
+}
+
+#[test]
+fn a_run_that_was_missed_long_ago_is_made_up_once() {
+    let mut catalog = scheduled();
+    catalog.schedules["often"].plan.pace = Pace::Every { seconds: 3600 };
+    run_at(&mut catalog, 2 * 3600 + 1800);
+    assert_eq!(
+        (names(&catalog), counts(&catalog)),
+        (vec!["103000z"], [1, 0, 2])
+    );
+    assert_eq!(decided(&catalog, &clocks([2 * 3600 + 1900; 3])), []);
+}
+
+#[test]
+fn a_snapshot_stays_while_it_is_read_or_held() {
+    let mut catalog = scheduled();
+    catalog.level = Level::THIRD;
+    (1..=4).for_each(|minute| {
+        turn(&mut catalog, &reading_all(minute * 60));
+        cut(&mut catalog);
+    });
+    let (snapshot, tag) = (*catalog.snapshots.keys().next().unwrap(), "keep".to_owned());
+    done(
+        &mut catalog,
+        Command::Snapshot(SnapshotCommand::Hold { snapshot, tag }),
+    );
+    let mut leader = Scheduler::default();
+    assert_eq!(
+        look(&mut leader, &catalog, &reading_all(240), 0).commands,
+        []
+    );
+    let mut silent = clocks([240; 3]);
+    silent.remove(&NodeId(2));
+    assert_eq!(look(&mut leader, &catalog, &silent, 1).commands, []);
+    for (command, _) in look(&mut leader, &catalog, &clocks([240; 3]), 2).commands {
+        done(&mut catalog, command);
+    }
+    assert_eq!(names(&catalog), ["080100z", "080300z", "080400z"]);
+}
+
+fn reading_all(second: i64) -> Reports {
+    let mut reports = clocks([second; 3]);
+    reports.get_mut(&NodeId(2)).unwrap().snapshots_read =
+        (1..10).map(isthmus_engine::SnapshotId).collect();
+    reports
+}
+
+#[test]
+fn a_volume_that_later_runs_lack_keeps_its_last_snapshots() {
+    let mut catalog = with_volumes(&["data", "other"]);
+    serve(&mut catalog, DATA);
+    done(&mut catalog, create(2));
+    turn(&mut catalog, &clocks([0; 3]));
+    for minute in 1..=6 {
+        run_at(&mut catalog, minute * 60);
+        let (id, mut record) = catalog.snapshots.get_max().cloned().unwrap();
+        if minute <= 3 {
+            record.members.insert(VolumeId(2), record.members[&DATA]);
+            catalog.snapshots.insert(id, record);
+        }
+    }
+    turn(&mut catalog, &clocks([360; 3]));
+    assert_eq!(
+        names(&catalog),
+        ["080200z", "080300z", "080500z", "080600z"]
+    );
+}
+
+#[test]
+fn over_its_budget_a_schedule_deletes_one_old_snapshot_for_each_fresh_measurement() {
+    let mut catalog = scheduled();
+    catalog.level = Level::THIRD;
+    done(&mut catalog, create(10));
+    catalog.schedules["often"].space_bytes_max = Some(100);
+    (1..=3).for_each(|minute| run_at(&mut catalog, minute * 60));
+    let measured = |bytes, revision| {
+        let mut reports = clocks([180; 3]);
+        let report = reports.get_mut(&NodeId(1)).unwrap();
+        report.process.acted_on_revision = revision;
+        report.schedule_bytes = [(DATA, [("often".to_owned(), bytes)].into())].into();
+        reports
+    };
+    assert_eq!(decided(&catalog, &measured(100, catalog.revision)), []);
+    let stale = measured(101, catalog.revision);
+    (0..2).for_each(|_| turn(&mut catalog, &stale));
+    assert_eq!(names(&catalog), ["080200z", "080300z"]);
+    (0..2).for_each(|_| turn(&mut catalog, &measured(101, u64::MAX)));
+    assert_eq!(names(&catalog), ["080300z"]);
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
         removes what it made. The exit code is 0 only if every volume passed and nothing is left.\n\n\
         It needs the role admin. Run it on a node of that site, or on any machine that reaches one \
         by NBD, with or without TLS.",
-    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -p -E journal_only {} && e2fsck -fn {}'\n  domain-ctl drill site-b --volume logs \\\n    --check 'd=$(mktemp -d) && mount -o nouuid {} $d && umount $d && rmdir $d && xfs_repair -n {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'"
+    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -p -E journal_only {} && e2fsck -fn {}'\n  domain-ctl drill site-b --volume logs --check 'd=$(mktemp -d) && mount -o nouuid {} $d && umount $d && rmdir $d && xfs_repair -n {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'"
 )]
 pub struct Drill {
     /// The cluster domain that is to serve the clones

@@ -47,6 +47,9 @@ pub struct CreateSchedule {
     /// The same for months
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
     pub keep_monthly: Option<u16>,
+    /// Delete the oldest snapshots, whatever --keep says, while they take more space than this, e.g. 50GiB
+    #[arg(long, value_name = "SIZE", value_parser = isthmus_api::size::parse)]
+    pub max_space: Option<u64>,
     /// If the schedule exists, replace all its settings; the new --keep flags apply to its older snapshots, too
     #[arg(long)]
     pub replace: bool,

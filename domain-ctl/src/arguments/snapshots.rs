@@ -42,6 +42,9 @@ pub struct Snapshots {
 pub struct DeleteSnapshot {
     /// The snapshot's name
     pub name: String,
+    /// Delete it even if it is held
+    #[arg(long)]
+    pub force: bool,
     /// Wait until the nodes that answer have freed its space; exit code 1 if it takes longer than --timeout
     #[arg(short, long)]
     pub wait: bool,
@@ -64,24 +67,50 @@ pub enum Restore {
         /// The volume's name
         name: String,
         /// The snapshot to go back to
-        #[arg(long, value_name = "NAME")]
-        snapshot: String,
-        /// Disconnect its clients, and end its attachments and its publication
-        #[arg(long)]
-        force: bool,
-        /// Return once it has begun
-        #[arg(long)]
-        no_wait: bool,
-        /// Wait until it is done, which is the default
-        #[arg(short, long, hide = true, conflicts_with = "no_wait")]
-        wait: bool,
-        /// How long to wait without progress, e.g. 60s or 5m
-        #[arg(long, value_parser = duration, default_value = "5m")]
-        timeout: Duration,
-        /// Reason to record in the audit trail
-        #[arg(long, value_name = "TEXT", default_value = "")]
-        reason: String,
+        #[arg(long, value_name = "NAME", required_unless_present = "keep_as_is")]
+        snapshot: Option<String>,
+        /// Let clients use a volume that may be half restored, and change no data
+        #[arg(long, conflicts_with_all = ["snapshot", "force", "no_wait"])]
+        keep_as_is: bool,
+        /// How.
+        #[command(flatten)]
+        manner: RestoreManner,
     },
+    /// All volumes of a snapshot together; what they hold now is kept as a new snapshot
+    #[command(
+        visible_alias = "group",
+        after_help = "Examples:\n  domain-ctl restore snapshot before-upgrade\n  domain-ctl restore snapshot before-upgrade --volume db --volume db-wal\nNone of the volumes takes clients until all are done. If one fails, all go back."
+    )]
+    Snapshot {
+        /// The snapshot to go back to
+        name: String,
+        /// Only this volume; repeat it for several
+        #[arg(long = "volume", value_name = "NAME", value_delimiter = ',')]
+        volumes: Vec<String>,
+        /// How.
+        #[command(flatten)]
+        manner: RestoreManner,
+    },
+}
+
+/// How a restore is begun and followed.
+#[derive(Debug, Args)]
+pub struct RestoreManner {
+    /// Disconnect its clients, and end its attachments and its publication
+    #[arg(long)]
+    pub force: bool,
+    /// Return once it has begun
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Wait until it is done, which is the default
+    #[arg(short, long, hide = true, conflicts_with = "no_wait")]
+    wait: bool,
+    /// How long to wait without progress, e.g. 60s or 5m
+    #[arg(long, value_parser = duration, default_value = "5m")]
+    pub timeout: Duration,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
 }
 
 /// Which difference to show.

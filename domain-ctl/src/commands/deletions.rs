@@ -21,6 +21,10 @@ const DELETED: Kind<DeletedVolume> = Kind {
             size::format(volume.bytes),
             timestamp::rfc822(volume.deleted_ms),
             match volume.clones.as_slice() {
+                _ if !volume.held_snapshots.is_empty() => format!(
+                    "its snapshots are released: {}",
+                    some_of(&volume.held_snapshots)
+                ),
                 [] => timestamp::rfc822(volume.kept_until_ms),
                 clones => format!("its clones are erased: {}", some_of(clones)),
             },
@@ -88,12 +92,21 @@ pub fn delete(client: &Client, wanted: &DeleteVolume) -> Result<(), Failure> {
     if gone.snapshots > 0 {
         let fate = match gone.kept_seconds {
             Some(_) => "are kept as long as it is, and can still be cloned",
+            None if !gone.held_snapshots.is_empty() => {
+                "were erased, except those that holds or clones need"
+            }
             None if gone.clones.is_empty() => "were erased with it",
             None => "were erased, except those that clones need",
         };
         output::complain(&format!(
             "note: its snapshots ({}) {fate}; the other volumes of a group keep their parts",
             gone.snapshots
+        ));
+    }
+    if !gone.held_snapshots.is_empty() {
+        output::complain(&format!(
+            "note: it is not erased while these snapshots are held (`domain-ctl release snapshot`): {}",
+            some_of(&gone.held_snapshots)
         ));
     }
     if !gone.clones.is_empty() {

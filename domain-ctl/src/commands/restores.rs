@@ -1,31 +1,97 @@
-//! `restore volume`: begins a restore, and follows it to its end.
+//! `restore volume` and `restore snapshot`: begins a restore, and follows it to its end.
 
-use super::jobs;
 use super::waiting::{self, Look};
-use crate::arguments::Restore;
+use super::{jobs, some_of};
+use crate::arguments::{Restore, RestoreManner};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::{ApiError, JobState, RestoreBegun, RestoreVolume, endpoints};
+use isthmus_api::{
+    AcceptHalfRestore, ApiError, JobState, RestoreBegun, RestoreGroup, RestoreVolume, endpoints,
+};
 use std::time::Duration;
 
-/// `restore volume NAME --snapshot NAME`.
+/// `restore volume NAME --snapshot NAME | --keep-as-is`, and `restore snapshot NAME`.
 pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
-    let Restore::Volume {
-        name,
-        snapshot,
+    match what {
+        Restore::Volume {
+            name,
+            snapshot: Some(snapshot),
+            manner,
+            ..
+        } => restore_volume(client, &name, snapshot, manner),
+        Restore::Volume {
+            name,
+            manner: RestoreManner { reason, .. },
+            ..
+        } => {
+            let shown = client.call(&endpoints::accept_half_restore(
+                &name,
+                &AcceptHalfRestore { reason },
+            ))?;
+            output::print(&shown, |_| {
+                format!("Volume {name} takes clients as it is\n")
+            })
+        }
+        Restore::Snapshot {
+            name,
+            volumes,
+            manner,
+        } => restore_group(client, &name, volumes, manner),
+    }
+}
+
+fn restore_group(
+    client: &Client,
+    snapshot: &str,
+    volumes: Vec<String>,
+    manner: RestoreManner,
+) -> Result<(), Failure> {
+    let RestoreManner { force, reason, .. } = manner;
+    let wanted = RestoreGroup {
+        volumes,
+        force,
+        reason,
+    };
+    let begun = client.call(&endpoints::restore_group(snapshot, &wanted))?;
+    let (volumes, before) = (some_of(&begun.volumes), &begun.before);
+    output::tell(&format!(
+        "Keeping the present content of {volumes} as snapshot {before}\n"
+    ));
+    if manner.no_wait {
+        return output::print(&begun, |_| {
+            let job = jobs::going_on(&begun.job);
+            format!("Volumes {volumes} are being restored to snapshot {snapshot}\n{job}\n")
+        });
+    }
+    let error = ApiError::new(format!(
+        "volumes {volumes} were not restored to snapshot {snapshot}"
+    ));
+    follow_job(client, &begun.job, error, manner.timeout)?;
+    output::print(&begun, |_| {
+        format!("Volumes {volumes} restored to snapshot {snapshot} successfully\n")
+    })
+}
+
+fn restore_volume(
+    client: &Client,
+    name: &str,
+    snapshot: String,
+    manner: RestoreManner,
+) -> Result<(), Failure> {
+    let RestoreManner {
         force,
         no_wait,
-        wait: _,
         timeout,
         reason,
-    } = what;
+        ..
+    } = manner;
     let wanted = RestoreVolume {
         snapshot,
         force,
         reason,
     };
-    let begun = client.call(&endpoints::restore_volume(&name, &wanted))?;
+    let begun = client.call(&endpoints::restore_volume(name, &wanted))?;
     let RestoreBegun {
         volume,
         snapshot,
@@ -50,6 +116,24 @@ pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
     })
 }
 
+fn follow_job(
+    client: &Client,
+    id: &str,
+    not_restored: ApiError,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let job = jobs::follow(client, id, Some("Restoring"), timeout)?.job;
+    match (job.state, job.next.as_str()) {
+        (JobState::Failed, "") => Err(Failure::Refused(not_restored.because(job.reason))),
+        (JobState::Failed, next) => Err(Failure::Refused(
+            not_restored
+                .because(&job.reason)
+                .next(format!("see {next}")),
+        )),
+        _ => jobs::check_end(&job, JobState::Succeeded),
+    }
+}
+
 fn follow(client: &Client, begun: &RestoreBegun, timeout: Duration) -> Result<(), Failure> {
     let RestoreBegun {
         volume, snapshot, ..
@@ -58,15 +142,7 @@ fn follow(client: &Client, begun: &RestoreBegun, timeout: Duration) -> Result<()
         "volume {volume} was not restored to snapshot {snapshot}"
     ));
     if let Some(id) = &begun.job {
-        let job = jobs::follow(client, id, Some("Restoring"), timeout)?.job;
-        return match job.state {
-            JobState::Failed => Err(Failure::Refused(
-                not_restored
-                    .because(job.reason)
-                    .next(format!("see domain-ctl explain volume {volume}")),
-            )),
-            _ => jobs::check_end(&job, JobState::Succeeded),
-        };
+        return follow_job(client, id, not_restored, timeout);
     }
     // Below level 3, only the volume shows its restore.
     let end = waiting::follow("Restoring", timeout, || {

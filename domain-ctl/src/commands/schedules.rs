@@ -9,7 +9,7 @@ use isthmus_api::schedules::{
     CreateSchedule, Keep, LocalTime, ObservedSchedule, ReplaceSchedule, RunState, Schedule,
     ScheduleAction, ScheduleList, SchedulePlan, ScheduleRun, SwitchSchedule,
 };
-use isthmus_api::{ApiError, ReasonQuery, endpoints};
+use isthmus_api::{ApiError, ReasonQuery, endpoints, size};
 
 /// Volumes that a line of the table names.
 const NAMED_MAX: usize = 3;
@@ -99,6 +99,7 @@ pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), 
             weekly: wanted.keep_weekly.unwrap_or(0),
             monthly: wanted.keep_monthly.unwrap_or(0),
         },
+        space_bytes_max: wanted.max_space,
     };
     let (request, verb) = if wanted.replace {
         let body = ReplaceSchedule { plan, reason };
@@ -114,7 +115,7 @@ pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), 
             schedule.name,
             next(schedule),
             schedule.plan.time_zone,
-            keep(schedule.plan.keep)
+            keep(&schedule.plan)
         )
     })?;
     if shown.schedule.matched.is_empty() {
@@ -169,8 +170,14 @@ fn description(schedule: &Schedule) -> String {
         ("When", when(plan)),
         ("Time zone", plan.time_zone.clone()),
         ("Volumes", volumes),
-        ("Keeps", keep(plan.keep)),
+        ("Keeps", keep(plan)),
         ("Snapshots", schedule.snapshots.to_string()),
+        (
+            "Space",
+            schedule
+                .space_bytes
+                .map_or_else(|| "-".to_owned(), size::format),
+        ),
         ("Next run", next(schedule)),
         ("Runs", runs),
     ];
@@ -197,7 +204,8 @@ fn when(plan: &SchedulePlan) -> String {
     format!("every {}{unit}", seconds / scale)
 }
 
-fn keep(keep: Keep) -> String {
+fn keep(plan: &SchedulePlan) -> String {
+    let keep = plan.keep;
     let rules = [
         (keep.last, "newest"),
         (keep.hourly, "hourly"),
@@ -206,7 +214,13 @@ fn keep(keep: Keep) -> String {
         (keep.monthly, "monthly"),
     ];
     let rules = rules.iter().filter(|(count, _)| *count > 0);
-    Vec::from_iter(rules.map(|(count, kind)| format!("{count} {kind}"))).join(", ")
+    let budget = (plan.space_bytes_max).map(|bytes| format!("within {}", size::format(bytes)));
+    Vec::from_iter(
+        rules
+            .map(|(count, kind)| format!("{count} {kind}"))
+            .chain(budget),
+    )
+    .join(", ")
 }
 
 fn next(schedule: &Schedule) -> String {

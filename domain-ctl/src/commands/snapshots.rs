@@ -5,13 +5,13 @@ mod text;
 pub use text::{measured, volume_lines};
 
 use super::waiting::{self, Look};
-use super::{labels, some_of};
+use super::{holds, labels, some_of};
 use crate::arguments::{self, DeleteSnapshot, Snapshots};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::{
-    ApiError, CreateSnapshot, ObservedSnapshot, Progress, ReasonQuery, SnapshotDeleted,
+    ApiError, CreateSnapshot, DeleteSnapshotQuery, ObservedSnapshot, Progress, SnapshotDeleted,
     SnapshotList, SnapshotState, VolumeQuery, endpoints,
 };
 use std::time::Duration;
@@ -106,7 +106,9 @@ pub fn get(client: &Client, Snapshots { wanted, volume }: &Snapshots) -> Result<
     let mut list = client.call(&request)?;
     SNAPSHOTS.select(&mut list.items, names)?;
     output::print(&list, |list| {
-        SNAPSHOTS.table(&list.items, list.observed.at_ms) + &text::reclaiming(&list.reclaiming)
+        SNAPSHOTS.table(&list.items, list.observed.at_ms)
+            + &text::held(&list.items)
+            + &text::reclaiming(&list.reclaiming)
     })
 }
 
@@ -124,11 +126,20 @@ pub fn of_volume(client: &Client, name: &str) -> Result<String, Failure> {
 
 /// `delete snapshot NAME [--wait]`.
 pub fn delete(client: &Client, wanted: &DeleteSnapshot) -> Result<(), Failure> {
-    let why = ReasonQuery::new(&wanted.reason);
-    let gone = client.call(&endpoints::delete_snapshot(&wanted.name, &why))?;
+    let query = DeleteSnapshotQuery {
+        reason: wanted.reason.clone(),
+        force: wanted.force,
+    };
+    let gone = client.call(&endpoints::delete_snapshot(&wanted.name, &query))?;
     output::print(&gone, |gone| {
         format!("Snapshot {} deleted successfully\n", gone.name)
     })?;
+    if !gone.holds.is_empty() {
+        output::complain(&format!(
+            "note: these holds were overridden: {}",
+            holds::holders(&gone.holds)
+        ));
+    }
     if !gone.clones.is_empty() {
         output::complain(&format!(
             "note: clones need its data, so that space is freed when the last of them is erased: {}",

@@ -178,6 +178,11 @@ fn service(volume: &Volume) -> String {
         {
             "Restoring".to_owned()
         }
+        ServiceState::Idle | ServiceState::Opening | ServiceState::Serving
+            if volume.half_restored =>
+        {
+            "HalfRestored".to_owned()
+        }
         service => format!("{service:?}"),
     }
 }

@@ -158,6 +158,7 @@ impl<R> Replica<R> {
         ImagesStatus {
             held: held.collect(),
             live: self.images.sizes.live(),
+            schedule_bytes: self.images.sizes.of_schedules(),
             older_copy: self.older_copy(),
             merging: self.merging_progress(),
             flattening: self.flattening_status(),

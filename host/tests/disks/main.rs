@@ -25,6 +25,7 @@ mod leases;
 #[path = "../../../tests/src/length.rs"]
 mod length;
 mod many;
+mod restores;
 mod resync;
 mod scattered;
 mod sick;

@@ -28,7 +28,7 @@ impl Catalog {
             ("volumes", self.volumes.len(), Catalog::VOLUMES_MAX),
             (
                 "deleted volumes",
-                self.volumes.erasable().count(),
+                self.erasable().count(),
                 Catalog::DELETED_MAX,
             ),
             ("snapshots", self.snapshots.len(), Catalog::SNAPSHOTS_MAX),
@@ -38,6 +38,7 @@ impl Catalog {
                 self.snapshots.failed().len(),
                 Catalog::FAILED_SNAPSHOTS_MAX,
             ),
+            ("holds", self.hold_count(), Catalog::HOLDS_MAX),
             ("schedules", self.schedules.len(), Catalog::SCHEDULES_MAX),
             ("domain updates", self.updates.len(), Catalog::UPDATES_MAX),
             ("audit records", self.audit.len(), Catalog::AUDIT_MAX),

@@ -1,5 +1,5 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `schedule`, `job` (found through `jobs`),
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `job` (found through `jobs`),
 //! `access` (who may reach the cluster), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
@@ -13,6 +13,7 @@ mod job;
 mod jobs;
 mod node;
 mod replica;
+mod restore;
 mod schedule;
 mod snapshot;
 mod snapshots;
@@ -37,12 +38,11 @@ pub use job::{
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
 pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
+pub use restore::{HalfRestore, Restore, RestoreCourse, RestoreEnd};
 pub use schedule::{
     Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
 };
-pub use snapshot::{
-    Cut, Origin, Restore, RestoreEnd, SnapshotMember, SnapshotRecord, SnapshotState,
-};
+pub use snapshot::{Cut, Hold, Origin, SnapshotMember, SnapshotRecord, SnapshotState};
 pub use snapshots::Snapshots;
 pub use unheard::{Inventory, UnheardImages};
 pub use volume::{

@@ -12,6 +12,8 @@ mod evidence;
 mod fencing;
 mod generations;
 mod growth;
+mod half_restores;
+mod holds;
 mod jobs;
 mod levels;
 mod losses;

@@ -1,9 +1,15 @@
-//! What the name of a snapshot's export says. It is `VOLUME@SNAPSHOT`; `?shared` may follow, and changes nothing.
+//! What the name of a snapshot's export says. It is `VOLUME@SNAPSHOT` or `VOLUME@id:NUMBER`; `?shared` may follow, and changes nothing.
 
 use crate::export_name::{self, SHARED, snapshot_of, volume_of};
 use isthmus_catalog::{Catalog, SnapshotState};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_kvdb::Detour;
 use isthmus_nbd::{ExportInfo, Refusal, RefusalKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Long enough for kvdb to elect a leader.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(3);
 
 /// One volume's part of a snapshot that is ready.
 pub struct Image {
@@ -16,11 +22,39 @@ pub struct Image {
     pub holders: Vec<NodeId>,
 }
 
-/// What this name stands for.
+/// What this name stands for now, and the catalog that says so. `known` is this node's own, which may be old: that is enough for an id.
 ///
 /// # Errors
-/// There is no such snapshot of that volume, or it is not ready.
-pub fn find(catalog: &Catalog, export: &str) -> Result<Image, Refusal> {
+/// There is no such snapshot of that volume, or it is not ready; or no majority confirms that its name has not been reused.
+pub async fn resolve(
+    detour: &Detour,
+    known: Arc<Catalog>,
+    export: &str,
+) -> Result<(Arc<Catalog>, Image), Refusal> {
+    let remembered = match find(&known, export) {
+        Ok(image) if snapshot_of(export).and_then(id_in).is_some() => return Ok((known, image)),
+        remembered => remembered,
+    };
+    if let Some(catalog) = detour.confirm_boxed(CONFIRM_WITHIN).await {
+        return find(&catalog, export).map(|image| (catalog, image));
+    }
+    let Image { name, snapshot, .. } = remembered?;
+    Err(Refusal {
+        kind: RefusalKind::Policy,
+        message: format!(
+            "this node reaches no majority of kvdb, so it can't confirm that {name} still means the snapshot that it knows by that name: use another node, or open that snapshot by its id, as {}@id:{}",
+            volume_of(export),
+            snapshot.0
+        ),
+    })
+}
+
+/// No snapshot's name has a colon.
+fn id_in(name: &str) -> Option<SnapshotId> {
+    name.strip_prefix("id:")?.parse().ok().map(SnapshotId)
+}
+
+fn find(catalog: &Catalog, export: &str) -> Result<Image, Refusal> {
     let unknown = |message| Refusal {
         kind: RefusalKind::Unknown,
         message,
@@ -33,7 +67,12 @@ pub fn find(catalog: &Catalog, export: &str) -> Result<Image, Refusal> {
         )));
     }
     // A client may be allowed only this volume: it learns nothing of the snapshots of others.
-    let named = catalog.snapshots.named(name);
+    let named = match id_in(name) {
+        Some(id) => {
+            (catalog.snapshots.get(&id)).and_then(|it| (!it.is_deleted).then_some((id, it)))
+        }
+        None => catalog.snapshots.named(name),
+    };
     let Some((id, record)) = named.filter(|(_, it)| it.members.contains_key(&volume)) else {
         return Err(unknown(format!(
             "volume {volume_name} has no snapshot {name} (as far as this node knows); `domain-ctl get snapshots --volume {volume_name}` lists them"

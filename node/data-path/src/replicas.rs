@@ -29,7 +29,7 @@ use bytes::Bytes;
 use cache::Cache;
 use exports::NodeExports;
 use host_loop::HostLoop;
-use images::Images;
+use images::{Images, Readers};
 use inputs::{Input, Inputs};
 use isthmus_catalog::BootId;
 use isthmus_config::Config;
@@ -61,6 +61,7 @@ pub struct Replicas {
     cache_id: BootId,
     /// Those that are forwarded.
     clients: Clients,
+    readers: Readers,
     /// Takes clients that other nodes forward; none where there is no NBD server.
     taker: Option<Taker>,
     front: Option<Front>,
@@ -188,7 +189,11 @@ impl Replicas {
             host_loop.live(completions, alarms, &mut cache).await;
             cache
         });
-        let forwarded = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
+        let forwarded = Arc::new(ForwardedExports::new(
+            life.node,
+            outlet.clone(),
+            detour.clone(),
+        ));
         let (clients, catalogs) = (forwarded.clients(), forwarded.catalogs());
         let images = Images {
             me: life.node,
@@ -196,7 +201,9 @@ impl Replicas {
             detour: detour.clone(),
             inputs: inputs.clone(),
             catalogs: catalogs.clone(),
+            readers: Readers::default(),
         };
+        let readers = images.readers.clone();
         let (host, forwarding) = (inputs.clone(), Arc::clone(&forwarded));
         detour::follow(kvdb, detour, life, move |catalog| {
             host.send(Input::Catalog(Arc::clone(&catalog)));
@@ -241,6 +248,7 @@ impl Replicas {
             inputs,
             cache_id,
             clients,
+            readers,
             taker,
             front: server.as_ref().map(|server| Front {
                 entrance: server.entrance(),
@@ -295,7 +303,14 @@ impl DataPath for Replicas {
     fn state(&self, span: Span) -> BoxFuture<'_, DataPathState> {
         let (answer, answered) = oneshot::channel();
         self.inputs.send(Input::Report(span, answer));
-        Box::pin(async move { answered.await.unwrap_or_default() })
+        Box::pin(async move {
+            let state = answered.await.unwrap_or_default();
+            let snapshots_read = self.readers.snapshots();
+            DataPathState {
+                snapshots_read,
+                ..state
+            }
+        })
     }
 
     fn figures(&self, after: Option<VolumeId>, count: usize) -> BoxFuture<'_, FiguresPage> {

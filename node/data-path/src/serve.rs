@@ -30,6 +30,8 @@ pub struct DataPathState {
     pub closed: Vec<(VolumeId, String)>,
     /// The last times that I/O froze and thawed here.
     pub freezes: Vec<isthmus_api::SeenEvent>,
+    /// The snapshots that clients have open on this node's replicas.
+    pub snapshots_read: Vec<isthmus_engine::SnapshotId>,
     /// For how long its disk has hung, while it does.
     pub disk_hangs_for: Option<std::time::Duration>,
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_api::ChangedRange;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use isthmus_host::{ImageRequest, Outcome};
+use isthmus_host::{Changed, ImageRequest, Outcome};
 use isthmusd_admin::access::{ImageAnswer, ImageQuestion};
 use isthmusd_data_path::peers::SERVICE_IMAGES;
 use std::time::{Duration, Instant};
@@ -17,6 +17,8 @@ const CHANGES_WITHIN: Duration = Duration::from_secs(3);
 /// A page of changes ends after this time, or with so many ranges: about 500 KB.
 const PAGE_TIME: Duration = Duration::from_millis(500);
 const PAGE_RANGES: usize = 10_000;
+/// The size of a restore is counted for this long at most.
+const COUNT_TIME: Duration = Duration::from_secs(2);
 
 /// Asks a node, which may be this one.
 pub async fn ask(own: &OwnState, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
@@ -37,7 +39,7 @@ pub async fn answer(own: &OwnState, request: &[u8]) -> Option<Bytes> {
 fn within(question: &ImageQuestion) -> Duration {
     match question {
         ImageQuestion::Held(_) => HELD_WITHIN,
-        ImageQuestion::Changes { .. } => CHANGES_WITHIN,
+        ImageQuestion::Changes { .. } | ImageQuestion::RestoreBytes { .. } => CHANGES_WITHIN,
     }
 }
 
@@ -53,6 +55,10 @@ async fn run(own: &OwnState, question: ImageQuestion) -> Option<ImageAnswer> {
                 from,
                 offset,
             } => Some(changes(own, volume, (from, to), offset).await),
+            ImageQuestion::RestoreBytes { volume, to } => {
+                let counted = restore_bytes(own, (volume, to)).await;
+                Some(counted.map_or_else(ImageAnswer::Unable, ImageAnswer::RestoreBytes))
+            }
         }
     };
     timeout(limit, answering).await.ok()?
@@ -78,10 +84,9 @@ async fn changes(
     let (begun, mut ranges) = (Instant::now(), Vec::new());
     loop {
         let request = ImageRequest::Changes { since, offset };
-        let (changes, next) = match own.data_path.ask_image(volume, to, request).await {
-            Outcome::Changes { changes, next } => (changes, next),
-            Outcome::Failed(error) => return ImageAnswer::Unable(error.to_string()),
-            _ => return ImageAnswer::Unable("unexpected response from the host".to_owned()),
+        let (changes, next) = match page(own, (volume, to), request).await {
+            Ok(page) => page,
+            Err(why) => return ImageAnswer::Unable(why),
         };
         for change in changes {
             if ranges.len() == PAGE_RANGES {
@@ -100,4 +105,49 @@ async fn changes(
             next => return ImageAnswer::Changes { ranges, next },
         }
     }
+}
+
+/// The snapshot's data in the ranges that have changed since.
+async fn restore_bytes(own: &OwnState, image: (VolumeId, SnapshotId)) -> Result<u64, String> {
+    let (begun, mut bytes, mut next) = (Instant::now(), 0, Some(0));
+    while let Some(offset) = next.filter(|_| begun.elapsed() < COUNT_TIME) {
+        let changed;
+        (changed, next) = page(own, image, ImageRequest::LaterChanges { offset }).await?;
+        let Some(&Changed { offset, .. }) = changed.first() else {
+            continue;
+        };
+        let all_data = ImageRequest::Changes {
+            since: None,
+            offset,
+        };
+        let (data, more) = page(own, image, all_data).await?;
+        bytes += overlap(&changed, &data);
+        next = next.into_iter().chain(more).min();
+    }
+    Ok(bytes)
+}
+
+async fn page(
+    own: &OwnState,
+    (volume, snapshot): (VolumeId, SnapshotId),
+    request: ImageRequest,
+) -> Result<(Vec<Changed>, Option<u64>), String> {
+    match own.data_path.ask_image(volume, snapshot, request).await {
+        Outcome::Changes { changes, next } => Ok((changes, next)),
+        Outcome::Failed(error) => Err(error.to_string()),
+        _ => Err("unexpected response from the host".to_owned()),
+    }
+}
+
+/// The bytes that two ascending lists of ranges have in common.
+fn overlap(mut one: &[Changed], mut other: &[Changed]) -> u64 {
+    let (end, mut bytes) = (|it: &Changed| it.offset + it.length, 0);
+    while let ([first, rest @ ..], [second, others @ ..]) = (one, other) {
+        bytes += (end(first).min(end(second))).saturating_sub(first.offset.max(second.offset));
+        match end(first) <= end(second) {
+            true => one = rest,
+            false => other = others,
+        }
+    }
+    bytes
 }

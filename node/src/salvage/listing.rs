@@ -60,7 +60,7 @@ impl Listing {
                 name: record.map(|it| it.name.clone()),
                 deleted: catalog.is_deleted(id),
                 in_sync: members.map(|(it, node)| it.in_sync.iter().any(|it| it.node == node)),
-                is_restoring: record.is_some_and(|it| it.restore.is_some()),
+                is_restoring: record.is_some_and(|it| it.is_closed_by_restore()),
                 ..Volume::default()
             };
             match contents {

@@ -182,11 +182,19 @@ pub enum Mutation {
     FinishMoveEarly,
     /// A cancelled restore goes on to its target instead of going back.
     CancelKeepsRestoring,
+    /// A replica that left during a restore serves as it is after an accepted loss.
+    ServeHalfRestore,
+    /// A restore that fails halfway lets clients in.
+    ServeFailedRestore,
+    /// A schedule deletes held snapshots.
+    PruneHeldSnapshots,
+    /// A schedule deletes the last snapshots of a volume that can still be undeleted.
+    PruneDeletedVolumes,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 87] = [
+    pub const ALL: [Mutation; 91] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -274,6 +282,10 @@ impl Mutation {
         Mutation::NameWithoutComparing,
         Mutation::FinishMoveEarly,
         Mutation::CancelKeepsRestoring,
+        Mutation::ServeHalfRestore,
+        Mutation::ServeFailedRestore,
+        Mutation::PruneHeldSnapshots,
+        Mutation::PruneDeletedVolumes,
     ];
 
     /// Its name in commands and files: lower case, with hyphens.

@@ -3,11 +3,9 @@
 use super::node::id_of;
 use super::settling::Awaited;
 use super::{Event, Simulation};
-use crate::checkers::{Image, evacuations};
-use isthmus_catalog::{
-    Catalog, Command, JobCommand, JobId, JobKind, JobOutcome, JobRecord, Level, VolumeCommand,
-};
-use isthmus_engine::{NodeId, VolumeId};
+use crate::checkers::evacuations;
+use isthmus_catalog::{Catalog, Command, JobCommand, JobId, JobKind, JobOutcome, JobRecord, Level};
+use isthmus_engine::NodeId;
 use std::sync::Arc;
 
 impl Simulation {
@@ -100,22 +98,25 @@ impl Simulation {
     /// Faults are over: every job must end. The operator helps only where the cluster can't know or do better.
     pub(super) fn settle_jobs(&mut self, may_ask: bool) -> Option<Awaited> {
         let catalog = Arc::clone(self.kvdb.catalog());
-        let mut awaited = None;
+        let mut awaited = self.settle_half_restores(may_ask);
         for (id, job) in catalog.jobs.running() {
             let needs_cancel = match &job.kind {
                 JobKind::Evacuation(it) => self.can_never_empty(&catalog, it.node),
                 JobKind::Flatten { volume } => self.lacks_origin(&catalog, *volume),
-                JobKind::Restore { volume, .. } if self.is_given_up(&catalog, *volume) => continue,
-                JobKind::Restore { volume, .. } if job.fault.is_some() => {
-                    if may_ask && self.can_never_revert(&catalog, *volume) {
-                        let (volume, idle) = (*volume, None);
-                        self.ask_kvdb(Command::Volume(VolumeCommand::Delete { volume, idle }));
+                JobKind::Restore { .. }
+                    if catalog
+                        .restored_by(job)
+                        .any(|it| self.is_given_up(&catalog, it.0)) =>
+                {
+                    // Else the rest of its group would wait for it.
+                    if job.cancelled_by.is_some() || catalog.restored_by(job).count() == 1 {
+                        continue;
                     }
                     true
                 }
                 JobKind::Restore { .. } => false,
             };
-            let is_stuck = job.blocked_since_ms.is_some() || job.fault.is_some();
+            let is_stuck = job.blocked_since_ms.is_some();
             if may_ask && needs_cancel && is_stuck {
                 self.cancel_job(id);
             }
@@ -137,14 +138,5 @@ impl Simulation {
                 has_both && !record.successors.contains_key(&node)
                     || self.lacks_origin(catalog, *volume)
             })
-    }
-
-    /// Whether the snapshot that a cancelled restore goes back to may have been lost by rights.
-    fn can_never_revert(&self, catalog: &Catalog, volume: VolumeId) -> bool {
-        let restore = catalog.volumes.get(&volume).and_then(|it| it.restore);
-        restore.is_some_and(|restore| {
-            let snapshot = restore.before;
-            self.scenario.has_rot() || self.checkers.keeping.is_excused(Image { volume, snapshot })
-        })
     }
 }

@@ -192,6 +192,7 @@ impl Simulation {
 
     fn committed(&mut self, before: &Catalog, after: &Catalog) {
         self.follow_snapshots(before, after);
+        self.follow_half_restores(before, after);
         self.follow_rollbacks(before, after);
         self.follow_deletions(before, after);
         self.follow_schedule(before, after);

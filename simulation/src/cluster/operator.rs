@@ -117,6 +117,8 @@ impl Simulation {
             Wish::RestoreUnusedVolume { volume, age } => self.wish_restore(volume, age, false),
             Wish::FlattenVolume { volume } => self.wish_flatten(volume),
             Wish::CancelFlatten { volume } => self.cancel_flatten(volume),
+            Wish::RestoreGroup { volume, age } => self.wish_group_restore(volume, age),
+            Wish::HoldSnapshot { volume, age } => self.wish_hold(volume, age),
             Wish::CancelRestore { volume } => self.cancel_restore(volume),
             Wish::CancelRestoreHalfway { volume } => {
                 let volume = self.volume_numbered(volume);

@@ -8,6 +8,7 @@ use crate::scenario::SchedulePlan;
 use isthmus_advice::schedules::plan;
 use isthmus_api::schedules as api;
 use isthmus_catalog::{Catalog, Command, ScheduleCommand, SnapshotState};
+use isthmus_engine::VolumeId;
 use std::sync::Arc;
 
 /// A run has one schedule.
@@ -41,6 +42,7 @@ impl Simulation {
                 name: NAME.to_owned(),
                 plan: Box::new(plan),
                 replaces: true,
+                space_bytes_max: None,
             }));
         }
     }
@@ -81,6 +83,17 @@ impl Simulation {
                 && !self.snapshots.deleted.contains(&old.name)
             {
                 checked = checked.and(checker.is_pruned(id));
+                let is_last_of = |volume: &&VolumeId| {
+                    let deletion = after.volumes.get(*volume).and_then(|it| it.deletion);
+                    let mut newer = after.snapshots_by(NAME).filter(|(other, _)| *other > id);
+                    deletion.is_some_and(|it| !it.is_overdue())
+                        && !newer.any(|(_, it)| it.members.contains_key(volume))
+                };
+                if let Some(volume) = old.members.keys().find(is_last_of) {
+                    checked = Err(format!(
+                        "snapshot {id} was the last of the deleted {volume}"
+                    ));
+                }
                 self.summary.pruned += 1;
             }
         }
@@ -101,8 +114,14 @@ impl Simulation {
             && !volumes.is_empty()
             && volumes.iter().all(|it| !self.is_given_up(&catalog, *it));
         let kept = catalog.snapshots_by(NAME);
+        // A volume that has missed runs keeps snapshots of its own, so only those over the most volumes are counted.
+        let kept = Vec::from_iter(
+            kept.filter(|(_, it)| it.is_ready() && !it.is_deleted && it.holds.is_empty()),
+        );
+        let widest = kept.iter().map(|(_, it)| it.members.len()).max();
         let kept = kept
-            .filter(|(_, it)| it.is_ready() && !it.is_deleted)
+            .iter()
+            .filter(|(_, it)| Some(it.members.len()) == widest)
             .count();
         if must_run && let Err(what) = self.checkers.schedules.catches_up(record.succeeded, kept) {
             return Some(("schedule", format!("{what}: {:?}", record.runs.back())));

@@ -5,7 +5,7 @@ use crate::checkers::{Copying, Image};
 use crate::scenario::{Age, VolumeSet};
 use isthmus_advice::snapshots::restoring;
 use isthmus_catalog::{
-    Catalog, Command, JobOutcome, Level, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
+    Catalog, Command, JobOutcome, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
 };
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,8 @@ pub(super) struct Snapshots {
     pub deleted: BTreeSet<String>,
     /// The clones that were made, also those that are gone since. No name is used twice.
     clones: BTreeSet<String>,
+    /// The same by their ids.
+    cloned: BTreeSet<VolumeId>,
     /// The images that each running restore has been aimed at.
     aims: BTreeMap<VolumeId, BTreeSet<SnapshotId>>,
     /// The restores, by volume and beginning, that a primary has said were done.
@@ -31,14 +33,19 @@ impl Simulation {
     /// As `isthmusd`, which refuses this before the level allows it: a voter of the released version could not read it.
     pub(super) fn ask_for_snapshots(&mut self, command: SnapshotCommand) {
         match &command {
-            SnapshotCommand::Take { name, .. } | SnapshotCommand::Restore { before: name, .. } => {
+            SnapshotCommand::Take { name, .. }
+            | SnapshotCommand::Restore { before: name, .. }
+            | SnapshotCommand::RestoreGroup { before: name, .. } => {
                 self.snapshots.names.insert(name.clone())
             }
-            SnapshotCommand::Delete { name } => self.snapshots.deleted.insert(name.clone()),
+            SnapshotCommand::Delete { name } | SnapshotCommand::DeleteHeld { name } => {
+                self.snapshots.deleted.insert(name.clone())
+            }
             _ => false,
         };
-        if self.kvdb.catalog().level > Level::FIRST {
-            self.ask_kvdb(Command::Snapshot(command));
+        let command = Command::Snapshot(command);
+        if self.kvdb.catalog().level >= command.level() {
+            self.ask_kvdb(command);
         }
     }
 
@@ -107,6 +114,42 @@ impl Simulation {
         }
     }
 
+    pub(super) fn wish_group_restore(&mut self, volume: usize, age: Age) {
+        let (Some(Image { snapshot, .. }), Some(facts)) =
+            (self.choose_known_image(volume, age), self.operators_facts())
+        else {
+            return;
+        };
+        let catalog = &facts.whole_catalog;
+        let members = catalog
+            .snapshots
+            .get(&snapshot)
+            .into_iter()
+            .flat_map(|it| it.members.keys().copied());
+        let volumes = BTreeSet::from_iter(members.filter(|&volume| {
+            self.checkers
+                .images
+                .content(Image { volume, snapshot })
+                .is_some()
+                && self
+                    .holdings(&facts, volume)
+                    .shortfall(catalog, volume, snapshot)
+                    .is_none()
+        }));
+        if let Command::Snapshot(command) =
+            restoring::group_command(catalog, volumes, snapshot, true)
+        {
+            self.ask_for_snapshots(command);
+        }
+    }
+
+    pub(super) fn wish_hold(&mut self, volume: usize, age: Age) {
+        if let Some(Image { snapshot, .. }) = self.choose_image(volume, age, |_| true) {
+            let tag = "keep".to_owned();
+            self.ask_for_snapshots(SnapshotCommand::Hold { snapshot, tag });
+        }
+    }
+
     /// One that has been read, so that the checkers know what a copy of it holds.
     fn choose_known_image(&self, volume: usize, age: Age) -> Option<Image> {
         let images = &self.checkers.images;
@@ -126,11 +169,15 @@ impl Simulation {
         self.note("host", || format!("{command:?}"));
         if let Command::Snapshot(SnapshotCommand::EndRestore {
             volume,
+            primary,
             since_ms,
             failure,
             ..
         }) = command
         {
+            if failure.is_none() {
+                self.restore_is_written(*volume, *primary);
+            }
             match failure {
                 None => self.snapshots.restored.insert((*volume, *since_ms)),
                 Some(_) => self.snapshots.restored.remove(&(*volume, *since_ms)),
@@ -149,6 +196,20 @@ impl Simulation {
         let images = after.snapshots.values().map(|it| it.members.len()).sum();
         self.snapshots.images_max = self.snapshots.images_max.max(images);
         let is_forced = before.lineage != after.lineage;
+        for (id, old) in before
+            .snapshots
+            .iter()
+            .filter(|(_, it)| !it.holds.is_empty() && !is_forced)
+        {
+            let is_whole = (after.snapshots.get(id))
+                .is_some_and(|it| !it.is_deleted && it.members == old.members);
+            if !is_whole
+                && !self.snapshots.deleted.contains(&old.name)
+                && !self.scenario.all_go_back()
+            {
+                self.fail("holds", format!("the held snapshot {} lost data", old.name));
+            }
+        }
         if is_forced {
             self.checkers.keeping.excuse(|_| true);
         }
@@ -156,6 +217,8 @@ impl Simulation {
             let old = before.volumes.get(volume);
             if let Some(origin) = record.origin
                 && old.is_none()
+                // A forced generation may forget a clone, and adopt it again with all its writes.
+                && self.snapshots.cloned.insert(*volume)
             {
                 let image = Image {
                     volume: origin.volume,
@@ -173,7 +236,9 @@ impl Simulation {
                     let aims = self.snapshots.aims.entry(*volume).or_default();
                     aims.insert(restore.to);
                 }
-                (Some(restore), None) => self.restore_ends(*volume, restore, after, is_forced),
+                (Some(restore), None) => {
+                    self.restore_ends(*volume, restore, (before, after), is_forced)
+                }
                 (None, None) => {}
             }
         }
@@ -212,9 +277,15 @@ impl Simulation {
         }
     }
 
-    fn restore_ends(&mut self, volume: VolumeId, restore: Restore, now: &Catalog, is_forced: bool) {
+    fn restore_ends(
+        &mut self,
+        volume: VolumeId,
+        restore: Restore,
+        (then, now): (&Catalog, &Catalog),
+        is_forced: bool,
+    ) {
         let mut aims = self.snapshots.aims.remove(&volume).unwrap_or_default();
-        let has_begun = (now.snapshots.get(&restore.before)).is_some_and(SnapshotRecord::is_ready);
+        let has_begun = (then.snapshots.get(&restore.before)).is_some_and(SnapshotRecord::is_ready);
         let is_done = self.snapshots.restored.remove(&(volume, restore.since_ms));
         // A job promises that the volume is restored, or as it was, whatever its primary has done.
         let job = now

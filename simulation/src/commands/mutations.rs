@@ -180,7 +180,10 @@ mod searching {
             Mutation::FinishMoveEarly => "evacuations",
             Mutation::CancelKeepsRestoring => "cancelled-restores",
             Mutation::PurgeBeforeExpiry | Mutation::RemoveDeletedReplicas => "undeletions",
-            Mutation::KeepOneTooFew => "schedules",
+            Mutation::KeepOneTooFew
+            | Mutation::PruneHeldSnapshots
+            | Mutation::PruneDeletedVolumes => "schedules",
+            Mutation::ServeHalfRestore | Mutation::ServeFailedRestore => "operations",
             Mutation::RestoreOnlyWhatWasSaved | Mutation::NameWithoutComparing => "kvdb-restores",
             Mutation::IgnoreOverdueRequests => "sick-disk",
             Mutation::AcceptLossUnasked | Mutation::CountStaleReplicas => "operations",

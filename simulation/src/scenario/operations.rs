@@ -1,6 +1,6 @@
 //! Operations on top of whatever else a seed has: evacuations, cancelled restores, undeletions, a schedule, and restores of kvdb.
 
-use super::{Micros, PlannedWish, Scenario, VolumeSet, Wish, snapshots};
+use super::{Age, Fault, Micros, PlannedFault, PlannedWish, Scenario, VolumeSet, Wish, snapshots};
 use isthmus_catalog::Level;
 use isthmus_simulated_disk::Random;
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,8 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
         add_undeletion(scenario, random);
     }
     add_kvdb_restores(scenario, random);
+    add_groups_and_holds(scenario, random);
+    interrupt_a_restore(scenario, random);
     scenario.wishes.retain(|planned| planned.at_us < end);
     scenario.wishes.sort_by_key(|planned| planned.at_us);
 }
@@ -157,4 +159,50 @@ fn add_kvdb_restores(scenario: &mut Scenario, random: &mut Random) {
             wish(scenario, made, Wish::CreateVolume { blocks: 64 });
         }
     }
+}
+
+fn add_groups_and_holds(scenario: &mut Scenario, random: &mut Random) {
+    for PlannedWish { wish, .. } in &mut scenario.wishes {
+        if let Wish::RestoreVolume { volume, age } = *wish
+            && random.chance(1, 2)
+        {
+            *wish = Wish::RestoreGroup { volume, age };
+        }
+    }
+    if scenario.has_snapshots() && random.chance(1, 2) {
+        let (at, volume, age) = (any_time(scenario, random), 0, Age::Newest);
+        wish(scenario, at, Wish::HoldSnapshot { volume, age });
+    }
+}
+
+/// One site drops out during a restore. The other one finishes it, and is then given up.
+fn interrupt_a_restore(scenario: &mut Scenario, random: &mut Random) {
+    let fits = |it: &&PlannedWish| {
+        matches!(
+            it.wish,
+            Wish::RestoreVolume { .. } | Wish::RestoreGroup { .. }
+        ) && it.at_us + 8 * SECOND < scenario.world.faults_end_us
+    };
+    let Some(at) = scenario.wishes.iter().rfind(fits).map(|it| it.at_us) else {
+        return;
+    };
+    if scenario.has_rollbacks() || random.chance(1, 2) {
+        return;
+    }
+    let (at, lost) = (at + random.below(150 * MS), random.below(2) as usize);
+    for (at_us, node) in [(at, 1 - lost), (at + 2_900 * MS, lost)] {
+        let fault = Fault::Kill {
+            node,
+            for_us: 3 * SECOND + node.abs_diff(1 - lost) as u64 * 2 * SECOND,
+        };
+        scenario.faults.push(PlannedFault { at_us, fault });
+    }
+    scenario.faults.sort_by_key(|planned| planned.at_us);
+    let domain = lost as u32 + 1;
+    wish(
+        scenario,
+        at + 6 * SECOND,
+        Wish::DeactivateAcceptingLoss { domain },
+    );
+    wish(scenario, at + 8 * SECOND, Wish::Activate { domain });
 }

@@ -3,6 +3,7 @@
 mod drill;
 mod failures;
 mod flattening;
+mod keeping;
 mod ledger;
 mod postgres;
 mod taker;

@@ -23,6 +23,8 @@ pub struct Measure {
     pub exclusive: Vec<u64>,
     /// All that are kept.
     pub kept: u64,
+    /// For each set of images: which image would take over each one's layers if the set were deleted, and how many blocks that would free.
+    pub sets: Vec<(Vec<usize>, u64)>,
 }
 
 impl Measure {
@@ -33,12 +35,35 @@ impl Measure {
             growth: vec![0; tops.len()],
             exclusive: vec![0; tops.len()],
             kept: 0,
+            sets: Vec::new(),
             tops,
         }
     }
 
+    /// Also counts what deleting these images together would free. The last one, the volume itself, always stays.
+    pub fn add_set(&mut self, is_member: impl Fn(usize) -> bool) {
+        let mut heirs = Vec::from_iter(0..self.tops.len());
+        for image in (0..heirs.len().saturating_sub(1))
+            .rev()
+            .filter(|it| is_member(*it))
+        {
+            heirs[image] = heirs[image + 1];
+        }
+        self.sets.push((heirs, 0));
+    }
+
     /// Adds an extent, by what each image has changed in it.
     fn add(&mut self, changes: &BTreeMap<usize, Cover>) {
+        for (heirs, freed) in &mut self.sets {
+            let (mut heir, mut merged) = (usize::MAX, Cover::default());
+            for (&image, cover) in changes {
+                if heirs[image] != heir {
+                    (heir, merged) = (heirs[image], Cover::default());
+                }
+                *freed += merged.data.and(cover.all()).count();
+                merged = cover.over(merged);
+            }
+        }
         let mut seen = Cover::default();
         for (&image, cover) in changes {
             let before = seen.data.count();

@@ -7,8 +7,8 @@ use crate::failure::Failure;
 use crate::output;
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    CredentialList, CredentialState, DeleteVolumeQuery, ReasonQuery, RevokeQuery, SnapshotList,
-    Volume, VolumeList, VolumeQuery, endpoints,
+    CredentialList, CredentialState, DeleteSnapshotQuery, DeleteVolumeQuery, RevokeQuery,
+    SnapshotList, Volume, VolumeList, VolumeQuery, endpoints,
 };
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -98,7 +98,11 @@ fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> P
         let name = &snapshot.name;
         let is_over = |run| is_meant(run, age_ms(snapshot.created_ms)) && !in_use.contains(&run);
         if Run::named(name).is_some_and(is_over) {
-            let request = endpoints::delete_snapshot(name, &ReasonQuery::new("drill"));
+            let query = DeleteSnapshotQuery {
+                reason: "drill".to_owned(),
+                force: false,
+            };
+            let request = endpoints::delete_snapshot(name, &query);
             pass.delete(client, format!("snapshot {name}"), &request.untyped());
         }
     }

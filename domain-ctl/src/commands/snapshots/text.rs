@@ -1,7 +1,7 @@
 //! Snapshots for people.
 
 use crate::commands::listing::Kind;
-use crate::commands::some_of;
+use crate::commands::{holds, some_of};
 use crate::failure::Failure;
 use crate::{table, timestamp};
 use isthmus_api::{
@@ -44,6 +44,13 @@ pub fn measured(bytes: Option<u64>, now_ms: u64) -> String {
     (bytes.filter(|_| now_ms > 0)).map_or_else(|| "-".to_owned(), size::format)
 }
 
+/// The holds of the snapshots in a table.
+pub fn held(snapshots: &[Snapshot]) -> String {
+    let held = snapshots.iter().filter(|it| !it.holds.is_empty());
+    let rows = held.map(|it| vec![it.name.clone(), holds::holders(&it.holds)]);
+    section("\nHeld", &["SNAPSHOT", "HOLDS"], rows)
+}
+
 /// What follows the table of snapshots.
 pub fn reclaiming(replicas: &[Reclaiming]) -> String {
     if replicas.is_empty() {
@@ -67,9 +74,12 @@ pub fn description(ObservedSnapshot { snapshot, observed }: &ObservedSnapshot) -
     let created = timestamp::to_the_second(snapshot.created_ms);
     let lines = [
         ("Name", snapshot.name.clone()),
+        ("ID", snapshot.id.to_string()),
         ("State", format!("{:?}", snapshot.state)),
         ("Created", format!("{created} ({age} ago)")),
         ("Schedule", snapshot.schedule.clone().unwrap_or_default()),
+        ("Holds", holds::holders(&snapshot.holds)),
+        ("Being read at", snapshot.read_at.join(", ")),
         ("Reason", snapshot.reason.clone()),
         ("Next step", snapshot.next.clone()),
     ];

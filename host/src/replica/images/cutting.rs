@@ -16,6 +16,8 @@ use std::time::Duration;
 /// How long writes are held for a group: a little under the 100 ms that are promised. From the third attempt on it doubles, or a slow kvdb would
 /// never see one through.
 const HOLD: Duration = Duration::from_millis(90);
+/// The same before a group's restore: no client waits, and another member may still be sending its clients away.
+const HOLD_WITHOUT_CLIENTS: Duration = Duration::from_secs(10);
 /// After how long kvdb is told again.
 const AGAIN: Duration = Duration::from_millis(500);
 /// Slots in the longest file that ext4 has.
@@ -141,6 +143,9 @@ impl<R> Replica<R> {
             1 => Hold::Needless,
             // By an earlier primary, which may have let go.
             _ if is_ordered => Hold::Broken,
+            _ if self.images.restoring.is_wanted() => {
+                Hold::Until(context.now + HOLD_WITHOUT_CLIENTS)
+            }
             _ => Hold::Until(context.now + HOLD * (1 << doublings)),
         };
         self.images.cutting.attempt = Some(Attempt {

@@ -141,6 +141,8 @@ impl<R> Replica<R> {
     fn switch_to_own_copy(&mut self) {
         self.retire_origin();
         self.images.flattening.start_over();
+        // Zeroes that the origin had as data are holes from now on, so the two passes of a restore could disagree.
+        self.images.restoring.stop();
         self.works.wake();
     }
 

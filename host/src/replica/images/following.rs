@@ -67,7 +67,11 @@ impl<R> Replica<R> {
         }
         self.images.is_unseen = false;
         self.look_at_dropped();
-        let restore = catalog.volumes.get(&volume).and_then(|it| it.restore);
+        self.follow_series(catalog);
+        let restore = catalog
+            .volumes
+            .get(&volume)
+            .and_then(|it| it.restore_to_write());
         self.on_restore(context, restore);
         let cutting = catalog.snapshots.cutting(volume);
         self.images.cutting.keep_only(cutting.map(|(id, _)| id));

@@ -250,6 +250,11 @@ impl<R> Replica<R> {
         answer: Option<StoreEvent>,
         blocks: u64,
     ) {
+        // The status would call everything data, and a restore's pass for zeroes would skip it.
+        let is_unanswered = answer.is_none() && question.request(blocks).is_some();
+        if is_unanswered && matches!(question.event, StoreEvent::Status { .. }) {
+            self.images.restoring.stop();
+        }
         let event = question.filled(self.volume, answer, blocks);
         self.on_store(context, event);
     }

@@ -134,7 +134,9 @@ impl<R> Replica<R> {
         let op = self.works.begin(StoreWork::Image(ImageWork::Read(number)));
         match request {
             ImageRequest::Read { .. } => self.store.read_in(op, layers, range),
-            ImageRequest::Status { .. } | ImageRequest::Changes { .. } => {
+            ImageRequest::Status { .. }
+            | ImageRequest::Changes { .. }
+            | ImageRequest::LaterChanges { .. } => {
                 self.store.status_in(op, layers, range);
             }
         }
@@ -143,7 +145,7 @@ impl<R> Replica<R> {
     /// Whether the read is about what lies between two images: what is inherited then is simply unchanged.
     pub(super) fn is_about_changes(&self, number: u64) -> bool {
         let request = self.images.readers.open.get(&number).map(|it| it.request);
-        matches!(request, Some(ImageRequest::Changes { since: Some(_), .. }))
+        request.is_some_and(is_difference)
     }
 
     fn place_of(
@@ -170,6 +172,10 @@ impl<R> Replica<R> {
                 if let Some(since) = since {
                     layers.low = readable(since)?.layer + 1;
                 }
+                (offset, bytes.saturating_sub(offset))
+            }
+            ImageRequest::LaterChanges { offset } => {
+                layers = Layers::new(image.layer + 1, self.images.table.top);
                 (offset, bytes.saturating_sub(offset))
             }
         };
@@ -267,7 +273,7 @@ impl<R> Replica<R> {
                 Ok(Outcome::Status(runs.collect()))
             }
             (
-                ImageRequest::Changes { since, .. },
+                ImageRequest::Changes { .. } | ImageRequest::LaterChanges { .. },
                 StoreEvent::Status {
                     range,
                     runs,
@@ -276,7 +282,7 @@ impl<R> Replica<R> {
                 },
             ) => {
                 let changes = decided(range, &runs, &inherited).into_iter();
-                let changes = changes.filter(|(_, is_data)| *is_data || since.is_some());
+                let changes = changes.filter(|(_, is_data)| *is_data || is_difference(request));
                 let changes = changes.map(|(range, is_data)| Changed {
                     offset: range.start * BLOCK_BYTES,
                     length: range.bytes(),
@@ -302,6 +308,13 @@ impl<R> Replica<R> {
     pub(super) fn begin_image_work(&mut self, work: ImageWork) -> StoreOp {
         self.works.begin(StoreWork::Image(work))
     }
+}
+
+fn is_difference(request: ImageRequest) -> bool {
+    matches!(
+        request,
+        ImageRequest::Changes { since: Some(_), .. } | ImageRequest::LaterChanges { .. }
+    )
 }
 
 /// The runs of a status without what is inherited, each with whether it holds data.

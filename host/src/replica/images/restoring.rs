@@ -1,5 +1,8 @@
 //! A restore: the primary writes back what differs from the image, as ordinary records. So replicas, absent ones too, and later images need
 //! to know nothing of it. The catalog keeps clients out until it is over, and any primary can begin it again.
+//!
+//! It goes through the volume twice: first for data, then for zeroes. So as long as it waits for space, it has hidden no old data behind
+//! zeroes, and the way back only overwrites the restore's own blocks, which works on a full disk. The way back begins with the zeroes.
 
 use super::origin::shared_with;
 use super::reading::{ImageWork, Recipient, decided};
@@ -7,7 +10,7 @@ use crate::output::{ClientError, ClientRequest, ImageRequest};
 use crate::replica::{Context, Replica};
 use crate::status::CopyProgress;
 use crate::wire::RECORD_BLOCKS_MAX;
-use isthmus_catalog::{Restore, SnapshotCommand, SnapshotState};
+use isthmus_catalog::{Level, Restore, SnapshotCommand, SnapshotState};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, Time};
 use isthmus_mutation::Mutation;
 use isthmus_volume::{Layers, StoreEvent};
@@ -19,6 +22,10 @@ const PIECES_MAX: usize = 32;
 /// After a write was refused, for lack of space above all, the restore goes on so much later. It does not give up: the volume is a
 /// mixture, and clients stay out.
 const PAUSE: Duration = Duration::from_secs(2);
+/// How often a failed read is tried again: a peer with a good copy may only have been slow.
+const RETRIES_MAX: u8 = 2;
+/// The share of the progress that the first pass stands for, in sixteenths.
+const FIRST_PASS_SHARE: u64 = 15;
 
 /// What the catalog wants, and how far this primary is with it.
 #[derive(Debug, Default)]
@@ -26,8 +33,20 @@ pub(super) struct Restoring {
     wanted: Option<Restore>,
     run: Option<Run>,
     not_before: Time,
-    /// All before this block is restored.
-    done: u64,
+    /// All before this place is restored.
+    done: Place,
+    /// After a refused write, one piece goes at a time: that needs the least spare space.
+    is_short_of_space: bool,
+    /// Failed reads since `done` last moved.
+    retries: u8,
+    /// Why the way back has left some blocks out.
+    skipped: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Place {
+    is_second_pass: bool,
+    block: u64,
 }
 
 #[derive(Debug)]
@@ -35,10 +54,12 @@ struct Run {
     /// Tells its reads from those of an earlier one.
     number: u64,
     stage: Stage,
-    /// What lies before this block is restored, or among the pieces.
-    cursor: u64,
-    /// What is to be written, and whether the image has data there.
-    pieces: VecDeque<(BlockRange, bool)>,
+    /// What lies before this place is restored, or among the pieces.
+    cursor: Place,
+    /// Whether this pass writes data, or zeroes.
+    writes_data: bool,
+    /// What is to be written.
+    pieces: VecDeque<BlockRange>,
     reads: usize,
 }
 
@@ -56,17 +77,40 @@ enum Stage {
     Failed(String),
 }
 
+impl Run {
+    /// The first place that has not been begun.
+    fn place(&self) -> Place {
+        let block = self.pieces.front().map_or(self.cursor.block, |it| it.start);
+        Place {
+            block,
+            ..self.cursor
+        }
+    }
+}
+
 impl Restoring {
     pub fn stop(&mut self) {
-        (self.run, self.done) = (None, 0);
+        *self = Restoring {
+            wanted: self.wanted,
+            is_short_of_space: self.is_short_of_space && self.wanted.is_some(),
+            ..Restoring::default()
+        };
+    }
+
+    pub fn is_wanted(&self) -> bool {
+        self.wanted.is_some()
     }
 
     pub fn progress(&self, bytes: u64) -> Option<CopyProgress> {
-        let run = self.run.as_ref()?;
-        let at = run.pieces.front().map_or(run.cursor, |(it, _)| it.start);
+        let place = self.run.as_ref()?.place();
+        let at = place.block * BLOCK_BYTES;
+        let sixteenths = match place.is_second_pass {
+            false => at * FIRST_PASS_SHARE,
+            true => bytes * FIRST_PASS_SHARE + at * (16 - FIRST_PASS_SHARE),
+        };
         Some(CopyProgress {
             total_bytes: bytes,
-            left_bytes: bytes.saturating_sub(at * BLOCK_BYTES),
+            left_bytes: bytes.saturating_sub(sixteenths / 16),
             bytes_per_second: 0,
         })
     }
@@ -96,8 +140,9 @@ impl<R> Replica<R> {
 
     /// One of the restore's writes was refused.
     pub(in crate::replica) fn restore_was_refused(&mut self, now: Time) {
-        self.images.restoring.run = None;
-        self.images.restoring.not_before = now + PAUSE;
+        let restoring = &mut self.images.restoring;
+        (restoring.run, restoring.not_before) = (None, now + PAUSE);
+        restoring.is_short_of_space = true;
     }
 
     pub(super) fn look_at_restoring(&mut self, context: &mut Context<'_, R>) {
@@ -111,27 +156,42 @@ impl<R> Replica<R> {
         self.write_pieces(context, restore);
         let layer = self.readable(restore.to).map(|image| image.layer);
         let (top, blocks) = (self.images.table.top, self.blocks());
-        let Some(run) = &mut self.images.restoring.run else {
+        let restoring = &mut self.images.restoring;
+        let Some(run) = &mut restoring.run else {
             return;
         };
         let is_idle = self.requests.count() == 0;
         let is_written = is_idle && run.pieces.is_empty() && run.reads == 0;
         match (&run.stage, layer) {
+            (Stage::Failed(_), _) if is_idle && restoring.retries < RETRIES_MAX => {
+                restoring.retries += 1;
+                (restoring.run, restoring.not_before) = (None, context.now + PAUSE);
+            }
             (Stage::Failed(why), _) if is_idle => {
                 let failure = Some(why.clone());
                 self.end_restoring(context, restore, failure);
             }
-            (Stage::Flushing, _) if is_idle => self.end_restoring(context, restore, None),
+            (Stage::Flushing, _) if is_idle => {
+                let failure = restoring.skipped.clone();
+                self.end_restoring(context, restore, failure);
+            }
             (Stage::Writing, Err(why)) => {
                 run.stage = Stage::Failed(format!("the primary can't read the snapshot: {why}"));
             }
-            (Stage::Writing, Ok(layer)) if is_written && run.cursor < blocks => {
-                self.images.restoring.done = run.cursor;
+            (Stage::Writing, Ok(layer)) if is_written && run.cursor.block < blocks => {
                 run.stage = Stage::Listing;
-                let (number, range) =
-                    (run.number, BlockRange::new(run.cursor, blocks - run.cursor));
+                let (number, start) = (run.number, run.cursor.block);
+                let range = BlockRange::new(start, blocks - start);
                 let op = self.begin_image_work(ImageWork::Difference(number));
                 self.store.status_in(op, Layers::new(layer + 1, top), range);
+            }
+            (Stage::Writing, Ok(_)) if is_written && !run.cursor.is_second_pass => {
+                run.cursor = Place {
+                    is_second_pass: true,
+                    block: 0,
+                };
+                run.writes_data = !run.writes_data;
+                self.works.wake();
             }
             (Stage::Writing, Ok(_)) if is_written => {
                 run.stage = Stage::Flushing;
@@ -150,10 +210,12 @@ impl<R> Replica<R> {
             && self.window.first_in_doubt().is_none()
             && context.now >= self.images.restoring.not_before
         {
+            let cursor = self.images.restoring.done;
             self.images.restoring.run = Some(Run {
                 number: self.works.number(),
                 stage: Stage::Writing,
-                cursor: self.images.restoring.done,
+                cursor,
+                writes_data: cursor.is_second_pass == (restore.to == restore.before),
                 pieces: VecDeque::new(),
                 reads: 0,
             });
@@ -161,16 +223,29 @@ impl<R> Replica<R> {
     }
 
     fn write_pieces(&mut self, context: &mut Context<'_, R>, restore: Restore) {
+        let restoring = &mut self.images.restoring;
+        if let Some(run) = &restoring.run
+            && run.stage == Stage::Writing
+            && run.reads + self.requests.count() == 0
+            && restoring.done != run.place()
+        {
+            (restoring.done, restoring.retries) = (run.place(), 0);
+        }
+        // An overwrite needs no space only if no clear can come between.
+        let pieces_max = match restoring.is_short_of_space {
+            false => PIECES_MAX,
+            true => usize::from(!(self.window).clears_are_under_way(self.engine.log().committed())),
+        };
         while let Some(run) = &mut self.images.restoring.run
-            && run.reads + self.requests.count() < PIECES_MAX
-            && let Some((range, is_data)) = run.pieces.pop_front()
+            && run.reads + self.requests.count() < pieces_max
+            && let Some(range) = run.pieces.pop_front()
         {
             let offset = range.start * BLOCK_BYTES;
-            if is_data {
+            if run.writes_data {
                 let count = range.count.min(RECORD_BLOCKS_MAX);
                 if count < range.count {
                     let rest = BlockRange::new(range.start + count, range.count - count);
-                    run.pieces.push_front((rest, true));
+                    run.pieces.push_front(rest);
                 }
                 run.reads += 1;
                 let (recipient, length) = (Recipient::Restore(run.number), count * BLOCK_BYTES);
@@ -207,11 +282,13 @@ impl<R> Replica<R> {
         let (Some(to), Some(blocks)) = (to, blocks) else {
             return;
         };
-        let changed = decided(range, &runs, &inherited);
-        let first = changed.first().map_or(range.end(), |(it, _)| it.start);
+        // What reads as zeroes already needs none.
+        let changed = decided(range, &runs, &inherited).into_iter();
+        let changed = changed.filter(|(_, is_data)| *is_data || run.writes_data);
+        let changed = Vec::from_iter(changed.map(|(range, _)| range));
+        let first = changed.first().map_or(range.end(), |it| it.start);
         match BlockRange::new(first, range.end() - first).intersection(BlockRange::new(0, blocks)) {
             Some(within) => {
-                let changed = changed.into_iter().map(|(range, _)| range).collect();
                 let (offset, length, end) =
                     (within.start * BLOCK_BYTES, within.bytes(), within.end());
                 run.stage = Stage::Sorting { changed, end };
@@ -220,11 +297,8 @@ impl<R> Replica<R> {
             }
             // Nothing has changed here, or the volume has grown since.
             None => {
-                run.pieces = changed
-                    .into_iter()
-                    .map(|(range, _)| (range, false))
-                    .collect();
-                run.cursor = range.end();
+                run.pieces = changed.into_iter().filter(|_| !run.writes_data).collect();
+                run.cursor.block = range.end();
             }
         }
     }
@@ -235,19 +309,42 @@ impl<R> Replica<R> {
         number: u64,
         result: Result<StoreEvent, ClientError>,
     ) {
-        let Some(run) = self.images.restoring.run(number) else {
+        let bad_block = match &result {
+            Ok(StoreEvent::Read { bad, .. }) => {
+                bad.first().map(|it| self.bad_image_block(context, *it))
+            }
+            _ => None,
+        };
+        let restoring = &mut self.images.restoring;
+        let is_going_back = restoring.wanted.is_some_and(|it| it.to == it.before);
+        let may_skip =
+            is_going_back && (restoring.retries == RETRIES_MAX || restoring.skipped.is_some());
+        let Some(run) = restoring.run.as_mut().filter(|run| run.number == number) else {
             return;
         };
         let failure = match (result, &run.stage) {
             (_, Stage::Failed(_)) => return,
             (Ok(StoreEvent::Status { range, runs, .. }), Stage::Sorting { changed, end }) => {
-                run.pieces = shared_with(&decided(range, &runs, &[]), changed).into();
-                run.cursor = range.end().min(*end);
+                let pieces = shared_with(&decided(range, &runs, &[]), changed).into_iter();
+                let pieces = pieces.filter(|(_, is_data)| *is_data == run.writes_data);
+                run.pieces = pieces.map(|(range, _)| range).collect();
+                run.cursor.block = range.end().min(*end);
                 run.stage = Stage::Writing;
                 return;
             }
+            // There is no further way back, so a bad block must cost only that block (I18).
+            (Ok(StoreEvent::Read { range, bad, .. }), _) if !bad.is_empty() && may_skip => {
+                run.reads -= 1;
+                let good = (range.start..range.end()).filter(|block| !bad.contains(block));
+                run.pieces
+                    .extend(good.map(|block| BlockRange::new(block, 1)));
+                run.pieces.make_contiguous().sort_by_key(|it| it.start);
+                restoring.skipped =
+                    bad_block.map(|why| format!("all but its bad blocks went back; {why}"));
+                return self.works.wake();
+            }
             (Ok(StoreEvent::Read { bad, .. }), _) if !bad.is_empty() => {
-                format!("block {} of the snapshot is bad on every replica", bad[0])
+                bad_block.unwrap_or_default()
             }
             (Ok(StoreEvent::Read { range, data, .. }), _) => {
                 run.reads -= 1;
@@ -261,12 +358,47 @@ impl<R> Replica<R> {
         run.stage = Stage::Failed(failure);
     }
 
+    /// Says of the other replicas only what is known.
+    fn bad_image_block(&self, context: &Context<'_, R>, block: u64) -> String {
+        let (catalog, me) = (context.catalog, self.engine.me().node);
+        let mut text = format!(
+            "block {block} of the snapshot is bad on {}",
+            catalog.node_name(me)
+        );
+        let nodes = catalog
+            .volumes
+            .get(&self.volume)
+            .into_iter()
+            .flat_map(|it| &it.replicas);
+        for node in nodes.filter(|it| **it != me) {
+            let name = catalog.node_name(*node);
+            text += &match self.comparison.has_session(*node) {
+                true => format!("; {name} sent no good copy"),
+                false => format!(
+                    "; {name} can't be reached and may have a good copy, so try again when it is back"
+                ),
+            };
+        }
+        text
+    }
+
     fn end_restoring(
         &mut self,
         context: &mut Context<'_, R>,
         restore: Restore,
         failure: Option<String>,
     ) {
+        // Below level 3 the catalog would let clients in. The empty name keeps a late copy of this from beginning a restore.
+        if failure.is_some() && context.catalog.level < Level::THIRD && restore.to != restore.before
+        {
+            let back = SnapshotCommand::Restore {
+                volume: self.volume,
+                snapshot: restore.before,
+                before: String::new(),
+                force: false,
+            };
+            return self.tell_kvdb(context, back);
+        }
         let command = SnapshotCommand::EndRestore {
             volume: self.volume,
             primary: self.engine.me(),

@@ -3,9 +3,10 @@
 use super::reading::ImageWork;
 use crate::replica::Replica;
 use crate::status::Sizes;
+use isthmus_catalog::Catalog;
 use isthmus_engine::{BLOCK_BYTES, Seq, SnapshotId, Time};
 use isthmus_volume::{Measure, StoreEvent};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Between two steps, so that clients get the thread.
@@ -14,12 +15,18 @@ const STEP_GAP: Duration = Duration::from_millis(2);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_TIMES: u32 = 8;
 
+/// The images that each schedule may delete.
+type Series = BTreeMap<String, BTreeSet<SnapshotId>>;
+
 /// The last sizes, and the pass under way.
 #[derive(Debug, Default)]
 pub(super) struct Measuring {
     images: BTreeMap<SnapshotId, Sizes>,
     live: Option<Sizes>,
     kept_bytes: Option<u64>,
+    series: Series,
+    /// The series of the last pass, and the bytes that deleting each would free.
+    measured_series: (Series, Vec<u64>),
     /// What was committed when the last pass began; none if something else has changed since.
     as_of: Option<Seq>,
     due: Time,
@@ -30,6 +37,7 @@ pub(super) struct Measuring {
 struct Pass {
     since: Time,
     snapshots: Vec<SnapshotId>,
+    series: Series,
     /// None while the store has it.
     so_far: Option<Measure>,
     next: Option<u64>,
@@ -47,12 +55,40 @@ impl Measuring {
     pub fn live(&self) -> Option<Sizes> {
         self.live
     }
+
+    /// Leaves out a figure that counts an image which its schedule has deleted since, or may delete no more.
+    pub fn of_schedules(&self) -> BTreeMap<String, u64> {
+        let (series, bytes) = &self.measured_series;
+        let valid = series.iter().zip(bytes).filter(|((name, images), _)| {
+            (self.series.get(*name)).is_some_and(|now| images.is_subset(now))
+        });
+        valid
+            .map(|((name, _), bytes)| (name.clone(), *bytes))
+            .collect()
+    }
 }
 
 impl<R> Replica<R> {
     /// All data of the replica. Without layers it is counted in slots.
     pub(in crate::replica) fn used_bytes(&self) -> u64 {
         (self.images.sizes.kept_bytes).unwrap_or(u64::from(self.store.slots_used()) << 20)
+    }
+
+    /// The catalog or the table has changed.
+    pub(super) fn follow_series(&mut self, catalog: &Catalog) {
+        let mut series = Series::new();
+        for id in self.images.table.kept().map(|image| image.snapshot) {
+            if let Some(record) = catalog.snapshots.get(&id)
+                && let Some(schedule) = record.schedule.as_ref().filter(|_| record.holds.is_empty())
+                && !catalog.volumes.is_cloned(self.volume, id)
+            {
+                series.entry(schedule.clone()).or_default().insert(id);
+            }
+        }
+        if series != self.images.sizes.series {
+            self.images.sizes.series = series;
+            self.images.sizes.stir();
+        }
     }
 
     /// A volume without images and origin is not measured: that would read all its headers.
@@ -83,10 +119,19 @@ impl<R> Replica<R> {
             let table = &self.images.table;
             let tops = table.kept().map(|image| image.layer).chain([table.top]);
             self.images.sizes.as_of = Some(self.engine.log().committed());
+            let snapshots = Vec::from_iter(table.kept().map(|image| image.snapshot));
+            let (mut measure, series) = (
+                Measure::of(tops.collect()),
+                self.images.sizes.series.clone(),
+            );
+            for images in series.values() {
+                measure.add_set(|index| images.contains(&snapshots[index]));
+            }
             Pass {
                 since: now,
-                snapshots: table.kept().map(|image| image.snapshot).collect(),
-                so_far: Some(Measure::of(tops.collect())),
+                snapshots,
+                series,
+                so_far: Some(measure),
                 next: Some(0),
             }
         });
@@ -119,6 +164,8 @@ impl<R> Replica<R> {
         });
         sizes.images = pass.snapshots.into_iter().zip(&mut each).collect();
         sizes.live = each.next();
+        let freed = measure.sets.iter().map(|(_, blocks)| blocks * BLOCK_BYTES);
+        sizes.measured_series = (pass.series, freed.collect());
         sizes.kept_bytes = Some(measure.kept * BLOCK_BYTES);
     }
 }

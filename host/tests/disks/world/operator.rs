@@ -148,11 +148,15 @@ impl World {
 
     /// The cluster rises to the newest level.
     pub fn finish_upgrade(&mut self) {
+        self.raise_level(Level::NEWEST);
+    }
+
+    pub fn raise_level(&mut self, to: Level) {
         let report = |node: usize| {
             let (starts, terms) = (self.nodes[node].starts, self.terms(node));
             (me(node).node, NodeReport { starts, terms })
         };
-        let (to, reports) = (Level::NEWEST, (0..2).map(report).collect());
+        let reports = (0..2).map(report).collect();
         assert_eq!(
             self.apply(Command::Cluster(ClusterCommand::RaiseLevel { to, reports })),
             Answer::Done

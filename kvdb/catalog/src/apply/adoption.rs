@@ -179,6 +179,7 @@ impl Catalog {
                 members: [].into(),
                 schedule: None,
                 is_deleted: false,
+                holds: [].into(),
             },
         };
         let (cut, has_held) = (Some(cut), true);

@@ -103,10 +103,12 @@ impl Catalog {
         all
     }
 
-    /// Whether the volume is deleted, and so is all that reads from it. Only such a one may be given up for a failover.
+    /// Whether the volume is deleted and not held, and so is all that reads from it. Only such a one may be given up for a failover.
     #[must_use]
     pub fn is_dispensable(&self, volume: VolumeId) -> bool {
-        self.is_deleted(volume) && (self.with_clones(volume).iter()).all(|it| self.is_deleted(*it))
+        self.is_deleted(volume)
+            && (self.with_clones(volume).iter())
+                .all(|it| self.is_deleted(*it) && !self.is_held(*it))
     }
 
     /// Refuses a new replica of a clone on a node without its origin.

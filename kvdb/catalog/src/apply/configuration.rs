@@ -194,7 +194,9 @@ impl Catalog {
         if !volume.complete.contains(&joining) {
             return Ok(Outcome::Unchanged(Answer::Epoch(epoch)));
         }
-        self.volume_mut(id)?.complete.remove(&joining);
+        let volume = self.volume_mut(id)?;
+        volume.complete.remove(&joining);
+        volume.doubt_half_restore(joining.node);
         Ok(Outcome::Changed(Answer::Epoch(epoch)))
     }
 
@@ -223,6 +225,7 @@ impl Catalog {
         volume.epoch = next;
         volume.in_sync.insert(joining);
         volume.complete.insert(joining);
+        volume.copy_half_restore(primary.node, joining.node);
         volume.follow_set();
         self.note_protection(id, at_ms);
         Ok(Outcome::Changed(Answer::Epoch(next)))

@@ -7,7 +7,7 @@
 //!     └───── Undelete ──────┘
 //! ```
 //! A deleted volume keeps its record, so its replicas stay in sync as any others do. It has no name to be opened by.
-//! One that clones need is never erased: it becomes *overdue*, and goes with the last of them.
+//! One that clones or holds need is never erased: it becomes *overdue*, and goes with the last of them.
 
 use super::{Outcome, check_name};
 use crate::answer::{Answer, Refusal};
@@ -71,22 +71,20 @@ impl Catalog {
     }
 
     pub(super) fn purge_volumes(&mut self, ids: &BTreeSet<VolumeId>) -> Outcome {
-        let is_overdue = |catalog: &Catalog, id: &VolumeId| {
-            let deletion = catalog.volumes.get(id).and_then(|it| it.deletion);
-            deletion.is_some_and(|it| it.is_overdue())
-        };
         let mut kept: Vec<VolumeId> = ids.iter().copied().collect();
-        kept.retain(|id| !is_overdue(self, id));
+        kept.retain(|id| !self.is_overdue(*id));
         let erased = self.purge(ids.iter().copied());
-        kept.retain(|id| is_overdue(self, id));
+        kept.retain(|id| self.is_overdue(*id));
         let mut what = Vec::new();
         if !erased.is_empty() {
             what.push(format!("erased the deleted volumes {erased}"));
         }
         if !kept.is_empty() {
             let names = self.volume_names(&kept).join(", ");
+            let is_held = kept.iter().any(|id| self.is_held(*id));
+            let users = if is_held { "holds or clones" } else { "clones" };
             what.push(format!(
-                "the deleted volumes {names} stay only as long as clones need them"
+                "the deleted volumes {names} stay only as long as {users} need them"
             ));
         }
         match what.is_empty() {
@@ -115,7 +113,7 @@ impl Catalog {
         let mut names = Vec::new();
         let mut next = Some(id).filter(|id| self.is_deleted(*id));
         while let Some(id) = next.take() {
-            if self.clones_of(id).next().is_some() {
+            if self.is_volume_needed(id) {
                 self.volumes.edit(id, |volume| {
                     (volume.deletion.iter_mut()).for_each(|it| it.until_ms = it.at_ms);
                 });
@@ -142,6 +140,7 @@ impl Catalog {
         let unneeded = self
             .snapshots
             .of(id)
+            .filter(|(_, record)| record.holds.is_empty())
             .map(|(snapshot, _)| snapshot)
             .filter(|snapshot| {
                 !self.volumes.is_cloned(id, *snapshot)
@@ -156,10 +155,9 @@ impl Catalog {
     /// Erases the oldest that no clone needs, until at most so many of them are left, and the cluster has not too many volumes.
     pub(super) fn purge_excess(&mut self, what: &mut String, kept_max: usize) {
         while self.volumes.len() > Catalog::VOLUMES_MAX
-            || (self.volumes.deleted().len() > kept_max
-                && self.volumes.erasable().count() > kept_max)
+            || (self.volumes.deleted().len() > kept_max && self.erasable().count() > kept_max)
         {
-            let Some((oldest, _)) = self.volumes.erasable().next() else {
+            let Some((oldest, _)) = self.erasable().next() else {
                 return;
             };
             self.purge_for(what, [oldest]);
@@ -188,6 +186,22 @@ impl Catalog {
         self.volumes
             .get(&id)
             .is_some_and(|it| it.deletion.is_some())
+    }
+
+    pub(super) fn is_overdue(&self, id: VolumeId) -> bool {
+        let deletion = self.volumes.get(&id).and_then(|it| it.deletion);
+        deletion.is_some_and(|it| it.is_overdue())
+    }
+
+    /// Whether a clone or a hold keeps the volume from being erased.
+    #[must_use]
+    pub fn is_volume_needed(&self, id: VolumeId) -> bool {
+        self.clones_of(id).next().is_some() || self.is_held(id)
+    }
+
+    /// The deleted volumes that nothing needs, in the order of their deletion.
+    pub fn erasable(&self) -> impl Iterator<Item = (VolumeId, Deletion)> {
+        (self.volumes.deleted()).filter(|(id, _)| !self.is_volume_needed(*id))
     }
 
     /// The catalog as people see it.

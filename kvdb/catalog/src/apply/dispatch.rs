@@ -4,8 +4,8 @@ use super::Outcome;
 use super::domains::Manner;
 use crate::answer::Refusal;
 use crate::command::{
-    ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, ScheduleCommand, SnapshotCommand,
-    VolumeCommand,
+    Cause, ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, ScheduleCommand,
+    SnapshotCommand, VolumeCommand,
 };
 use crate::level::Level;
 use crate::record::{Attachment, AttachmentId, Catalog, Origin};
@@ -199,8 +199,9 @@ impl Catalog {
     pub(super) fn on_snapshot(
         &mut self,
         command: &SnapshotCommand,
-        at_ms: u64,
+        cause: &Cause,
     ) -> Result<Outcome, Refusal> {
+        let at_ms = cause.at_ms;
         if let SnapshotCommand::NoteCut {
             volume,
             primary,
@@ -230,7 +231,10 @@ impl Catalog {
         }
         match command {
             SnapshotCommand::Take { name, volumes } => self.take_snapshot(name, volumes, at_ms),
-            SnapshotCommand::Delete { name } => self.delete_snapshot(name),
+            SnapshotCommand::Delete { name } => self.delete_snapshot(name, false),
+            SnapshotCommand::DeleteHeld { name } => self.delete_snapshot(name, true),
+            SnapshotCommand::Hold { snapshot, tag } => self.hold(*snapshot, tag, cause),
+            SnapshotCommand::Release { snapshot, tag } => Ok(self.release_hold(*snapshot, tag)),
             SnapshotCommand::Clone {
                 name,
                 snapshot,
@@ -249,7 +253,14 @@ impl Catalog {
                 snapshot,
                 before,
                 force,
-            } => self.restore_volume(*volume, *snapshot, before, *force, at_ms),
+            } => self.restore_volumes(&[*volume].into(), *snapshot, before, *force, at_ms),
+            SnapshotCommand::RestoreGroup {
+                volumes,
+                snapshot,
+                before,
+                force,
+            } => self.restore_volumes(volumes, *snapshot, before, *force, at_ms),
+            SnapshotCommand::AcceptHalfRestore { volume } => self.accept_half_restore(*volume),
             SnapshotCommand::NoteCut {
                 snapshot,
                 volume,
@@ -268,7 +279,7 @@ impl Catalog {
                 since_ms,
                 failure,
                 ..
-            } => self.end_restore(*volume, *to, *since_ms, failure.as_deref()),
+            } => self.end_restore(*volume, (*to, *since_ms), failure.as_deref()),
             SnapshotCommand::Fail { snapshot, why } => Ok(self.fail_snapshot(*snapshot, why)),
         }
     }
@@ -283,7 +294,8 @@ impl Catalog {
                 name,
                 plan,
                 replaces,
-            } => self.create_schedule(name, plan, *replaces, at_ms),
+                space_bytes_max,
+            } => self.create_schedule(name, (plan, *space_bytes_max), *replaces, at_ms),
             ScheduleCommand::Delete { name } => self.delete_schedule(name),
             ScheduleCommand::Suspend { name, is_suspended } => {
                 self.suspend_schedule(name, *is_suspended)

@@ -198,6 +198,7 @@ impl Catalog {
                     survivors: survivors.iter().map(|replica| replica.node).collect(),
                 });
             }
+            volume.mark_unfinished_copies();
             volume.complete.extend(&survivors);
             volume.in_sync = survivors.clone();
             volume.opened_set = survivors;
@@ -206,6 +207,7 @@ impl Catalog {
             volume.rebooted.clear();
             volume.log_ends.clear();
             self.end_devices(volume_id, at_ms);
+            self.follow_rewind(volume_id, at_ms);
         }
         self.note_protection(volume_id, at_ms);
     }

@@ -103,6 +103,8 @@ impl Catalog {
     ) -> Result<Epoch, Refusal> {
         let epoch = self.epoch_after(self.volume(id)?.epoch)?;
         let volume = self.volume_mut(id)?;
+        volume.mark_unfinished_copies();
+        volume.doubt_half_restore(replica.node);
         volume.epoch = epoch;
         volume.primary = None;
         volume.opened = true;
@@ -118,6 +120,7 @@ impl Catalog {
         volume.is_set_void = false;
         volume.drop_mark();
         self.end_devices(id, at_ms);
+        self.follow_rewind(id, at_ms);
         self.note_protection(id, at_ms);
         Ok(epoch)
     }
@@ -148,7 +151,11 @@ impl Catalog {
             self.check_others_are_off(volume, replica)?;
         }
         let epoch = self.make_the_set(id, replica, at_ms)?;
-        self.volume_mut(id)?.loss_accepted = Some(epoch);
+        let volume = self.volume_mut(id)?;
+        volume.loss_accepted = Some(epoch);
+        if volume.restore.is_none() {
+            volume.doubt_last_restore(replica.node);
+        }
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))
     }
 

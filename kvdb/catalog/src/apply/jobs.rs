@@ -14,7 +14,8 @@ mod restores;
 use super::{Outcome, cut};
 use crate::answer::{Answer, Refusal};
 use crate::command::{
-    Cause, ClusterCommand, Command, JobCommand, Request, SnapshotCommand, VolumeCommand,
+    Cause, ClusterCommand, Command, DomainCommand, JobCommand, Request, SnapshotCommand,
+    VolumeCommand,
 };
 use crate::level::Level;
 use crate::record::{Catalog, JobEnd, JobId, JobKind, JobOutcome, JobRecord, JobStage, Jobs};
@@ -88,16 +89,21 @@ impl Catalog {
             let outcome = match &job.kind {
                 JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
                 JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
-                JobKind::Restore { volume, since_ms } => {
-                    self.restore_outcome(&job, *volume, *since_ms)
+                JobKind::Restore { volumes, since_ms } => {
+                    self.follow_restore(&job, volumes, *since_ms)
                 }
             };
             news.extend(outcome.map(|it| self.end_job(id, it, request.cause.at_ms)));
         }
-        let restored = match request.command {
+        let restored = match &request.command {
             Command::Snapshot(SnapshotCommand::Restore { volume, .. })
-            | Command::Volume(VolumeCommand::Undelete { volume, .. }) => vec![volume],
-            Command::Cluster(ClusterCommand::RaiseLevel { .. }) => {
+            | Command::Volume(VolumeCommand::Undelete { volume, .. }) => vec![*volume],
+            Command::Snapshot(SnapshotCommand::RestoreGroup { volumes, .. }) => {
+                volumes.iter().copied().collect()
+            }
+            // An accepted loss may resume restores.
+            Command::Domain(DomainCommand::Deactivate { .. })
+            | Command::Cluster(ClusterCommand::RaiseLevel { .. }) => {
                 self.volumes.keys().copied().collect()
             }
             _ => Vec::new(),
@@ -161,7 +167,6 @@ impl Catalog {
             begun_ms: cause.at_ms,
             cancelled_by: None,
             blocked_since_ms: None,
-            fault: None,
             end: None,
         };
         self.jobs.running.insert(id, Arc::new(job));
@@ -227,7 +232,7 @@ impl Catalog {
     fn cancel_job(&mut self, id: JobId, cause: &Cause) -> Result<Outcome, Refusal> {
         let job = self.jobs.get(id).ok_or(Refusal::UnknownJob(id))?;
         let is_repeat = match &job.end {
-            None => job.cancelled_by.is_some() && job.fault.is_none(),
+            None => job.cancelled_by.is_some(),
             Some(end) => end.outcome == JobOutcome::Cancelled,
         };
         if is_repeat {
@@ -238,13 +243,13 @@ impl Catalog {
         let undone = match job.kind {
             JobKind::Evacuation(_) => false,
             JobKind::Flatten { .. } => true,
-            JobKind::Restore { volume, .. } => self.revert_restore(id, volume, cause.at_ms),
+            JobKind::Restore { .. } => self.cancel_restore(&job.clone()),
         };
         self.jobs.edit(id, |job| {
             job.cancelled_by = Some(cut(&cause.who));
             job.stage = job.stages()[0];
             job.fence = job.fence.saturating_add(1);
-            (job.blocked_since_ms, job.fault) = (None, None);
+            job.blocked_since_ms = None;
             if !undone {
                 what.push_str(&format!("; it is now {}", job.stage));
             }
@@ -265,7 +270,7 @@ impl Catalog {
         let mut what = String::new();
         self.jobs.edit(id, |job| {
             what = format!("job {id} ({}) {outcome}", job.title);
-            (job.blocked_since_ms, job.fault) = (None, None);
+            job.blocked_since_ms = None;
             job.end = Some(JobEnd { at_ms, outcome });
         });
         self.jobs.retire(id);

@@ -1,5 +1,6 @@
 //! Schedules: what is planned, how far time is settled, and what came of each run (decision 53).
 
+use super::snapshots::Taker;
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
 use crate::command::DueRun;
@@ -14,7 +15,7 @@ impl Catalog {
     pub(super) fn create_schedule(
         &mut self,
         name: &str,
-        plan: &SchedulePlan,
+        (plan, space_bytes_max): (&SchedulePlan, Option<u64>),
         replaces: bool,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
@@ -28,7 +29,9 @@ impl Catalog {
         plan.check()?;
         let (verb, mut record) = match self.schedules.get(name) {
             Some(_) if !replaces => return Err(Refusal::ScheduleExists(name.to_owned())),
-            Some(old) if old.plan == *plan => return Ok(Outcome::done(false)),
+            Some(old) if (&old.plan, old.space_bytes_max) == (plan, space_bytes_max) => {
+                return Ok(Outcome::done(false));
+            }
             Some(old) => ("changed", old.clone()),
             None if self.schedules.len() >= Catalog::SCHEDULES_MAX => {
                 return Err(Refusal::Invalid(format!(
@@ -41,9 +44,10 @@ impl Catalog {
         if (&record.plan.pace, &record.plan.time_zone) != (&plan.pace, &plan.time_zone) {
             record.settled_ms = None;
         }
-        record.plan = plan.clone();
+        (record.plan, record.space_bytes_max) = (plan.clone(), space_bytes_max);
         self.schedules.insert(name.to_owned(), record);
-        let what = format!("{verb} schedule {name}: {}", plan.words());
+        let mut what = format!("{verb} schedule {name}: {}", plan.words());
+        what.extend(space_bytes_max.map(|bytes| format!(", within {bytes} bytes")));
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -102,7 +106,7 @@ impl Catalog {
         }
         if let Some(due) = due {
             let begun = due.volumes.clone().and_then(|volumes| {
-                let begun = self.begin_snapshot(&due.name, &volumes, Some(name), to_ms);
+                let begun = self.begin_snapshot(&due.name, &volumes, Taker::Schedule(name), to_ms);
                 begun.map_err(|refusal| refusal.to_string())
             });
             let (name, state) = match begun {
@@ -149,7 +153,7 @@ impl Catalog {
         let ready = self.snapshots_by(name).filter(|(_, it)| it.is_ready());
         let mut going: Vec<SnapshotId> = ready.map(|(id, _)| id).collect();
         going.pop();
-        going.retain(|id| chosen.contains(id) && self.restored_with(*id).is_none());
+        going.retain(|id| chosen.contains(id) && !self.is_snapshot_needed(*id));
         going.iter().for_each(|id| self.drop_snapshot(*id));
         Outcome::done(!going.is_empty())
     }
@@ -181,6 +185,7 @@ impl ScheduleRecord {
             failed: 0,
             missed: 0,
             runs: VecDeque::new(),
+            space_bytes_max: None,
         }
     }
 

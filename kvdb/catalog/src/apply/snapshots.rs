@@ -13,6 +13,15 @@ use crate::record::{Catalog, Cut, RunState, SnapshotMember, SnapshotRecord, Snap
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
 use std::collections::BTreeSet;
 
+/// Who takes a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Taker<'a> {
+    Operator,
+    Schedule(&'a str),
+    /// The only one that may take a half-restored volume.
+    Restore,
+}
+
 impl Catalog {
     pub(super) fn take_snapshot(
         &mut self,
@@ -20,7 +29,7 @@ impl Catalog {
         volumes: &BTreeSet<VolumeId>,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
-        let id = self.begin_snapshot(name, volumes, None, at_ms)?;
+        let id = self.begin_snapshot(name, volumes, Taker::Operator, at_ms)?;
         let names = self.volume_names(&Vec::from_iter(volumes.iter().copied()));
         let what = format!("takes snapshot {name} ({id}) of {}", names.join(", "));
         Ok(Outcome::Audited(Answer::Done, what))
@@ -30,7 +39,7 @@ impl Catalog {
         &mut self,
         name: &str,
         volumes: &BTreeSet<VolumeId>,
-        schedule: Option<&str>,
+        taker: Taker<'_>,
         at_ms: u64,
     ) -> Result<SnapshotId, Refusal> {
         check_name("snapshot", name)?;
@@ -39,7 +48,7 @@ impl Catalog {
             return Err(Refusal::SnapshotExists(name.to_owned()));
         }
         let namesake = namesake.map(|(id, _)| id);
-        self.check_members(volumes)?;
+        self.check_members(volumes, taker)?;
         let id = self.new_snapshot_id()?;
         if let Some(failed) = namesake {
             self.snapshots.remove(failed);
@@ -49,14 +58,24 @@ impl Catalog {
             created_ms: at_ms,
             state: SnapshotState::Cutting { attempt: 0 },
             members: (volumes.iter().map(|id| (*id, SnapshotMember::default()))).collect(),
-            schedule: schedule.map(str::to_owned),
+            schedule: match taker {
+                Taker::Schedule(name) => Some(name.to_owned()),
+                Taker::Operator | Taker::Restore => None,
+            },
             is_deleted: false,
+            holds: [].into(),
         };
         self.snapshots.insert(id, record);
         Ok(id)
     }
 
-    fn check_members(&self, volumes: &BTreeSet<VolumeId>) -> Result<(), Refusal> {
+    /// Whether the catalog would begin a snapshot of these volumes now.
+    #[must_use]
+    pub fn may_take_snapshot(&self, volumes: &BTreeSet<VolumeId>) -> bool {
+        self.check_members(volumes, Taker::Operator).is_ok()
+    }
+
+    fn check_members(&self, volumes: &BTreeSet<VolumeId>, taker: Taker<'_>) -> Result<(), Refusal> {
         if !(1..=Catalog::GROUP_VOLUMES_MAX).contains(&volumes.len()) {
             return Err(Refusal::Invalid(format!(
                 "a snapshot covers 1 to {} volumes, not {}",
@@ -69,7 +88,9 @@ impl Catalog {
             if self.is_unproven(*id) {
                 return Err(Refusal::Unproven(volume.name.clone()));
             }
-            self.check_not_restoring(volume)?;
+            if taker != Taker::Restore {
+                self.check_not_restoring(volume)?;
+            }
             if self.snapshots.image_count(*id) >= Catalog::VOLUME_SNAPSHOTS_MAX {
                 return Err(Refusal::Invalid(format!(
                     "volume {0} has {1} snapshots, which is the most (deleted ones count while clones need them): delete some, see domain-ctl get snapshots --volume {0}",
@@ -189,12 +210,17 @@ impl Catalog {
         let new = self.new_snapshot_id()?;
         record.state = SnapshotState::Cutting { attempt };
         (record.members.values_mut()).for_each(|it| *it = SnapshotMember::default());
+        for member in record.members.keys() {
+            let restore = self
+                .volumes
+                .get_mut(member)
+                .and_then(|it| it.restore.as_mut());
+            if let Some(restore) = restore.filter(|it| it.before == id) {
+                restore.before = new;
+            }
+        }
         self.snapshots.remove(id);
         self.snapshots.insert(new, record);
-        let restore = self.volume_mut(volume)?.restore.as_mut();
-        if let Some(restore) = restore.filter(|it| it.before == id) {
-            restore.before = new;
-        }
         Ok(Outcome::done(true))
     }
 
@@ -240,13 +266,22 @@ impl Catalog {
         }
     }
 
-    pub(super) fn delete_snapshot(&mut self, name: &str) -> Result<Outcome, Refusal> {
+    pub(super) fn delete_snapshot(&mut self, name: &str, force: bool) -> Result<Outcome, Refusal> {
         let found = self.snapshots.named(name);
-        let (id, _) = found.ok_or_else(|| Refusal::UnknownSnapshot(cut(name)))?;
+        let (id, record) = found.ok_or_else(|| Refusal::UnknownSnapshot(cut(name)))?;
         if let Some(volume) = self.restored_with(id) {
             return Err(Refusal::Invalid(format!(
                 "the restore of volume {0} uses snapshot {name}: wait until it has ended, see domain-ctl describe volume {0}",
                 volume.name
+            )));
+        }
+        let (holds, members) = (
+            record.describe_holds(),
+            Vec::from_iter(record.members.keys().copied()),
+        );
+        if let Some(holds) = holds.as_ref().filter(|_| !force) {
+            return Err(Refusal::Invalid(format!(
+                "snapshot {name} is held ({holds}): release it with domain-ctl release snapshot {name} --tag TAG, or delete it with --force"
             )));
         }
         let why = "its snapshot was deleted before it was ready".to_owned();
@@ -255,6 +290,10 @@ impl Catalog {
         let mut what = format!("deleted snapshot {name} ({id})");
         if self.snapshots.contains_key(&id) {
             what.push_str("; its data stays as long as clones need it");
+        }
+        if let Some(holds) = holds {
+            what.push_str(&format!("; these holds were overridden: {holds}"));
+            self.purge_unheld(&mut what, members);
         }
         Ok(Outcome::Audited(Answer::Done, what))
     }
@@ -267,6 +306,7 @@ impl Catalog {
                 .members
                 .retain(|volume, _| volumes.is_cloned(*volume, id));
             (record.name, record.schedule, record.is_deleted) = (String::new(), None, true);
+            record.holds.clear();
         });
     }
 

@@ -96,7 +96,7 @@ impl Catalog {
             self.check_preferred(preferred)?;
         }
         if self.volumes.len() >= Catalog::VOLUMES_MAX
-            && self.volumes.erasable().all(|(id, _)| Some(id) == origin)
+            && self.erasable().all(|(id, _)| Some(id) == origin)
         {
             return Err(Refusal::Invalid(format!(
                 "a cluster has at most {} volumes",
@@ -276,6 +276,7 @@ impl Catalog {
         }
         let erased = self.erase(id);
         match erased.split_first() {
+            None if self.is_held(id) => what.push_str("; its data stays as long as holds need it"),
             None => what.push_str("; its data stays as long as clones need it"),
             Some((_, [])) => {}
             Some((_, origins)) => what.push_str(&format!(

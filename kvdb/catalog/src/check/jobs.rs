@@ -27,14 +27,17 @@ impl Catalog {
                         && self.jobs.flatten_of(*volume).map(|it| it.0) == Some(id),
                     "a flatten job is the only one of a clone",
                 ),
-                JobKind::Restore { volume, since_ms } => {
-                    let restore = self.volumes.get(volume).and_then(|it| it.restore);
+                JobKind::Restore { .. } => {
+                    let mut restores = self
+                        .restored_by(job)
+                        .filter_map(|(_, it)| it.restore)
+                        .peekable();
                     rule(
-                        restore.is_some_and(|it| it.since_ms == *since_ms),
+                        restores.peek().is_some(),
                         "a restore's job runs only while the restore does",
                     );
                     rule(
-                        job.cancelled_by.is_none() || restore.is_some_and(|it| it.to == it.before),
+                        job.cancelled_by.is_none() || restores.all(|it| it.to == it.before),
                         "a cancelled restore goes back to its first snapshot",
                     );
                 }

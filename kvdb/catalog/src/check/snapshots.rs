@@ -1,6 +1,6 @@
 //! What holds of snapshots, clones and restores.
 
-use crate::record::{Catalog, SnapshotRecord, SnapshotState, VolumeRecord};
+use crate::record::{Catalog, RestoreCourse, SnapshotRecord, SnapshotState, VolumeRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
 
 impl Catalog {
@@ -49,6 +49,10 @@ impl Catalog {
             "of a deleted snapshot, only what clones need stays",
         );
         rule(
+            record.holds.is_empty() || (record.is_ready() && !record.is_deleted),
+            "only a ready snapshot with a name is held",
+        );
+        rule(
             (record.schedule.as_ref()).is_none_or(|it| self.schedules.contains_key(it)),
             "its schedule exists",
         );
@@ -88,6 +92,10 @@ impl Catalog {
                 "a chain of clones is bounded, and leads to older volumes",
             );
         }
+        rule(
+            volume.restore.is_some() || volume.restore_course == RestoreCourse::Forward,
+            "only a running restore has a course",
+        );
         if let Some(restore) = volume.restore {
             rule(
                 covering(restore.to, id).is_some_and(|it| it.is_ready() && !it.is_deleted)

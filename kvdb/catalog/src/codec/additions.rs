@@ -3,8 +3,9 @@
 use super::released::column;
 use crate::level::Level;
 use crate::record::{
-    Access, Attachment, Catalog, Deletion, Holdings, JobId, JobRecord, Jobs, LockId, Loss, Mark,
-    Origin, Restore, RestoreEnd, Rollback, ScheduleRecord, SnapshotRecord,
+    Access, Attachment, Catalog, Deletion, HalfRestore, Hold, Holdings, JobId, JobRecord, Jobs,
+    LockId, Loss, Mark, Origin, Restore, RestoreCourse, RestoreEnd, Rollback, ScheduleRecord,
+    SnapshotRecord,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,10 @@ struct ThirdLevel {
     jobs: Vec<(JobId, JobRecord)>,
     last_job: u64,
     chosen_domains: BTreeMap<VolumeId, DomainId>,
+    restore_courses: BTreeMap<VolumeId, RestoreCourse>,
+    half_restores: BTreeMap<VolumeId, BTreeMap<NodeId, HalfRestore>>,
+    holds: BTreeMap<SnapshotId, BTreeMap<String, Hold>>,
+    budgets: BTreeMap<String, u64>,
 }
 
 impl Additions {
@@ -107,6 +112,18 @@ impl Additions {
                     .map(|(id, job)| (id, job.clone()))
                     .collect(),
                 last_job: catalog.jobs.last_id,
+                restore_courses: column(volumes, |it| {
+                    (it.restore_course != RestoreCourse::Forward).then(|| it.restore_course.clone())
+                }),
+                half_restores: column(volumes, |it| {
+                    (!it.half_restores.is_empty()).then(|| it.half_restores.clone())
+                }),
+                holds: column(&catalog.snapshots, |it| {
+                    (!it.holds.is_empty()).then(|| it.holds.clone())
+                }),
+                budgets: (catalog.schedules.iter())
+                    .filter_map(|(name, it)| Some((name.clone(), it.space_bytes_max?)))
+                    .collect(),
             },
         }
     }
@@ -114,6 +131,12 @@ impl Additions {
     pub(super) fn add_to(mut self, catalog: &mut Catalog) {
         catalog.level = self.level;
         catalog.access = self.access;
+        for (id, snapshot) in &mut self.snapshots {
+            snapshot.holds = self.third.holds.remove(id).unwrap_or_default();
+        }
+        for (name, schedule) in &mut self.schedules {
+            schedule.space_bytes_max = self.third.budgets.remove(name);
+        }
         catalog.snapshots = self.snapshots.into_iter().collect();
         catalog.next_snapshot = self.next_snapshot;
         catalog.unheard_images.ids = self.third.unheard_snapshots;
@@ -148,6 +171,8 @@ impl Additions {
             volume.origin = self.origins.remove(id);
             volume.restore = self.restores.remove(id);
             volume.loss_accepted = self.third.accepted_losses.remove(id);
+            volume.restore_course = self.third.restore_courses.remove(id).unwrap_or_default();
+            volume.half_restores = self.third.half_restores.remove(id).unwrap_or_default();
             volume.last_restore = self.last_restores.remove(id);
             (*id, volume)
         });

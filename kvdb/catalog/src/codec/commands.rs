@@ -237,7 +237,7 @@ forms! {
         FailSnapshot(snapshot: SnapshotId, why: String)
             = [Snapshot(S::Fail { snapshot, why })];
         CreateSchedule(name: String, plan: Box<SchedulePlan>, replaces: bool)
-            = [Schedule(Sc::Create { name, plan, replaces })];
+            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: None })];
         DeleteSchedule(name: String)
             = [Schedule(Sc::Delete { name })];
         SuspendSchedule(name: String, is_suspended: bool)
@@ -266,6 +266,18 @@ forms! {
             = [Volume(V::Return { volume, epoch, to })];
         Flatten(volume: VolumeId)
             = [Job(J::Flatten { volume })];
+        RestoreGroup(volumes: BTreeSet<VolumeId>, snapshot: SnapshotId, before: String, force: bool)
+            = [Snapshot(S::RestoreGroup { volumes, snapshot, before, force })];
+        AcceptHalfRestore(volume: VolumeId)
+            = [Snapshot(S::AcceptHalfRestore { volume })];
+        HoldSnapshot(snapshot: SnapshotId, tag: String)
+            = [Snapshot(S::Hold { snapshot, tag })];
+        ReleaseSnapshot(snapshot: SnapshotId, tag: String)
+            = [Snapshot(S::Release { snapshot, tag })];
+        DeleteHeldSnapshot(name: String)
+            = [Snapshot(S::DeleteHeld { name })];
+        CreateScheduleWithin(name: String, plan: Box<SchedulePlan>, replaces: bool, bytes: u64)
+            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: Some(bytes) })];
     }
 }
 

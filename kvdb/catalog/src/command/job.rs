@@ -52,7 +52,7 @@ pub enum JobCommand {
         /// Why it gives up.
         failure: Option<String>,
     },
-    /// Makes a running job undo its unfinished work. A repeat retries after a [fault](crate::JobRecord::fault).
+    /// Makes a running job undo its unfinished work.
     Cancel {
         /// The job.
         job: JobId,

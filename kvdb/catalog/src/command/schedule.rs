@@ -16,6 +16,8 @@ pub enum ScheduleCommand {
         plan: Box<SchedulePlan>,
         /// If the name is taken, that schedule gets this plan, and keeps its runs and snapshots.
         replaces: bool,
+        /// See [`crate::ScheduleRecord::space_bytes_max`]. Level 3.
+        space_bytes_max: Option<u64>,
     },
     /// Deletes a schedule. Its snapshots stay, and belong to no schedule from now on.
     Delete {
@@ -42,7 +44,7 @@ pub enum ScheduleCommand {
         /// The one that does.
         run: Option<Box<DueRun>>,
     },
-    /// Deletes those of these snapshots that are the schedule's own, ready, not its newest, and not used by a restore.
+    /// Deletes those of these snapshots that are the schedule's own, ready, not its newest, and not [needed](crate::Catalog::is_snapshot_needed).
     Prune {
         /// Of which schedule.
         name: String,

@@ -1,4 +1,4 @@
-//! Commands about snapshots, clones and restores. All need level 2.
+//! Commands about snapshots, holds, clones and restores. All need level 2 at least.
 
 use crate::record::{Cut, VolumePolicy};
 use isthmus_engine::{Epoch, ReplicaId, SnapshotId, VolumeId};
@@ -14,10 +14,29 @@ pub enum SnapshotCommand {
         /// None of them deleted, unproven or being restored.
         volumes: BTreeSet<VolumeId>,
     },
-    /// Deletes a snapshot in any state, unless a restore uses it. What clones need of it stays, without a name.
+    /// Deletes a snapshot in any state, unless it is held or a restore uses it. What clones need of it stays, without a name.
     Delete {
         /// Which.
         name: String,
+    },
+    /// The same, and its holds end with it. Level 3.
+    DeleteHeld {
+        /// Which.
+        name: String,
+    },
+    /// Places a hold on a ready snapshot, unless it has one with this tag. Level 3.
+    Hold {
+        /// Which snapshot.
+        snapshot: SnapshotId,
+        /// Spelled as a volume's name.
+        tag: String,
+    },
+    /// Ends a hold, if it exists. Level 3.
+    Release {
+        /// Of which snapshot.
+        snapshot: SnapshotId,
+        /// Which hold.
+        tag: String,
     },
     /// Makes a volume that begins as an image, on the nodes of that image's volume.
     Clone {
@@ -42,6 +61,22 @@ pub enum SnapshotCommand {
         before: String,
         /// Ends its attachments and its publication, which would else refuse it.
         force: bool,
+    },
+    /// The same for several members of one snapshot: all are restored, or none. Level 3.
+    RestoreGroup {
+        /// Which volumes.
+        volumes: BTreeSet<VolumeId>,
+        /// A ready one.
+        snapshot: SnapshotId,
+        /// The name of the snapshot over all of them that is taken first.
+        before: String,
+        /// Ends their attachments and publications.
+        force: bool,
+    },
+    /// An operator lets clients use a volume that may be half restored. Level 3.
+    AcceptHalfRestore {
+        /// Which volume.
+        volume: VolumeId,
     },
     /// A member's cut is committed.
     NoteCut {

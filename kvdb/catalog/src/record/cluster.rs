@@ -99,6 +99,8 @@ impl Catalog {
     pub const IMAGES_MAX: usize = 100_000;
     /// Failed snapshots kept, so that whoever waits for one learns why.
     pub const FAILED_SNAPSHOTS_MAX: usize = 32;
+    /// Holds on all snapshots together at most.
+    pub const HOLDS_MAX: usize = 4096;
     /// How often a snapshot is cut before it fails.
     pub const ATTEMPTS_MAX: u8 = 6;
     /// Origins that a read may have to go through.

@@ -29,8 +29,6 @@ pub struct JobRecord {
     pub cancelled_by: Option<String>,
     /// Since when its controller has seen it blocked or without progress.
     pub blocked_since_ms: Option<u64>,
-    /// An error of its worker that the job can neither pass nor end with.
-    pub fault: Option<String>,
     /// Set once it has ended.
     pub end: Option<JobEnd>,
 }
@@ -40,10 +38,10 @@ pub struct JobRecord {
 pub enum JobKind {
     /// Moves all replicas off a node.
     Evacuation(EvacuationJob),
-    /// Mirrors a volume's [`crate::Restore`], and ends in the commit that ends it.
+    /// Mirrors the [`crate::Restore`] of some volumes, and ends in the commit that ends the last one.
     Restore {
-        /// The volume.
-        volume: VolumeId,
+        /// One volume, or a group that takes clients again only when all are restored.
+        volumes: Vec<VolumeId>,
         /// Identifies the restore: see [`crate::Restore::since_ms`].
         since_ms: u64,
     },
@@ -102,7 +100,7 @@ pub enum JobStage {
     Snapshotting,
     /// A restore writes the blocks that differ.
     Writing,
-    /// A cancelled restore goes back to the snapshot that it took first.
+    /// A cancelled or failed restore goes back to the snapshot that it took first.
     Reverting,
     /// Each replica of a clone copies the blocks that it inherits.
     Flattening,
@@ -135,7 +133,11 @@ impl JobRecord {
         match (&self.kind, self.cancelled_by.is_some()) {
             (JobKind::Evacuation(_), false) => &[JobStage::Moving],
             (JobKind::Evacuation(_), true) => &[JobStage::Withdrawing],
-            (JobKind::Restore { .. }, false) => &[JobStage::Snapshotting, JobStage::Writing],
+            (JobKind::Restore { .. }, false) => &[
+                JobStage::Snapshotting,
+                JobStage::Writing,
+                JobStage::Reverting,
+            ],
             (JobKind::Restore { .. }, true) => &[JobStage::Reverting],
             (JobKind::Flatten { .. }, _) => &[JobStage::Flattening],
         }

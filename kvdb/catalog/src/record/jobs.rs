@@ -52,7 +52,7 @@ impl Jobs {
     #[must_use]
     pub fn restore_of(&self, id: VolumeId) -> Option<(JobId, &JobRecord)> {
         (self.iter())
-            .rfind(|(_, job)| matches!(job.kind, JobKind::Restore { volume, .. } if volume == id))
+            .rfind(|(_, job)| matches!(&job.kind, JobKind::Restore { volumes, .. } if volumes.contains(&id)))
     }
 
     /// The volume's newest flatten job.

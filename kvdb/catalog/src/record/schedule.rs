@@ -22,6 +22,9 @@ pub struct ScheduleRecord {
     pub missed: u64,
     /// The last [`crate::Catalog::RUNS_MAX`], newest last.
     pub runs: VecDeque<Run>,
+    /// The space that its snapshots may take, on one replica of each volume. None below level 3, and stored apart from the released form.
+    #[serde(skip)]
+    pub space_bytes_max: Option<u64>,
 }
 
 impl ScheduleRecord {
@@ -34,6 +37,20 @@ impl ScheduleRecord {
             RunState::Succeeded => Some(None),
             RunState::Failed { why } => Some(Some(why.as_str())),
         })?
+    }
+
+    /// The due time of its last run, if that was missed or has failed once. A make-up run has the same due time.
+    #[must_use]
+    pub fn owed_ms(&self) -> Option<u64> {
+        let last = self.runs.back().filter(|_| !self.is_suspended)?;
+        let has_failed = |run: &&Run| matches!(run.state, RunState::Failed { .. });
+        let failures = self.runs.iter().filter(has_failed);
+        let is_owed = match last.state {
+            RunState::Running | RunState::Succeeded => false,
+            RunState::Failed { .. } => failures.filter(|it| it.due_ms == last.due_ms).count() == 1,
+            RunState::Missed { .. } => true,
+        };
+        is_owed.then_some(last.due_ms)
     }
 }
 

@@ -1,4 +1,4 @@
-//! A point in time of one volume or of a group, and what stands on it: clones and restores.
+//! A point in time of one volume or of a group, and what stands on it: clones and holds.
 
 use isthmus_engine::{Position, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,20 @@ pub struct SnapshotRecord {
     pub schedule: Option<String>,
     /// It is kept only for clones: it has no name, is not listed, and has only the members that they need.
     pub is_deleted: bool,
+    /// Its holds by their tags. Only a ready snapshot with a name has any. Empty below level 3, and stored apart from the released form.
+    #[serde(skip)]
+    pub holds: BTreeMap<String, Hold>,
+}
+
+/// Keeps a snapshot from being deleted, and its deleted volumes from being erased.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hold {
+    /// Who placed it.
+    pub who: String,
+    /// Their reason; may be empty.
+    pub why: String,
+    /// When, in ms of wall-clock time since 1970.
+    pub since_ms: u64,
 }
 
 /// How far a snapshot is.
@@ -65,26 +79,6 @@ pub struct Origin {
     pub snapshot: SnapshotId,
 }
 
-/// A volume is being put back to a snapshot. It has no clients meanwhile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restore {
-    /// What it will hold.
-    pub to: SnapshotId,
-    /// What it held. Nothing is written before this one is ready.
-    pub before: SnapshotId,
-    /// When `to` was chosen, in ms of wall-clock time since 1970. It rises with each choice.
-    pub since_ms: u64,
-}
-
-/// A restore that is over.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RestoreEnd {
-    /// What it was. Its snapshots may be gone.
-    pub restore: Restore,
-    /// Why it failed, and what the volume holds now; none if it succeeded.
-    pub failure: Option<String>,
-}
-
 impl SnapshotRecord {
     /// Whether it is neither ready nor failed yet.
     #[must_use]
@@ -102,13 +96,5 @@ impl SnapshotRecord {
     #[must_use]
     pub fn has_failed(&self) -> bool {
         matches!(self.state, SnapshotState::Failed { .. })
-    }
-}
-
-impl Restore {
-    /// Whether the snapshot must stay until this restore ends.
-    #[must_use]
-    pub fn uses(&self, snapshot: SnapshotId) -> bool {
-        self.to == snapshot || self.before == snapshot
     }
 }

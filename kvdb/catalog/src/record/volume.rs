@@ -2,7 +2,8 @@
 
 use super::attachment::Attachment;
 use super::replica::{Holdings, Loss, Mark};
-use super::snapshot::{Origin, Restore, RestoreEnd};
+use super::restore::{HalfRestore, Restore, RestoreCourse, RestoreEnd};
+use super::snapshot::Origin;
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,8 +84,12 @@ pub struct VolumeRecord {
     pub origin: Option<Origin>,
     /// Set while it is being put back to a snapshot.
     pub restore: Option<Restore>,
+    /// Where that restore is.
+    pub restore_course: RestoreCourse,
     /// How the last of these ended.
     pub last_restore: Option<RestoreEnd>,
+    /// The nodes whose replicas may hold half of a restore. Empty below level 3.
+    pub half_restores: BTreeMap<NodeId, HalfRestore>,
     /// The epoch at which an operator last gave up records that its only member had lost. Empty below level 3.
     pub loss_accepted: Option<Epoch>,
 }

@@ -70,11 +70,6 @@ impl Volumes {
         self.clones.range(all).next().is_some()
     }
 
-    /// The deleted ones that no clone needs, in the order of their deletion.
-    pub fn erasable(&self) -> impl Iterator<Item = (VolumeId, Deletion)> {
-        (self.deleted()).filter(|(id, _)| self.clones_of(*id).next().is_none())
-    }
-
     /// Adds a volume, or replaces its record.
     pub fn insert(&mut self, id: VolumeId, record: VolumeRecord) {
         self.remove(&id);

@@ -188,6 +188,7 @@ fn flattening_releases_the_origin_but_only_of_a_clone_that_has_been_opened() {
         })
     };
     let mut cluster = cloned();
+    cluster.raise_to_third();
     cluster.refused(flatten(DEMO));
     let before = cluster.catalog.clone();
     (0..2).for_each(|_| _ = cluster.done(flatten(CLONE)));

@@ -4,7 +4,7 @@ use super::snapshots::{Word, word};
 use super::*;
 use crate::{JobCommand, JobId, JobOutcome, JobRecord, JobStage, Jobs, MoveStep, SnapshotCommand};
 
-const FIRST: JobId = JobId(1);
+pub(super) const FIRST: JobId = JobId(1);
 const NEW: NodeId = NodeId(4);
 
 fn evacuate(node: u32) -> Command {
@@ -12,7 +12,7 @@ fn evacuate(node: u32) -> Command {
     Command::Job(JobCommand::Evacuate { node })
 }
 
-fn cancel(job: JobId) -> Command {
+pub(super) fn cancel(job: JobId) -> Command {
     Command::Job(JobCommand::Cancel { job })
 }
 
@@ -46,7 +46,7 @@ fn advance(fence: u64, stage: JobStage, worker: u32) -> Command {
 }
 
 impl Cluster {
-    fn raise_to_third(&mut self) {
+    pub(super) fn raise_to_third(&mut self) {
         let (to, mut reports) = (Level::THIRD, levels::reports());
         reports.values_mut().for_each(|it| it.terms.newest = to);
         self.done(Command::Cluster(ClusterCommand::RaiseLevel { to, reports }));
@@ -76,7 +76,7 @@ impl Cluster {
     }
 
     /// The same once the primary may write.
-    fn writing() -> Cluster {
+    pub(super) fn writing() -> Cluster {
         let mut cluster = Cluster::restoring();
         cluster.say(Word::Cut, "before", DEMO);
         cluster
@@ -88,11 +88,11 @@ impl Cluster {
         self.catalog.jobs.get(id).unwrap()
     }
 
-    fn outcome(&self, id: JobId) -> Option<JobOutcome> {
+    pub(super) fn outcome(&self, id: JobId) -> Option<JobOutcome> {
         self.job(id).end.clone().map(|it| it.outcome)
     }
 
-    fn fail_restore(&mut self, to: &str) {
+    pub(super) fn fail_restore(&mut self, to: &str) {
         let mut command = word(&self.catalog, Word::Restored, self.id(to), DEMO);
         if let Command::Snapshot(SnapshotCommand::EndRestore { failure, .. }) = &mut command {
             *failure = Some("a bad block".to_owned());
@@ -151,7 +151,7 @@ fn a_step_that_was_decided_before_a_cancellation_is_refused() {
 #[test]
 fn a_new_worker_gets_a_new_fencing_number() {
     let mut cluster = Cluster::writing();
-    cluster.refused(advance(1, JobStage::Reverting, 1));
+    cluster.refused(advance(1, JobStage::Moving, 1));
     cluster.done(advance(1, JobStage::Writing, 1));
     cluster.done(advance(2, JobStage::Writing, 1));
     cluster.done(advance(2, JobStage::Writing, 2));
@@ -206,7 +206,13 @@ fn a_restores_job_ends_in_the_commit_that_ends_the_restore() {
     type End<'a> = &'a dyn Fn(&mut Cluster);
     let ends: [(End<'_>, &str); 6] = [
         (&|it| _ = it.say(Word::Restored, "old", DEMO), "succeeded"),
-        (&|it| it.fail_restore("old"), "a bad block"),
+        (
+            &|it| {
+                it.fail_restore("old");
+                it.say(Word::Restored, "before", DEMO);
+            },
+            "a bad block",
+        ),
         (&|it| it.force_generation(), "a generation was forced"),
         (
             &|it| _ = it.done(it.restore("before", false)),
@@ -259,17 +265,13 @@ fn a_cancelled_restore_keeps_clients_out_until_the_volume_is_back() {
     cluster.done(late);
     assert_eq!(cluster.job(FIRST).stage, JobStage::Reverting);
 
-    cluster.fail_restore("before");
-    let failed = cluster.demo().restore.unwrap();
-    assert_eq!(cluster.job(FIRST).fault.as_deref(), Some("a bad block"));
-    cluster.done(cancel(FIRST));
-    assert!(
-        cluster.demo().restore.unwrap().since_ms > failed.since_ms,
-        "it is retried"
-    );
-
     assert_eq!(cluster.outcome(FIRST), None);
     cluster.say(Word::Restored, "before", DEMO);
     assert_eq!(cluster.outcome(FIRST), Some(JobOutcome::Cancelled));
+    assert!(
+        cluster.catalog.snapshots.named("before").is_none(),
+        "its space comes back"
+    );
+    assert!(!cluster.demo().is_closed_by_restore());
     assert_eq!(cluster.demo().restore, None);
 }

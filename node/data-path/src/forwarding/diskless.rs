@@ -48,7 +48,11 @@ impl Diskless {
             .filter(|peer| *peer != life.node);
         let bypass = Arc::new(outlet.clone());
         let around = Detour::new(kvdb.clone(), bypass, peers.collect());
-        let exports = Arc::new(ForwardedExports::new(life.node, outlet.clone()));
+        let exports = Arc::new(ForwardedExports::new(
+            life.node,
+            outlet.clone(),
+            around.clone(),
+        ));
         let hearing = Arc::clone(&exports);
         detour::follow(kvdb, around, life, move |catalog| {
             hearing.hear(catalog);

@@ -8,6 +8,7 @@ use crate::peers::Outlet;
 use isthmus_catalog::{AttachmentId, Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_host::writers::{Access, Applicant, access};
+use isthmus_kvdb::Detour;
 use isthmus_nbd::{
     Agreement, BoxFuture, Connection, Elsewhere, Errno, Export, ExportEntry, ExportInfo, Exports,
     Refusal, RefusalKind, Reply, Request,
@@ -36,6 +37,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 pub struct ForwardedExports {
     me: NodeId,
     outlet: Outlet,
+    detour: Detour,
     /// The newest catalog that is known here.
     catalogs: watch::Sender<Arc<Catalog>>,
     /// The revision on which was acted.
@@ -63,10 +65,11 @@ enum NotThere {
 
 impl ForwardedExports {
     /// The volumes as `me` forwards them.
-    pub fn new(me: NodeId, outlet: Outlet) -> ForwardedExports {
+    pub fn new(me: NodeId, outlet: Outlet, detour: Detour) -> ForwardedExports {
         ForwardedExports {
             me,
             outlet,
+            detour,
             catalogs: watch::Sender::new(Arc::default()),
             acted_on: AtomicU64::new(0),
             clients: Clients::default(),

@@ -8,7 +8,6 @@ use crate::export_name::entries;
 use crate::export_name::info;
 use crate::export_name::snapshot_of;
 use crate::forwarding::ForwardedExports;
-use crate::image_name;
 use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_host::writers::{Access, Applicant};
@@ -99,8 +98,7 @@ impl Exports for NodeExports {
     fn info<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<ExportInfo, Refusal>> {
         Box::pin(async move {
             if snapshot_of(name).is_some() {
-                let catalog = self.images.catalog().await;
-                return image_name::find(&catalog, name).map(|image| image.info);
+                return self.images.find(name).await.map(|(_, image)| image.info);
             }
             self.find(name).map(|found| found.info)
         })
@@ -113,8 +111,7 @@ impl Exports for NodeExports {
     ) -> BoxFuture<'a, Result<Arc<dyn Export>, Refusal>> {
         Box::pin(async move {
             if snapshot_of(name).is_some() {
-                let catalog = self.images.catalog().await;
-                let image = image_name::find(&catalog, name)?;
+                let (catalog, image) = self.images.find(name).await?;
                 if !image.holders.contains(&self.node) {
                     return self.forwarded.open(name, client).await;
                 }

@@ -1,6 +1,7 @@
 //! Snapshots as read-only NBD exports. Each replica serves its own image: a snapshot never changes, so no primary has to vouch for it.
 //!
-//! Its readers are not the volume's clients: they make nobody primary, and hold up no move, restore or deletion.
+//! Its readers are not the volume's clients: they make nobody primary, and hold up no move, restore or deletion by hand. Only
+//! schedules wait for them.
 
 use super::inputs::{Input, Inputs, Ticket};
 use crate::export_name::check_gate;
@@ -12,13 +13,15 @@ use isthmus_kvdb::{Detour, Kvdb};
 use isthmus_nbd::{
     Command, Connection, Errno, Export, ExportInfo, Refusal, RefusalKind, Reply, Request,
 };
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
-/// After that, a name means what it meant when this node last heard of it.
+/// How long a snapshot is waited for that a peer knows and this node does not.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
 /// A secondary has a new image only once it hears that the cut is committed.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(3);
@@ -33,13 +36,41 @@ pub struct Images {
     pub detour: Detour,
     pub inputs: Inputs,
     pub catalogs: watch::Receiver<Arc<Catalog>>,
+    pub readers: Readers,
+}
+
+/// How many connections have each snapshot open.
+#[derive(Clone, Default)]
+pub struct Readers(Arc<Mutex<BTreeMap<SnapshotId, usize>>>);
+
+/// One of them, until it is dropped.
+struct Reader(Readers, SnapshotId);
+
+impl Readers {
+    pub fn snapshots(&self) -> Vec<SnapshotId> {
+        self.0.lock().keys().copied().collect()
+    }
+
+    fn add(&self, snapshot: SnapshotId) -> Reader {
+        *self.0.lock().entry(snapshot).or_default() += 1;
+        Reader(self.clone(), snapshot)
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        let Reader(Readers(counts), snapshot) = self;
+        let mut counts = counts.lock();
+        if let Some(count @ 2..) = counts.remove(snapshot) {
+            counts.insert(*snapshot, count - 1);
+        }
+    }
 }
 
 impl Images {
-    /// The catalog to look a name up in: the snapshot may have been taken just now, at another node.
-    pub async fn catalog(&self) -> Arc<Catalog> {
-        let confirmed = self.detour.confirm_boxed(CONFIRM_WITHIN).await;
-        confirmed.unwrap_or_else(|| self.kvdb.catalog())
+    /// See [`image_name::resolve`].
+    pub async fn find(&self, name: &str) -> Result<(Arc<Catalog>, Image), Refusal> {
+        image_name::resolve(&self.detour, self.kvdb.catalog(), name).await
     }
 
     /// Opens an image for a client that `peer` forwards.
@@ -50,7 +81,8 @@ impl Images {
         snapshot: SnapshotId,
         client: Connection,
     ) -> Result<Arc<dyn Export>, Refusal> {
-        let catalog = self.catalog().await;
+        let confirmed = self.detour.confirm_boxed(CONFIRM_WITHIN).await;
+        let catalog = confirmed.unwrap_or_else(|| self.kvdb.catalog());
         let image = image_name::of(&catalog, volume, snapshot);
         let image = image.ok_or_else(|| policy(DELETED.to_owned()))?;
         self.open(&catalog, image, peer, client).await
@@ -73,6 +105,7 @@ impl Images {
         if let Some(why) = objection(catalog) {
             return Err(policy(why));
         }
+        let reader = self.readers.add(snapshot);
         self.until_held(catalog, &image).await?;
         let (mut catalogs, revision) = (self.catalogs.clone(), catalog.revision);
         let connection = client.clone();
@@ -92,6 +125,7 @@ impl Images {
             client,
             inputs: self.inputs.clone(),
             watching: watching.abort_handle(),
+            _reader: reader,
         }))
     }
 
@@ -160,6 +194,7 @@ struct ImageExport {
     inputs: Inputs,
     /// Closes the connection once the catalog forbids it.
     watching: AbortHandle,
+    _reader: Reader,
 }
 
 impl Export for ImageExport {

@@ -23,6 +23,7 @@ pub fn state(
         freezes: freezes.list(),
         disk_hangs_for: host.disk_hangs_since().map(|since| now.since(since)),
         at: now,
+        snapshots_read: Vec::new(),
         open: open.map(|(_, replica)| replica.status(now)).collect(),
         closed: closed.map(|(id, reason)| (*id, reason.clone())).collect(),
     }

@@ -40,7 +40,7 @@ impl Simulation {
         let catalog = self.kvdb.catalog();
         let mut volumes = catalog.volumes.iter();
         let are_over = self.schedule.now() > self.scenario.faults_end() + WISH_TIME_MAX
-            && volumes.all(|(id, it)| it.restore.is_none() || self.is_given_up(catalog, *id));
+            && volumes.all(|(id, it)| !it.is_closed_by_restore() || self.is_given_up(catalog, *id));
         // What has rotted in an image can't be written anew, and keeps a replica from ever being in sync.
         are_over && (!self.scenario.has_rot() || self.delete_snapshots())
     }
@@ -158,7 +158,12 @@ impl Simulation {
         let names: Vec<String> = listed.map(|(_, record)| record.name.clone()).collect();
         let are_gone = names.is_empty();
         for name in names {
-            self.ask_for_snapshots(SnapshotCommand::Delete { name });
+            let is_held = (self.kvdb.catalog().snapshots.named(&name))
+                .is_some_and(|(_, it)| !it.holds.is_empty());
+            self.ask_for_snapshots(match is_held {
+                true => SnapshotCommand::DeleteHeld { name },
+                false => SnapshotCommand::Delete { name },
+            });
         }
         are_gone
     }

@@ -5,9 +5,10 @@ use serde_json::Value;
 
 const RANKS: [&str; 4] = ["anyone", "viewer", "operator", "admin"];
 /// Whatever the description says, these need an admin.
-const FOR_ADMINS: [&str; 13] = [
+const FOR_ADMINS: [&str; 14] = [
     "DELETE /v1/snapshots",
     "/restore",
+    "/accept-half-restore",
     "DELETE /v1/deletedvolumes",
     "DELETE /v1/volumes/{name}$",
     "DELETE /v1/nodes",

@@ -1,93 +1,129 @@
-//! A restore's job. The volume's own record keeps clients out and drives the primary; the job follows it in the same commits.
+//! A restore's job. The volumes' own records keep clients out and drive the primaries; the job follows them in the same commits.
 
 use super::completed;
-use crate::answer::Answer;
-use crate::apply::{Outcome, cut};
 use crate::command::Cause;
-use crate::record::{Catalog, JobId, JobKind, JobOutcome, JobRecord, JobStage};
+use crate::record::{
+    Catalog, JobId, JobKind, JobOutcome, JobRecord, JobStage, RestoreCourse, VolumeRecord,
+};
 use isthmus_engine::VolumeId;
-use isthmus_mutation::Mutation;
 
 impl Catalog {
     /// Gives the volume's restore a job, if it has none. Returns the text for the audit trail.
     pub(super) fn begin_restore_job(&mut self, id: VolumeId, cause: &Cause) -> Option<String> {
-        let volume = self.live_volume(id).ok()?;
-        let restore = volume.restore?;
+        self.mark_restoring(id);
+        let restore = self.live_volume(id).ok()?.restore?;
         if self.running_restore(id).is_some() || self.check_room_for_job().is_err() {
             return None;
         }
+        let before = self.snapshots.get(&restore.before)?;
+        let is_alike = |it: &VolumeId| {
+            self.live_volume(*it)
+                .is_ok_and(|it| it.restore == Some(restore))
+        };
+        let volumes = Vec::from_iter(before.members.keys().copied().filter(is_alike));
         let to = self.snapshot_name(restore.to);
-        let title = format!("restore volume {} to snapshot {to}", volume.name);
-        let stage = match self.snapshots.get(&restore.before)?.is_ready() {
-            true => JobStage::Writing,
-            false => JobStage::Snapshotting,
+        let title = format!(
+            "restore {} to snapshot {to}",
+            self.volumes_in_words(&volumes)
+        );
+        let stage = match self.volumes[&id].restore_course {
+            RestoreCourse::Back { .. } => JobStage::Reverting,
+            _ if before.is_ready() => JobStage::Writing,
+            _ => JobStage::Snapshotting,
         };
-        let kind = JobKind::Restore {
-            volume: id,
-            since_ms: restore.since_ms,
-        };
-        Some(self.begin_job(kind, title, stage, cause))
+        let since_ms = restore.since_ms;
+        Some(self.begin_job(JobKind::Restore { volumes, since_ms }, title, stage, cause))
     }
 
-    /// How the job ends, if its restore is over.
-    pub(super) fn restore_outcome(
-        &self,
+    /// Marks the replicas that are being written, and ends a group that is done. Returns how the job ends, if its restore is over.
+    pub(super) fn follow_restore(
+        &mut self,
         job: &JobRecord,
-        id: VolumeId,
+        volumes: &[VolumeId],
         since_ms: u64,
     ) -> Option<JobOutcome> {
-        let failed = |why: &str| Some(JobOutcome::Failed(why.to_owned()));
-        let Ok(volume) = self.live_volume(id) else {
-            return failed("it was deleted meanwhile");
-        };
-        match (volume.restore, &volume.last_restore) {
-            (Some(restore), _) if restore.since_ms == since_ms => None,
-            (_, Some(last)) if last.restore.since_ms == since_ms => match &last.failure {
-                None => Some(completed(job)),
-                Some(why) => failed(why),
-            },
-            _ => failed("another restore has taken its place"),
+        volumes.iter().for_each(|id| self.mark_restoring(*id));
+        let is_written = |volume: &VolumeRecord| volume.restore_course == RestoreCourse::Written;
+        if !self.restored_by(job).all(|(_, volume)| is_written(volume)) {
+            return None;
         }
+        for id in volumes {
+            // One that another job has taken over waits for its new group.
+            let is_elsewhere = self
+                .running_restore(*id)
+                .is_some_and(|(_, it)| it.kind != job.kind);
+            if self.volumes.get(id).is_some_and(is_written) && !is_elsewhere {
+                self.complete_restore(*id);
+            }
+        }
+        let failure = |id: &VolumeId| {
+            let Ok(volume) = self.live_volume(*id) else {
+                let subject = if volumes.len() == 1 {
+                    "it"
+                } else {
+                    "one of its volumes"
+                };
+                return Some(format!("{subject} was deleted meanwhile"));
+            };
+            let last = volume.last_restore.as_ref();
+            let Some(last) = last.filter(|it| it.restore.since_ms == since_ms) else {
+                return Some("another restore has taken its place".to_owned());
+            };
+            let is_cancelled = job.cancelled_by.is_some() && !volume.is_half_restored();
+            last.failure.clone().filter(|_| !is_cancelled)
+        };
+        // A volume that stays closed is the worst news.
+        let is_closed = |id: &&VolumeId| {
+            self.volumes
+                .get(*id)
+                .is_some_and(VolumeRecord::is_half_restored)
+        };
+        let failure = volumes
+            .iter()
+            .filter(is_closed)
+            .chain(volumes)
+            .find_map(failure);
+        Some(failure.map_or_else(|| completed(job), JobOutcome::Failed))
     }
 
-    /// Turns the restore towards the snapshot that it took first (I17). Returns true if it has written nothing, and is over already.
-    pub(super) fn revert_restore(&mut self, job: JobId, id: VolumeId, at_ms: u64) -> bool {
-        let Some(mut restore) = self.volumes.get(&id).and_then(|it| it.restore) else {
+    /// Undoes the job's restore. Returns true if it has written nothing, and is over already.
+    pub(super) fn cancel_restore(&mut self, job: &JobRecord) -> bool {
+        let first = self.restored_by(job).next();
+        let Some((id, restore)) = first.and_then(|(id, volume)| Some((id, volume.restore?))) else {
             return true;
         };
-        if (self.snapshots.get(&restore.before)).is_some_and(|it| it.is_cutting()) {
+        if !self.has_begun_writing(restore) {
             self.fail_snapshot(restore.before, "the restore was cancelled");
             return true;
         }
-        // With the new time, the primary's late word about the earlier target ends nothing.
-        let since_ms = at_ms.max(restore.since_ms.saturating_add(1));
-        restore.since_ms = since_ms;
-        if !Mutation::CancelKeepsRestoring.is_on() {
-            restore.to = restore.before;
-        }
-        self.volumes.edit(id, |it| it.restore = Some(restore));
-        self.jobs.edit(job, |it| {
-            it.kind = JobKind::Restore {
-                volume: id,
-                since_ms,
-            }
-        });
+        self.turn_back(id, "it was cancelled");
         false
     }
 
-    /// The way back has failed. The restore stays, and keeps clients from the half-restored volume until an operator acts (I17).
-    pub(in crate::apply) fn note_failed_revert(&mut self, id: VolumeId, why: &str) -> Outcome {
-        let Some((id, job)) = self.running_restore(id).filter(|it| it.1.fault.is_none()) else {
-            return Outcome::done(false);
+    /// The volumes that a restore's job has not finished with.
+    pub fn restored_by<'a>(
+        &'a self,
+        job: &'a JobRecord,
+    ) -> impl Iterator<Item = (VolumeId, &'a VolumeRecord)> {
+        let (volumes, since_ms) = match &job.kind {
+            JobKind::Restore { volumes, since_ms } => (volumes.as_slice(), *since_ms),
+            _ => (&[][..], 0),
         };
-        let what = format!("job {id} ({}) can't go back: {}", job.title, cut(why));
-        self.jobs.edit(id, |job| job.fault = Some(cut(why)));
-        Outcome::Audited(Answer::Done, what)
+        let live = volumes
+            .iter()
+            .filter_map(|id| Some((*id, self.live_volume(*id).ok()?)));
+        live.filter(move |(_, it)| it.restore.is_some_and(|it| it.since_ms == since_ms))
+    }
+
+    /// The volume, and the others of its restore's job.
+    pub(in crate::apply) fn restored_together(&self, id: VolumeId) -> Vec<VolumeId> {
+        match self.running_restore(id) {
+            Some((_, job)) => self.restored_by(job).map(|(id, _)| id).collect(),
+            None => vec![id],
+        }
     }
 
     pub(in crate::apply) fn running_restore(&self, id: VolumeId) -> Option<(JobId, &JobRecord)> {
-        self.jobs
-            .restore_of(id)
-            .filter(|(_, job)| job.end.is_none())
+        (self.jobs.running()).find(|(_, job)| self.restored_by(job).any(|(it, _)| it == id))
     }
 }

@@ -7,19 +7,11 @@ use isthmus_nbd::{Connection, Export, Refusal, RefusalKind};
 use isthmus_transport::forwarding::Message;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::timeout;
-
-/// How long an unknown name is waited for: the snapshot may have been taken just now, at another node.
-const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
 impl ForwardedExports {
     pub(super) async fn find_image(&self, name: &str) -> Result<Image, Refusal> {
-        let mut news = self.catalogs.subscribe();
-        let known = news.wait_for(|catalog| image_name::find(catalog, name).is_ok());
-        // If no news come, it is refused by what is known.
-        let _ = timeout(HEARD_WITHIN, known).await.is_ok();
-        image_name::find(&self.newest(), name)
+        let found = image_name::resolve(&self.detour, self.newest(), name).await;
+        found.map(|(_, image)| image)
     }
 
     pub(super) async fn open_image(

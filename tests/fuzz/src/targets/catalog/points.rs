@@ -122,6 +122,7 @@ fn about_schedule(
     });
     Command::Schedule(match random.below(8) {
         0..=1 => ScheduleCommand::Create {
+            space_bytes_max: None,
             name,
             plan,
             replaces: random.once_in(2),

@@ -1,0 +1,32 @@
+//! Placing and ending holds.
+
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, earlier, propose};
+use crate::handler::{Call, Handler, Reply};
+use isthmus_advice::snapshots::holds;
+use isthmus_api::endpoints;
+use isthmus_catalog::Command;
+use std::sync::Arc;
+
+impl Handler for endpoints::hold_snapshot {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let (id, command) = holds::hold(&catalog, &self.name, self.body.tag)?;
+        propose(&api, call.id, cause, Command::Snapshot(command)).await?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        Ok(holds::after(&catalog, self.name, id))
+    }
+}
+
+impl Handler for endpoints::release_snapshot {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let is_retry = earlier(&catalog, call.id).is_some();
+        let (id, command) = holds::release(&catalog, &self.name, self.body.tag, is_retry)?;
+        propose(&api, call.id, cause, Command::Snapshot(command)).await?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        Ok(holds::after(&catalog, self.name, id))
+    }
+}

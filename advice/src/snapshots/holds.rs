@@ -1,0 +1,66 @@
+//! Plans to place and end holds.
+
+use super::names::snapshot_named;
+use crate::rejection::Rejection;
+use isthmus_api::{ApiError, ChangeHold, Hold, SnapshotHolds};
+use isthmus_catalog::{Catalog, SnapshotCommand, SnapshotRecord};
+use isthmus_engine::SnapshotId;
+
+/// The snapshot, and the command that holds it.
+///
+/// # Errors
+/// There is no such snapshot.
+pub fn hold(
+    catalog: &Catalog,
+    name: &str,
+    tag: Option<String>,
+) -> Result<(SnapshotId, SnapshotCommand), Rejection> {
+    let (snapshot, _) = snapshot_named(catalog, name)?;
+    let tag = tag.unwrap_or_else(|| ChangeHold::USUAL_TAG.to_owned());
+    Ok((snapshot, SnapshotCommand::Hold { snapshot, tag }))
+}
+
+/// The snapshot, and the command that ends one of its holds.
+///
+/// # Errors
+/// There is no such snapshot, or it is held only with other tags: the caller would believe that it is free.
+pub fn release(
+    catalog: &Catalog,
+    name: &str,
+    tag: Option<String>,
+    is_retry: bool,
+) -> Result<(SnapshotId, SnapshotCommand), Rejection> {
+    let (snapshot, record) = snapshot_named(catalog, name)?;
+    let tag = tag.unwrap_or_else(|| ChangeHold::USUAL_TAG.to_owned());
+    match record.describe_holds() {
+        Some(holds) if !is_retry && !record.holds.contains_key(&tag) => {
+            let error = ApiError::new(format!(
+                "snapshot {name} has no hold with the tag {tag:.63}"
+            ));
+            let error = error.because(format!("its holds are {holds}"));
+            Err(Rejection::conflict(error.next("name one with --tag")))
+        }
+        _ => Ok((snapshot, SnapshotCommand::Release { snapshot, tag })),
+    }
+}
+
+/// The answer to a change. A snapshot of an erased volume may have gone with its last hold.
+pub fn after(catalog: &Catalog, name: String, id: SnapshotId) -> SnapshotHolds {
+    let holds = catalog.snapshots.get(&id).map(shown).unwrap_or_default();
+    SnapshotHolds {
+        name,
+        id: id.0,
+        holds,
+    }
+}
+
+/// A snapshot's holds, as the API shows them.
+pub fn shown(record: &SnapshotRecord) -> Vec<Hold> {
+    let holds = record.holds.iter().map(|(tag, hold)| Hold {
+        tag: tag.clone(),
+        who: hold.who.clone(),
+        why: hold.why.clone(),
+        since_ms: hold.since_ms,
+    });
+    holds.collect()
+}
