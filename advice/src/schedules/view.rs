@@ -29,7 +29,7 @@ pub fn findings(facts: &Facts) -> impl Iterator<Item = Finding> {
             (Some(why), None) => format!("the last run of schedule {name} failed: {why}"),
             (Some(why), Some(_)) => {
                 format!(
-                    "the last run of schedule {name} failed, and is retried when it can be: {why}"
+                    "the last run of schedule {name} failed: {why} (it is retried once the cause is gone)"
                 )
             }
             (None, None) if is_overdue() != Some(true) => return None,
