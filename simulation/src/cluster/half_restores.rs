@@ -1,7 +1,6 @@
 //! What the checker of half restores learns from kvdb's commits, and what the operator does about a volume that stays closed.
 
 use super::Simulation;
-use super::settling::Awaited;
 use isthmus_catalog::{Catalog, Level, SnapshotCommand, VolumeRecord};
 use isthmus_engine::{Position, Seq, VolumeId};
 use std::sync::Arc;
@@ -76,15 +75,14 @@ impl Simulation {
     }
 
     /// Faults are over: the operator takes half-restored volumes as they are.
-    pub(super) fn settle_half_restores(&mut self, may_ask: bool) -> Option<Awaited> {
+    pub(super) fn accept_half_restores(&mut self) {
         let catalog = Arc::clone(self.kvdb.catalog());
-        let (&volume, _) = catalog
+        for (&volume, _) in catalog
             .volumes
             .live()
-            .find(|(_, it)| it.is_half_restored())?;
-        if may_ask {
+            .filter(|(_, it)| it.is_half_restored())
+        {
             self.ask_for_snapshots(SnapshotCommand::AcceptHalfRestore { volume });
         }
-        Some(("liveness", format!("{volume} stays half restored")))
     }
 }

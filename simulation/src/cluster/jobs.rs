@@ -98,7 +98,7 @@ impl Simulation {
     /// Faults are over: every job must end. The operator helps only where the cluster can't know or do better.
     pub(super) fn settle_jobs(&mut self, may_ask: bool) -> Option<Awaited> {
         let catalog = Arc::clone(self.kvdb.catalog());
-        let mut awaited = self.settle_half_restores(may_ask);
+        let mut awaited = None;
         for (id, job) in catalog.jobs.running() {
             let needs_cancel = match &job.kind {
                 JobKind::Evacuation(it) => self.can_never_empty(&catalog, it.node),

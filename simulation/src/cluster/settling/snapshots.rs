@@ -37,6 +37,7 @@ impl Simulation {
         if !self.scenario.has_snapshots() {
             return true;
         }
+        self.accept_half_restores();
         let catalog = self.kvdb.catalog();
         let mut volumes = catalog.volumes.iter();
         let are_over = self.schedule.now() > self.scenario.faults_end() + WISH_TIME_MAX
