@@ -14,7 +14,7 @@ pub struct Token {
     pub id: String,
     /// Until it expires.
     pub seconds_left: u64,
-    /// What the cluster warns of, and what to do; none if it lasts, or has a successor.
+    /// The warning and its next step; none if the token does not expire soon, or has a successor.
     pub warning: Option<(String, String)>,
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 /// Nodes probe once a second, each at its own moment: so much later than this one, another may notice the same death.
 const NOTICED_WITHIN_MS: u64 = 1500;
 
-/// What the two ends of a link have found, as one fault.
+/// A link's fault, combined from the probes of both ends.
 pub fn fault(facts: &Facts, one: NodeId, other: NodeId) -> Option<PathFault> {
     let (dialer, dialed) = (one.min(other), one.max(other));
     match (found(facts, dialer, dialed), found(facts, dialed, dialer)) {
@@ -66,12 +66,12 @@ fn found(facts: &Facts, by: NodeId, to: NodeId) -> Option<&PathFault> {
         .as_ref()
 }
 
-/// What the nodes that answer say.
+/// The telemetry of the nodes that answer.
 pub fn answering(facts: &Facts) -> impl Iterator<Item = &NodeTelemetry> {
     facts.observations.values().filter_map(|seen| seen.said())
 }
 
-/// What a node says of its link to another.
+/// A node's report on its link to another node.
 pub fn link(said: &NodeTelemetry, node: NodeId) -> Option<&LinkRuntime> {
     said.links.iter().find(|link| link.peer == node.0)
 }
@@ -87,7 +87,7 @@ pub fn is_heard_by(said: &NodeTelemetry, node: NodeId) -> bool {
     has_session && link(said, node).is_some_and(is_up)
 }
 
-/// Who still hears a node that this one has missed for a while.
+/// The name of a peer that still hears a node which this node has missed for a while.
 pub fn heard_by(facts: &Facts, node: NodeId) -> Option<String> {
     let own = link(facts.observations.get(&facts.this_node)?.said()?, node)?;
     let is_recent = facts.now_ms.saturating_sub(own.since_ms) < NOTICED_WITHIN_MS;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Hold {
     /// Tells it from the snapshot's other holds.
     pub tag: String,
-    /// Who placed it.
+    /// The user who placed the hold.
     pub who: String,
     /// Their reason; may be empty.
     pub why: String,

@@ -1,4 +1,4 @@
-//! What the explanation of a volume says about its restore.
+//! The facts and remedies about a restore in a volume's explanation.
 
 use super::wording::remedy;
 use isthmus_api::{Remedy, Volume};

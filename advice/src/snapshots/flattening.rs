@@ -68,7 +68,7 @@ pub fn check_space(facts: &Facts, holdings: &Holdings, id: VolumeId) -> Result<(
     ))
 }
 
-/// What a running job waits for, and what to do.
+/// A running job's obstacle, and the next step.
 pub fn obstacle(facts: &Facts, reports: &Reports, id: VolumeId) -> Option<(String, String)> {
     let name = volume_name(&facts.whole_catalog, id);
     let explain = format!("domain-ctl explain volume {name}");

@@ -27,7 +27,7 @@ pub struct SnapshotRecord {
 /// Keeps a snapshot from being deleted, and its deleted volumes from being erased.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
-    /// Who placed it.
+    /// The user who placed the hold.
     pub who: String,
     /// Their reason; may be empty.
     pub why: String,
