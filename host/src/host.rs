@@ -5,6 +5,7 @@ mod cache;
 mod chores;
 mod closed;
 mod hang;
+mod headers;
 mod marks;
 mod measured;
 mod news;
@@ -113,6 +114,9 @@ pub struct Host<D: Disk, R> {
     damaged: BTreeSet<VolumeId>,
     /// What opening found, for the log.
     announced: Vec<(VolumeId, Event)>,
+    /// For all volumes together.
+    headers: isthmus_volume::HeaderPolicy,
+    next_sharing: Time,
     scrub: ScrubPace,
     next_scrub: Time,
     /// Whose turn it is.
@@ -397,6 +401,7 @@ impl<D: Disk, R> Host<D, R> {
         self.make_again(now, outputs);
         self.propose_adoptions(now, outputs);
         self.scrub(now);
+        self.share_headers(now);
         self.call_turns(now, outputs);
         self.schedule.wake_due(now);
         self.each_awake(|host, volume| {

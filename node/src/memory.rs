@@ -76,6 +76,15 @@ pub fn tightest() -> Option<Memory> {
     all.into_iter().flatten().min_by_key(Memory::free_bytes)
 }
 
+/// The machine's memory, or the tightest limit if that is less.
+pub fn total_bytes() -> u64 {
+    let machine = figure(
+        &read_to_string("/proc/meminfo").unwrap_or_default(),
+        "MemTotal:",
+    ) << 10;
+    tightest().map_or(machine, |limit| limit.limit_bytes.min(machine))
+}
+
 /// Reads how much is used. While no file can be opened, the last figures stay.
 pub fn measure() {
     let Ok(status) = read_to_string("/proc/self/status") else {

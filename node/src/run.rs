@@ -160,6 +160,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         outlet: &outlet,
         alarms: &alarms,
         room: crate::limits::clients::room(config),
+        memory_bytes: crate::memory::total_bytes(),
         data: data.handle(),
     };
     let data_path = start_data_path(config, directory, process).await?;

@@ -114,6 +114,9 @@ pub struct World {
     /// Whether writes are paced to the speed of each link, as in `isthmusd`. Older transcripts do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paces_links: bool,
+    /// Whether checkpoints log header changes, however few. Older transcripts do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logs_headers: bool,
     /// Whether the operator asks any node, whose planner may refuse to activate or deactivate. In older transcripts, the best connected node
     /// plans each such request as a retry, which always reaches kvdb.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

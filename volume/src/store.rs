@@ -2,14 +2,14 @@
 //!
 //! Its maps hold committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
-//! `holes`, `slots` and `header_cache` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
+//! `holes`, `slots`, `header_cache` and `header_log` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
 //! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin` and `ballast` (space),
-//! `checkpoint`, `opening`, `rebuild` (of a damaged map page), `staging` and `successors` (streams). The format and its rules are in decisions 3, 28 and 52.
+//! `checkpoint`, `folding`, `opening`, `rebuild` (of a damaged map page), `staging` and `successors` (streams). The format and its rules are in decisions 3, 28, 52 and 69.
 //!
 //! Invariants:
 //! * A block is never read while it is written: conflicting parts of operations run in the order of their submission.
 //! * A page that the last durable checkpoint refers to is never written; a slot that it refers to goes to no other extent.
-//! * A header that differs from its copy on disk stays in memory.
+//! * A header that differs from its copy on disk, with its records in the log, stays in memory.
 
 mod ballast;
 mod block_set;
@@ -18,9 +18,11 @@ mod checkpoint;
 mod error;
 mod extent_map;
 mod extent_queue;
+mod folding;
 mod format;
 mod growth;
 mod header_cache;
+mod header_log;
 mod holes;
 mod layers;
 mod measure;
@@ -38,6 +40,7 @@ mod thin;
 
 pub use ballast::ballast_for;
 pub use error::StoreError;
+pub use folding::HeaderPolicy;
 pub use layers::Layers;
 pub use measure::Measure;
 pub use staging::{Place, Progress, Staged};
@@ -61,8 +64,10 @@ use std::io;
 
 /// Blocks that share a slot, and a header: 1 MiB.
 pub const EXTENT_BLOCKS: u64 = format::EXTENT_BLOCKS;
-/// Clean headers kept in memory, about 1.2 KiB each: those of 4 GiB of data.
-const CLEAN_HEADERS_MAX: usize = 4096;
+/// The memory that a header takes, about.
+pub const HEADER_BYTES: usize = size_of::<format::Header>() + 160;
+/// Clean headers that any store may keep in memory: those of 4 GiB of data.
+const CLEAN_HEADERS_MIN: usize = 4096;
 /// Changed headers from which on a checkpoint is wanted: about 10 MiB of memory.
 const DIRTY_HEADERS_WANTED_MAX: usize = 8192;
 /// Slots given back from which on a checkpoint is wanted, so that they can be used again: 1 GiB.
@@ -218,6 +223,9 @@ pub struct VolumeStore {
     /// Room in the map file, in pairs of pages.
     map_pairs: u32,
     headers: HeaderCache,
+    log: header_log::HeaderLog,
+    logs_from: Option<usize>,
+    folding: folding::Folding,
     active: BTreeMap<u32, ExtentQueue>,
     /// Active extents to look at in the next step.
     listed: VecDeque<u32>,
@@ -283,6 +291,7 @@ impl VolumeStore {
             }
         }
         self.step_staging();
+        self.step_folding();
 
         while let Some((id, op)) = self.outbox.front() {
             if disk.submit(*id, op.clone()).is_err() {
@@ -293,9 +302,13 @@ impl VolumeStore {
         if std::mem::take(&mut self.hurried) {
             disk.hurry();
         }
+        self.evict_headers();
+        out.append(&mut self.events);
+    }
+
+    fn evict_headers(&mut self) {
         self.headers
             .evict(self.is_layered, |extent| self.active.contains_key(&extent));
-        out.append(&mut self.events);
     }
 
     /// The disk completed an operation of this store.
@@ -411,6 +424,7 @@ impl VolumeStore {
             + self.slots.memory_bytes()
             + self.reserved.memory_bytes()
             + self.headers.memory_bytes()
+            + self.log.memory_bytes()
             + active
             + requests
     }

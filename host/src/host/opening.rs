@@ -116,6 +116,8 @@ impl<D: Disk, R> Host<D, R> {
             watch: super::hang::DiskWatch::default(),
             damaged,
             announced,
+            headers: Default::default(),
+            next_sharing: Time::default(),
             scrub: ScrubPace::default(),
             next_scrub: now,
             scrubbed: VolumeId(0),

@@ -13,7 +13,7 @@ use isthmus_catalog::Origin;
 use isthmus_engine::{Durable, ReplicaId, Seq, Time};
 use isthmus_journal::Lsn;
 use isthmus_mutation::Mutation;
-use isthmus_volume::RegionMap;
+use isthmus_volume::{HeaderPolicy, RegionMap};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -186,6 +186,11 @@ pub(super) fn first_state(life: u16, origin: Option<Origin>) -> Vec<u8> {
 }
 
 impl<R> Replica<R> {
+    /// Sets how its store keeps headers.
+    pub fn set_header_policy(&mut self, policy: HeaderPolicy) {
+        self.store.set_header_policy(policy);
+    }
+
     /// Wants a checkpoint, such as when the node is idle.
     pub fn want_checkpoint(&mut self) {
         self.checkpoint.want();

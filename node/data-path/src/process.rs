@@ -27,6 +27,8 @@ pub struct Process<'a> {
     pub alarms: &'a Alarms,
     /// What its limits leave for NBD clients.
     pub room: Arc<dyn Room>,
+    /// The memory of its machine, or its limit if that is less.
+    pub memory_bytes: u64,
     /// The thread that moves bytes.
     pub data: &'a Handle,
 }

@@ -36,7 +36,8 @@ use isthmus_config::Config;
 use isthmus_disk::FileDisk;
 use isthmus_engine::{NodeId, Settings, SnapshotId, VolumeId};
 use isthmus_host::{
-    DISK_HANGS_AFTER, Host, Identity, ImageRequest, ImageStatus, Outcome, ScrubPace,
+    DISK_HANGS_AFTER, HEADER_BYTES, HeaderPolicy, Host, Identity, ImageRequest, ImageStatus,
+    Outcome, ScrubPace,
 };
 use isthmus_journal::Shape;
 use isthmus_kvdb::Detour;
@@ -51,6 +52,11 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+
+/// Extent headers may take one of so many parts of the node's memory.
+const MEMORY_PARTS: u64 = 64;
+/// A checkpoint with fewer headers writes them whole.
+const LOGGED_HEADERS_MIN: usize = 64;
 
 /// How long the volumes get to be released when the node stops.
 const STOP_WITHIN: Duration = Duration::from_secs(3);
@@ -128,6 +134,7 @@ impl Replicas {
             kvdb,
             outlet,
             room,
+            memory_bytes,
             data,
             alarms,
         } = process;
@@ -167,6 +174,10 @@ impl Replicas {
         host.set_keeps_older_copies(true);
         host.set_writes_streams_once(true);
         host.set_paces_links(true);
+        host.set_header_policy(HeaderPolicy {
+            cached_max: (memory_bytes / MEMORY_PARTS) as usize / HEADER_BYTES,
+            logs_from: Some(LOGGED_HEADERS_MIN),
+        });
         let peers = config
             .members
             .iter()

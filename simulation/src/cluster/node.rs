@@ -277,6 +277,10 @@ impl Simulation {
                 host.set_keeps_older_copies(self.scenario.world.keeps_older_copies);
                 host.set_writes_streams_once(self.scenario.world.writes_streams_once);
                 host.set_paces_links(self.scenario.world.paces_links);
+                host.set_header_policy(isthmus_host::HeaderPolicy {
+                    cached_max: 0,
+                    logs_from: self.scenario.world.logs_headers.then_some(1),
+                });
                 let replicas = host.status(Time(0));
                 let bad_blocks = replicas.iter().map(|it| it.checksum_errors).sum();
                 self.check_records_are_kept(index, &marks, host.disk_mut(), bad_blocks);

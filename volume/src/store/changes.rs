@@ -45,22 +45,19 @@ impl VolumeStore {
         part: Part,
         result: io::Result<Done>,
     ) {
-        let blocks = part.blocks();
         let (bytes, checksums) = self.written(extent, &part);
         let checksums = checksums.to_vec();
-        let header = self.headers.change(slot);
-        header.forget(blocks);
         match result {
             Ok(_) => {
-                header.present = header.present.or(blocks);
-                header.checksums[part.first as usize..][..checksums.len()]
-                    .copy_from_slice(&checksums);
+                self.headers.set_written(slot, part.first, &checksums);
                 self.checkpoints.note_written(bytes.len() as u64);
                 self.end_part(extent, part.ticket, None);
             }
             Err(error) => {
                 // What is there now is anyone's guess.
-                header.lost = header.lost.or(blocks);
+                let header = self.headers.change(slot);
+                header.forget(part.blocks());
+                header.lost = header.lost.or(part.blocks());
                 self.fail_or_starve(extent, part, error);
             }
         }

@@ -1,7 +1,7 @@
 //! Atomic checkpoints by shadow pages.
 //!
 //! States: waiting (for the changes submitted before it) → writing (headers, map pages, root, each in the copy that is
-//! not current) → syncing (all files written) → committing (the superblock, durably) → over. Nothing that is written
+//! not current, and new pages of the log) → syncing (all files written) → committing (the superblock, durably) → over. Nothing that is written
 //! before the superblock is referred to by the previous checkpoint, so a crash leaves exactly the one or the other.
 //!
 //! A page that can't be written ends the attempt, and the next checkpoint writes it again. After a failed sync the kernel may have
@@ -9,9 +9,11 @@
 //! checkpoint fails until the store is opened anew and its owner has redone what came after the checkpoint found.
 
 use super::format::{
-    Entries, Entry, Header, MapPageName, PAGE_BYTES, Root, SLOT_BYTES, Stamp, StoredPage,
-    Superblock,
+    Entries, Entry, Header, LogPage, MapPageName, PAGE_BYTES, Record, Root, SLOT_BYTES, Stamp,
+    StoredPage, Superblock,
 };
+use super::growth::map_bytes;
+use super::header_cache::Changed;
 use super::parts::header_offset;
 use super::{Job, StoreEvent, StoreOp, VolumeStore};
 use bytes::Bytes;
@@ -89,6 +91,7 @@ enum PageWrite {
         stored: StoredPage,
         entries: Arc<Entries>,
     },
+    Log(LogPage, Vec<Record>),
     Root {
         offset: u64,
         bytes: Bytes,
@@ -103,6 +106,8 @@ struct Running {
     in_flight: u32,
     failure: Option<io::Error>,
     pending: VecDeque<PageWrite>,
+    /// The slots of all changed headers, and those of them that are written whole.
+    changed: Vec<u32>,
     headers: Vec<HeaderCut>,
     pages: Vec<StoredPage>,
     /// Slots that are free once this checkpoint is durable.
@@ -321,7 +326,12 @@ impl VolumeStore {
         self.swap_successors();
         let generation = self.checkpoints.next;
         let mut pending = VecDeque::new();
-        let headers = self.cut_headers(generation, &mut pending);
+        self.end_folding();
+        let changed = self.headers.cut();
+        let slots = changed.iter().map(|it| it.slot).collect();
+        let (appended, whole) = self.log_headers(changed, generation, disk);
+        let headers = self.cut_headers(whole, generation, &mut pending);
+        pending.extend((appended.into_iter()).map(|(page, records)| PageWrite::Log(page, records)));
         let (cuts, table) = self.map.cut(generation);
         let pages = cuts.iter().map(|cut| cut.stored).collect();
         pending.extend(cuts.into_iter().map(|cut| PageWrite::Map {
@@ -331,6 +341,7 @@ impl VolumeStore {
         let root = Root {
             pages: table,
             holes: self.is_layered.then(|| self.holes.clone()),
+            log: self.log.pages().iter().copied().collect(),
             state: waiting.state,
         }
         .encode(self.spec.volume, generation);
@@ -362,6 +373,7 @@ impl VolumeStore {
             in_flight: 0,
             failure,
             pending,
+            changed: slots,
             headers,
             pages,
             releasing: std::mem::take(&mut self.checkpoints.released),
@@ -372,11 +384,18 @@ impl VolumeStore {
     /// Points the map at the copies that the changed headers are about to have.
     fn cut_headers(
         &mut self,
+        whole: Vec<Changed>,
         generation: u64,
         pending: &mut VecDeque<PageWrite>,
     ) -> Vec<HeaderCut> {
         let mut cuts = Vec::new();
-        for (extent, slot, header) in self.headers.cut() {
+        for Changed {
+            extent,
+            slot,
+            header,
+            ..
+        } in whole
+        {
             let (layer, before) = self
                 .map
                 .find(extent, slot)
@@ -430,7 +449,8 @@ impl VolumeStore {
         if !running.headers.is_empty() {
             files.push(self.files.headers);
         }
-        if !running.pages.is_empty() {
+        let has_logged = running.changed.len() > running.headers.len();
+        if !running.pages.is_empty() || has_logged {
             files.push(self.files.map);
         }
         if std::mem::take(&mut self.checkpoints.data_unsynced) {
@@ -468,9 +488,10 @@ impl VolumeStore {
             .take()
             .expect("a checkpoint that commits is running");
         assert_eq!(running.phase, Phase::Committing);
-        for cut in &running.headers {
-            self.headers.end_checkpoint(cut.slot, true);
+        for slot in running.changed {
+            self.headers.end_checkpoint(slot, true);
         }
+        self.plan_folding();
         self.map.become_stored(running.pages);
         self.checkpoints.durable = running.superblock.generation;
         self.checkpoints.next = running.superblock.generation + 1;
@@ -491,8 +512,13 @@ impl VolumeStore {
             self.checkpoints.broken = true;
             self.staging.fail_for_good();
         }
+        for slot in running.changed {
+            self.headers.end_checkpoint(slot, false);
+            self.log.forget(slot);
+        }
+        let appended = self.log.take_failed(running.superblock.generation);
+        self.map.give_locations(appended.map(|page| page.location));
         for cut in &running.headers {
-            self.headers.end_checkpoint(cut.slot, false);
             if let Some((layer, _)) = self.map.find(cut.extent, cut.slot) {
                 self.map.set(
                     layer,
@@ -569,6 +595,11 @@ impl PageWrite {
                     super::format::encode_map_page(name, generation, &entries),
                 )
             }
+            PageWrite::Log(page, records) => (
+                files.map,
+                map_bytes(page.location),
+                page.encode(volume, &records),
+            ),
             PageWrite::Root { offset, bytes } => {
                 (files.roots[root_index(generation)], offset, bytes)
             }

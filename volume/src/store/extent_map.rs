@@ -78,12 +78,13 @@ impl ExtentMap {
         let before = self.pages.insert((stored.index, stored.layer), page);
         assert!(before.is_none(), "{stored:?} is added once");
         self.count(stored.layer, used, 0);
-        self.locations = self.locations.max(stored.location + 1);
     }
 
-    /// All pages on disk are added: the locations between them are free.
-    pub(super) fn find_free_locations(&mut self) {
-        let taken: BTreeSet<u32> = self.pages.values().map(|page| page.location).collect();
+    /// All pages on disk are added: the locations between them and these `others` are free.
+    pub(super) fn find_free_locations(&mut self, others: impl Iterator<Item = u32>) {
+        let own = self.pages.values().map(|page| page.location);
+        let taken: BTreeSet<u32> = own.chain(others).collect();
+        self.locations = taken.last().map_or(0, |last| last + 1);
         self.free = (0..self.locations)
             .filter(|location| !taken.contains(location))
             .collect();
@@ -126,9 +127,28 @@ impl ExtentMap {
         self.locations
     }
 
-    /// Whether another page needs no further room.
-    pub(super) fn has_free_location(&self) -> bool {
-        !self.free.is_empty()
+    /// How many more pages need no further room.
+    pub(super) fn free_locations(&self) -> u32 {
+        self.free.len() as u32
+    }
+
+    /// Gives so many more locations out to the free ones.
+    pub(super) fn add_free_locations(&mut self, count: u32) {
+        self.free
+            .extend((self.locations..self.locations + count).rev());
+        self.locations += count;
+    }
+
+    /// A free location of the map file, or the next one.
+    pub(super) fn take_location(&mut self) -> u32 {
+        let location = self.free.pop().unwrap_or(self.locations);
+        self.locations = self.locations.max(location + 1);
+        location
+    }
+
+    /// These are free once the next checkpoint is durable.
+    pub(super) fn give_locations(&mut self, locations: impl Iterator<Item = u32>) {
+        self.leaving.extend(locations);
     }
 
     pub(super) fn get(&self, layer: u32, extent: u32) -> Option<Entry> {
@@ -161,8 +181,7 @@ impl ExtentMap {
 
     /// Makes the extent's page, at a free or the next location of the map file. Above layer 0 it lasts only until a checkpoint finds it empty.
     pub(super) fn add_page_of(&mut self, layer: u32, extent: u32) {
-        let location = self.free.pop().unwrap_or(self.locations);
-        self.locations = self.locations.max(location + 1);
+        let location = self.take_location();
         let page = Page {
             entries: self.no_entries.clone(),
             used: 0,

@@ -1,4 +1,4 @@
-//! The pages of a volume's folder as bytes: superblock, extent header, map page, root. See `docs/decisions/0003-extents-format.md`.
+//! The pages of a volume's folder as bytes: superblock, extent header, map page, log page, root. See `docs/decisions/0003-extents-format.md`.
 //!
 //! Each page begins alike: `magic u32 · version u16 · 0 u16 · volume u64 · generation u64 · two u32 of its own · …`, with the
 //! page's CRC-32 (over the page with this field zero) at byte 60. All integers little-endian. Every decoder is total.
@@ -24,13 +24,18 @@ pub(super) const PAGE_ENTRIES: u32 = 504;
 const SECTOR_BYTES: usize = 512;
 
 const VERSION: u16 = 1;
-/// Of the root of a store with layers. All other pages stay as they are.
-const VERSION_LAYERED: u16 = 2;
+/// What a root adds to [`VERSION`] if its store has layers, and if it has a log of header changes. All other pages stay as they are.
+const WITH_LAYERS: u16 = 1;
+const WITH_LOG: u16 = 2;
+/// Bytes of a [`Record`], and how many a page of the log has room for.
+const RECORD_BYTES: usize = 17;
+pub(super) const LOG_RECORDS: usize = (PAGE_BYTES - HEAD_BYTES) / RECORD_BYTES;
 /// Where a header has its cleared blocks: behind the checksums.
 const CLEARED_AT: usize = 128 + 4 * EXTENT_BLOCKS as usize;
 const MAGIC_SUPERBLOCK: u32 = u32::from_le_bytes(*b"IsSB");
 const MAGIC_HEADER: u32 = u32::from_le_bytes(*b"IsEH");
 const MAGIC_MAP: u32 = u32::from_le_bytes(*b"IsMP");
+const MAGIC_LOG: u32 = u32::from_le_bytes(*b"IsHL");
 const MAGIC_ROOT: u32 = u32::from_le_bytes(*b"IsRT");
 const HEAD_BYTES: usize = 64;
 const CRC_AT: usize = 60;
@@ -120,7 +125,12 @@ impl Head {
             return Err(PageFault::Damaged);
         }
         let version = u16::from_le_bytes(get(page, 4));
-        if version != VERSION && (magic, version) != (MAGIC_ROOT, VERSION_LAYERED) {
+        let added = if magic == MAGIC_ROOT {
+            WITH_LAYERS + WITH_LOG
+        } else {
+            0
+        };
+        if !(VERSION..=VERSION + added).contains(&version) {
             return Err(PageFault::Version(version));
         }
         Ok(Head {
@@ -236,6 +246,14 @@ impl Header {
         self.present = self.present.without(blocks);
         self.lost = self.lost.without(blocks);
         self.cleared = self.cleared.without(blocks);
+    }
+
+    /// Blocks from position `first` on were written, and have these checksums.
+    pub(super) fn set_written(&mut self, first: u64, checksums: &[u32]) {
+        let blocks = BlockSet::range(first, checksums.len() as u64);
+        self.forget(blocks);
+        self.present = self.present.or(blocks);
+        self.checksums[first as usize..][..checksums.len()].copy_from_slice(checksums);
     }
 
     /// What the two say together.
@@ -373,6 +391,72 @@ pub(super) fn have_same_checksum(one: &[u8], other: &[u8]) -> bool {
     get::<4>(one, CRC_AT) == get::<4>(other, CRC_AT)
 }
 
+/// A block was written after the header that `entry` names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Record {
+    pub(super) extent: u32,
+    pub(super) entry: Entry,
+    /// Its position in the extent.
+    pub(super) block: u8,
+    pub(super) checksum: u32,
+}
+
+/// A page of the log of header changes. It never changes, and both pages of its pair in the map file are copies of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LogPage {
+    pub(super) location: u32,
+    /// The checkpoint that wrote it.
+    pub(super) generation: u64,
+}
+
+impl LogPage {
+    fn head(self, volume: VolumeId, records: u32) -> Head {
+        Head {
+            magic: MAGIC_LOG,
+            volume,
+            generation: self.generation,
+            own: [self.location, records],
+        }
+    }
+
+    /// Both copies.
+    pub(super) fn encode(self, volume: VolumeId, records: &[Record]) -> Bytes {
+        assert!(records.len() <= LOG_RECORDS, "{} records", records.len());
+        let mut page = vec![0; PAGE_BYTES];
+        for (to, record) in page[HEAD_BYTES..]
+            .chunks_exact_mut(RECORD_BYTES)
+            .zip(records)
+        {
+            put(to, 0, record.extent.to_le_bytes());
+            put(to, 4, Entry::pack(Some(record.entry)).to_le_bytes());
+            put(to, 12, record.checksum.to_le_bytes());
+            to[16] = record.block;
+        }
+        self.head(volume, records.len() as u32).seal(&mut page);
+        Bytes::from(page.repeat(2))
+    }
+
+    /// The records in one copy.
+    pub(super) fn decode(self, page: &[u8], volume: VolumeId) -> Result<Vec<Record>, PageFault> {
+        let page = &*corrected(page);
+        let head = Head::check(page, MAGIC_LOG)?;
+        if head != self.head(volume, head.own[1]) {
+            return Err(PageFault::Foreign);
+        }
+        let records = page[HEAD_BYTES..].chunks_exact(RECORD_BYTES);
+        let records = records.take(head.own[1] as usize).map(|bytes| {
+            Ok(Record {
+                extent: u32::from_le_bytes(get(bytes, 0)),
+                entry: Entry::unpack(u64::from_le_bytes(get(bytes, 4)))
+                    .ok_or(PageFault::Damaged)?,
+                checksum: u32::from_le_bytes(get(bytes, 12)),
+                block: bytes[16],
+            })
+        });
+        records.collect()
+    }
+}
+
 /// What makes a checkpoint current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Superblock {
@@ -424,12 +508,13 @@ impl Superblock {
     /// The superblock of the next checkpoint, if `file` begins with that checkpoint's complete root.
     pub(super) fn next_from_root(&self, file: &[u8]) -> Option<Superblock> {
         let head = file.get(..HEAD_BYTES)?;
-        let is_layered = u16::from_le_bytes(get(head, 4)) == VERSION_LAYERED;
+        let is_layered = Root::is_layered(head);
         let pages = u64::from(u32::from_le_bytes(get(head, 28)));
         let root_bytes = (HEAD_BYTES as u64
             + pages * ROOT_PAGE_BYTES[usize::from(is_layered)] as u64)
             .checked_add(u64::from_le_bytes(get(head, 32)))?
-            .checked_add(u64::from_le_bytes(get(head, 40)))?;
+            .checked_add(u64::from_le_bytes(get(head, 40)))?
+            .checked_add(u64::from_le_bytes(get(head, 48)))?;
         let root = file.get(..usize::try_from(root_bytes).ok()?)?;
         let head = Head::check(root, MAGIC_ROOT).ok()?;
         let is_next = head.generation.checked_sub(1) == Some(self.generation);
@@ -477,13 +562,21 @@ pub(super) struct Root {
     pub(super) pages: Vec<StoredPage>,
     /// `None` in a store without layers, whose root the first release reads.
     pub(super) holes: Option<Holes>,
+    /// Oldest first. While it is empty, versions before 0.3 read the root.
+    pub(super) log: Vec<LogPage>,
     pub(super) state: Vec<u8>,
 }
 
 /// Bytes for each map page in a root, without layers and with them.
 const ROOT_PAGE_BYTES: [usize; 2] = [16, 20];
+/// Bytes for each page of the log.
+const ROOT_LOG_BYTES: usize = 12;
 
 impl Root {
+    fn is_layered(head: &[u8]) -> bool {
+        u16::from_le_bytes(get(head, 4)).wrapping_sub(VERSION) & WITH_LAYERS != 0
+    }
+
     /// Where the second copy of a root of this length lies in its file. Versions before 0.3 neither write nor read it.
     pub(super) fn copy_offset(root_bytes: u64) -> u64 {
         root_bytes.next_multiple_of(PAGE_BYTES as u64)
@@ -515,7 +608,11 @@ impl Root {
         let mut out = vec![0; HEAD_BYTES];
         put(&mut out, 32, (self.state.len() as u64).to_le_bytes());
         put(&mut out, 40, (holes.len() as u64).to_le_bytes());
-        out.reserve_exact(self.pages.len() * ROOT_PAGE_BYTES[1] + holes.len() + self.state.len());
+        let log_bytes = self.log.len() * ROOT_LOG_BYTES;
+        put(&mut out, 48, (log_bytes as u64).to_le_bytes());
+        out.reserve_exact(
+            self.pages.len() * ROOT_PAGE_BYTES[1] + holes.len() + log_bytes + self.state.len(),
+        );
         for page in &self.pages {
             out.extend(page.index.to_le_bytes());
             out.extend(page.location.to_le_bytes());
@@ -526,9 +623,15 @@ impl Root {
             }
         }
         out.extend(holes);
+        for page in &self.log {
+            out.extend(page.location.to_le_bytes());
+            out.extend(page.generation.to_le_bytes());
+        }
         out.extend(&self.state);
         let pages = u32::try_from(self.pages.len()).expect("pages are numbered by 32 bits");
-        let version = self.holes.as_ref().map_or(VERSION, |_| VERSION_LAYERED);
+        let version = VERSION
+            + WITH_LAYERS * u16::from(self.holes.is_some())
+            + WITH_LOG * u16::from(!self.log.is_empty());
         Head {
             magic: MAGIC_ROOT,
             volume,
@@ -546,20 +649,26 @@ impl Root {
         }
         let head =
             Head::check(bytes, MAGIC_ROOT).map_err(|fault| StoreError::of_page("root", fault))?;
-        let is_layered = u16::from_le_bytes(get(bytes, 4)) == VERSION_LAYERED;
+        let is_layered = Root::is_layered(bytes);
         let page_bytes = ROOT_PAGE_BYTES[usize::from(is_layered)];
         let [map, pages] = head.own;
         let state_bytes = u64::from_le_bytes(get(bytes, 32));
         let holes_bytes = u64::from_le_bytes(get(bytes, 40));
         let pages_bytes = u64::from(pages) * page_bytes as u64;
-        let all = pages_bytes.saturating_add(holes_bytes);
+        let log_bytes = u64::from_le_bytes(get(bytes, 48));
+        let all = (pages_bytes.saturating_add(holes_bytes)).saturating_add(log_bytes);
         let fits = (bytes.len() - HEAD_BYTES) as u64 == all.saturating_add(state_bytes);
         let ours = head.volume == superblock.volume && head.generation == superblock.generation;
         if !fits || !ours || map != superblock.live_map {
             return Err(damaged());
         }
         let (pages, rest) = bytes[HEAD_BYTES..].split_at(pages_bytes as usize);
-        let (holes, state) = rest.split_at(holes_bytes as usize);
+        let (holes, rest) = rest.split_at(holes_bytes as usize);
+        let (log, state) = rest.split_at(log_bytes as usize);
+        let log = log.chunks_exact(ROOT_LOG_BYTES).map(|page| LogPage {
+            location: u32::from_le_bytes(get(page, 0)),
+            generation: u64::from_le_bytes(get(page, 4)),
+        });
         let pages = pages.chunks_exact(page_bytes).map(|page| {
             let stamp = u64::from_le_bytes(get(page, 8));
             StoredPage {
@@ -574,6 +683,7 @@ impl Root {
         Ok(Root {
             pages: pages.collect(),
             holes: holes.transpose()?,
+            log: log.collect(),
             state: state.to_vec(),
         })
     }

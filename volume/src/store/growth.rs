@@ -12,6 +12,8 @@ const GROWTH_SLOTS_MAX: u32 = 64;
 const KEPT_TRIES_MAX: u32 = 256;
 /// Pairs of pages by which the map file grows.
 const GROWTH_MAP_PAIRS: u32 = 8;
+/// The same for the log of header changes, at most.
+const GROWTH_LOG_PAIRS_MAX: u32 = 128;
 
 impl VolumeStore {
     /// Gives the extent a fresh slot, with an empty header and the space of these steps at least.
@@ -54,7 +56,7 @@ impl VolumeStore {
         disk: &mut D,
     ) -> io::Result<()> {
         if !self.map.has_page_of(layer, extent) {
-            if self.map.locations() == self.map_pairs && !self.map.has_free_location() {
+            if self.map.locations() == self.map_pairs && self.map.free_locations() == 0 {
                 self.grow_map(1, disk)?;
             }
             self.map.add_page_of(layer, extent);
@@ -109,14 +111,41 @@ impl VolumeStore {
             // The ballast is for these, too.
             return u32::MAX;
         }
-        let extents = self.spec.blocks.div_ceil(EXTENT_BLOCKS);
-        let missing = extents.div_ceil(u64::from(PAGE_ENTRIES)) - u64::from(self.map.page_count());
         let spare = self.map_pairs - self.map.locations();
-        if u64::from(spare) >= missing {
+        if spare >= self.map_pages_missing() {
             u32::MAX
         } else {
             spare
         }
+    }
+
+    /// Pages that the map of a store without layers does not have yet.
+    fn map_pages_missing(&self) -> u32 {
+        let pages = (self.spec.blocks).div_ceil(EXTENT_BLOCKS * u64::from(PAGE_ENTRIES));
+        (pages as u32).saturating_sub(self.map.page_count())
+    }
+
+    /// Makes so many locations of the map file free. The room that stands ready for the map stays: writes that were let in count on it.
+    pub(super) fn make_room_for_log<D: Disk>(
+        &mut self,
+        pages: u32,
+        disk: &mut D,
+    ) -> io::Result<()> {
+        let lacking = pages.saturating_sub(self.map.free_locations());
+        if lacking == 0 {
+            return Ok(());
+        }
+        let more = lacking.max(GROWTH_LOG_PAIRS_MAX.min(self.header_log_pages() as u32));
+        let spare = self.map_pairs - self.map.locations();
+        let kept = match self.is_layered {
+            true => spare.min(GROWTH_MAP_PAIRS),
+            false => spare.min(self.map_pages_missing()),
+        };
+        if more + kept > spare {
+            self.grow_map(more + kept, disk)?;
+        }
+        self.map.add_free_locations(more);
+        Ok(())
     }
 
     /// Allocates space until [`VolumeStore::slots_ready`] is at least `slots`.

@@ -4,8 +4,26 @@
 use super::block_set::BlockSet;
 use super::format::Header;
 use super::layers::Cover;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// How a header has changed since the last cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// These blocks were written, and nothing else happened.
+    Written(BlockSet),
+    /// In any way.
+    Whole,
+}
+
+/// A changed header as a checkpoint gets it.
+#[derive(Debug)]
+pub(super) struct Changed {
+    pub(super) extent: u32,
+    pub(super) slot: u32,
+    pub(super) header: Arc<Header>,
+    pub(super) change: Change,
+}
 
 /// A header in memory. It is clean when neither dirty nor in a checkpoint.
 #[derive(Debug)]
@@ -42,11 +60,11 @@ pub(super) struct HeaderCache {
     cached: BTreeMap<u32, Cached>,
     /// Clean headers by their last use.
     order: BTreeMap<u64, u32>,
-    dirty: BTreeSet<u32>,
+    dirty: BTreeMap<u32, Change>,
     /// By slot.
     remembered: Vec<Remembered>,
     clock: u64,
-    clean_max: usize,
+    pub(super) clean_max: usize,
 }
 
 impl HeaderCache {
@@ -54,7 +72,7 @@ impl HeaderCache {
         HeaderCache {
             cached: BTreeMap::new(),
             order: BTreeMap::new(),
-            dirty: BTreeSet::new(),
+            dirty: BTreeMap::new(),
             remembered: Vec::new(),
             clock: 0,
             clean_max,
@@ -113,7 +131,7 @@ impl HeaderCache {
     /// Adds the header of a fresh slot.
     pub(super) fn insert_dirty(&mut self, extent: u32, slot: u32, header: Header) {
         self.insert(extent, slot, header, true);
-        self.dirty.insert(slot);
+        self.dirty.insert(slot, Change::Whole);
     }
 
     fn insert(&mut self, extent: u32, slot: u32, header: Header, dirty: bool) {
@@ -131,6 +149,20 @@ impl HeaderCache {
 
     /// The header, to be changed.
     pub(super) fn change(&mut self, slot: u32) -> &mut Header {
+        self.dirty.insert(slot, Change::Whole);
+        self.make_dirty(slot)
+    }
+
+    /// Blocks from position `first` on were written, and have these checksums.
+    pub(super) fn set_written(&mut self, slot: u32, first: u64, checksums: &[u32]) {
+        let change = self.dirty.entry(slot);
+        if let Change::Written(blocks) = change.or_insert(Change::Written(BlockSet::EMPTY)) {
+            *blocks = blocks.or(BlockSet::range(first, checksums.len() as u64));
+        }
+        self.make_dirty(slot).set_written(first, checksums);
+    }
+
+    fn make_dirty(&mut self, slot: u32) -> &mut Header {
         let cached = self
             .cached
             .get_mut(&slot)
@@ -139,7 +171,6 @@ impl HeaderCache {
             self.order.remove(&cached.used);
         }
         cached.dirty = true;
-        self.dirty.insert(slot);
         Arc::make_mut(&mut cached.header)
     }
 
@@ -156,20 +187,27 @@ impl HeaderCache {
         }
     }
 
-    /// Hands all changed headers to a checkpoint, each with its extent and slot, in the order of the extents.
-    pub(super) fn cut(&mut self) -> Vec<(u32, u32, Arc<Header>)> {
-        let cuts = std::mem::take(&mut self.dirty).into_iter().map(|slot| {
-            let cached = self.cached.get_mut(&slot).expect("dirty headers stay");
-            assert!(
-                cached.dirty && !cached.in_checkpoint,
-                "one checkpoint at a time"
-            );
-            cached.dirty = false;
-            cached.in_checkpoint = true;
-            (cached.extent, slot, cached.header.clone())
-        });
+    /// Hands all changed headers to a checkpoint, in the order of the extents.
+    pub(super) fn cut(&mut self) -> Vec<Changed> {
+        let cuts = std::mem::take(&mut self.dirty)
+            .into_iter()
+            .map(|(slot, change)| {
+                let cached = self.cached.get_mut(&slot).expect("dirty headers stay");
+                assert!(
+                    cached.dirty && !cached.in_checkpoint,
+                    "one checkpoint at a time"
+                );
+                cached.dirty = false;
+                cached.in_checkpoint = true;
+                Changed {
+                    extent: cached.extent,
+                    slot,
+                    header: cached.header.clone(),
+                    change,
+                }
+            });
         let mut cuts: Vec<_> = cuts.collect();
-        cuts.sort_unstable_by_key(|(extent, slot, _)| (*extent, *slot));
+        cuts.sort_unstable_by_key(|it| (it.extent, it.slot));
         cuts
     }
 
@@ -182,7 +220,7 @@ impl HeaderCache {
         cached.in_checkpoint = false;
         if !durable {
             cached.dirty = true;
-            self.dirty.insert(slot);
+            self.dirty.insert(slot, Change::Whole);
         } else if !cached.dirty {
             self.clock += 1;
             cached.used = self.clock;

@@ -1,5 +1,5 @@
-//! Formatting and opening a volume's folder. Opening reads the superblock, the root and the map pages that were ever
-//! written: no headers, and no data.
+//! Formatting and opening a volume's folder. Opening reads the superblock, the root, the log of header changes and the map pages
+//! that were ever written: no headers, and no data.
 
 use super::checkpoint::{
     Checkpoints, ROOT_GROWTH_BYTES, map_offset, root_index, superblock_offset,
@@ -11,10 +11,11 @@ use super::format::{
 };
 use super::growth::{headers_bytes, map_bytes};
 use super::header_cache::HeaderCache;
+use super::header_log::HeaderLog;
 use super::layers::Layers;
 use super::rebuild;
 use super::slots::Slots;
-use super::{BLOCKS_MAX, CLEAN_HEADERS_MAX, Files, StoreError, VolumeSpec, VolumeStore};
+use super::{BLOCKS_MAX, CLEAN_HEADERS_MIN, Files, StoreError, VolumeSpec, VolumeStore};
 use isthmus_journal::error::is_media_error;
 use isthmus_journal::{Disk, FileId, OpIds};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -57,6 +58,7 @@ impl VolumeStore {
         let root = Root {
             pages: Vec::new(),
             holes: None,
+            log: Vec::new(),
             state,
         }
         .encode(spec.volume, 0);
@@ -115,14 +117,25 @@ impl VolumeStore {
         let root = read_root(disk, &files, &superblock, root_room, &mut recovered)?;
         let mut slots = Slots::default();
         slots.grow(capacity);
-        let map = read_map(
+        let mut log = read_log(
             disk,
             &files,
+            (&superblock, &root),
+            map_pairs,
+            &mut recovered,
+        )?;
+        let map = read_map(
+            disk,
+            (&files, &log),
             (&superblock, &root),
             map_pairs,
             &mut slots,
             &mut recovered,
         )?;
+        log.keep_only(|extent, entry| {
+            map.find(extent, entry.slot)
+                .is_some_and(|(_, it)| it == entry)
+        });
         // What was read may be in the page cache only (the last process was killed, or its last write failed). The next
         // checkpoint overwrites what the one before refers to, so this one has to hold first.
         let (offset, pages) = match has_damaged_page {
@@ -138,7 +151,7 @@ impl VolumeStore {
         if root.holes.is_some() {
             slots.doubt_free_groups();
         }
-        let store = VolumeStore {
+        let mut store = VolumeStore {
             is_layered: root.holes.is_some(),
             holes: root.holes.unwrap_or_default(),
             floor: 0,
@@ -156,7 +169,10 @@ impl VolumeStore {
             reserved: Default::default(),
             kept_before: capacity,
             map_pairs,
-            headers: HeaderCache::new(CLEAN_HEADERS_MAX),
+            headers: HeaderCache::new(CLEAN_HEADERS_MIN),
+            log,
+            logs_from: None,
+            folding: Default::default(),
             active: BTreeMap::new(),
             listed: VecDeque::new(),
             tickets: 0,
@@ -169,6 +185,7 @@ impl VolumeStore {
             outbox: VecDeque::new(),
             events: Vec::new(),
         };
+        store.plan_repair_of_log();
         Ok((store, root.state, spec))
     }
 
@@ -317,9 +334,42 @@ fn read_root<D: Disk>(
         .or_else(|_| Root::decode_corrected(&second, superblock))
 }
 
-fn read_map<D: Disk>(
+fn read_log<D: Disk>(
     disk: &mut D,
     files: &Files,
+    (superblock, root): (&Superblock, &Root),
+    map_pairs: u32,
+    recovered: &mut Vec<&'static str>,
+) -> Result<HeaderLog, StoreError> {
+    const NAME: &str = "header log";
+    let mut log = HeaderLog::default();
+    for page in &root.log {
+        if page.location >= map_pairs {
+            return Err(StoreError::Damaged(NAME));
+        }
+        let mut copy = |number: u64| {
+            let offset = map_bytes(page.location) + number * PAGE_BYTES as u64;
+            read_or_blank(disk, files.map, offset, PAGE_BYTES, NAME)
+                .map(|bytes| page.decode(&bytes, superblock.volume))
+        };
+        match (copy(0)?, copy(1)?) {
+            (Ok(records), Ok(_)) => log.append(*page, &records),
+            (Ok(records), Err(_)) | (Err(_), Ok(records)) => {
+                log.append(*page, &records);
+                log.note_damaged();
+                if !recovered.contains(&NAME) {
+                    recovered.push(NAME);
+                }
+            }
+            (Err(fault), Err(_)) => return Err(StoreError::of_page(NAME, fault)),
+        }
+    }
+    Ok(log)
+}
+
+fn read_map<D: Disk>(
+    disk: &mut D,
+    (files, log): (&Files, &HeaderLog),
     (superblock, root): (&Superblock, &Root),
     map_pairs: u32,
     slots: &mut Slots,
@@ -368,7 +418,7 @@ fn read_map<D: Disk>(
     for (stored, name, page) in to_rebuild.values() {
         let free = (0..slots.capacity()).filter(|slot| slots.is_free(*slot));
         let (entries, is_exact) =
-            rebuild::map_page(disk, files, (*name, stored.generation), page, free)
+            rebuild::map_page(disk, (files, log), (*name, stored.generation), page, free)
                 .map_err(StoreError::io("rebuild the volume's damaged map"))?;
         // With layers, a wrong guess would hide a lower layer's blocks, or uncover them.
         if !is_exact && root.pages.iter().any(|page| page.layer > 0) {
@@ -378,6 +428,6 @@ fn read_map<D: Disk>(
         recovered.push("map");
     }
     (to_rebuild.values()).for_each(|(stored, ..)| map.become_dirty(**stored));
-    map.find_free_locations();
+    map.find_free_locations(root.log.iter().map(|page| page.location));
     Ok(map)
 }

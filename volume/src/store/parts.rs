@@ -137,14 +137,19 @@ impl VolumeStore {
             self.map.find(extent, entry.slot).is_some(),
             "extent {extent} keeps its slot while its header is read"
         );
+        let is_to_fold = self.folding.loading.remove(&entry.slot);
         match result {
             Ok(Done::Read(page)) => {
                 // What a damaged header said is lost; each block is bad until it is written or cleared.
                 let header = Header::decode(&page, self.spec.volume, extent, entry);
-                let header = header.unwrap_or_else(|_| Header::all_lost());
+                let mut header = header.unwrap_or_else(|_| Header::all_lost());
+                self.log.apply(extent, entry, &mut header);
                 self.reserved
                     .add(entry.slot, Steps::holding(header.present));
                 self.headers.insert_clean(extent, entry.slot, header);
+                if is_to_fold {
+                    self.headers.change(entry.slot);
+                }
             }
             Ok(Done::Finished) => panic!("a read completes with what was read"),
             Err(error) => {

@@ -8,6 +8,7 @@ use super::format::{
     EXTENT_BLOCKS, Entries, Entry, Header, MapPageName, PAGE_BYTES, PAGE_ENTRIES, Stamp,
     data_offset, encode_map_page, have_same_checksum, unchecked_entries,
 };
+use super::header_log::HeaderLog;
 use super::parts::header_offset;
 use isthmus_engine::{BLOCK_BYTES, VolumeId, block_checksum};
 use isthmus_journal::Disk;
@@ -17,7 +18,7 @@ use std::io;
 /// `free_slots` are those that no other page has.
 pub(super) fn map_page<D: Disk>(
     disk: &mut D,
-    files: &Files,
+    (files, log): (&Files, &HeaderLog),
     (name, generation): (MapPageName, u64),
     damaged: &[u8],
     free_slots: impl Iterator<Item = u32>,
@@ -45,9 +46,10 @@ pub(super) fn map_page<D: Disk>(
         let stamp = Stamp::new(copy, written);
         let entry = Entry { slot, stamp };
         let is_named = hints[at] == Entry::pack(Some(entry));
-        let Ok(header) = Header::decode(&page, name.volume, extent, entry) else {
+        let Ok(mut header) = Header::decode(&page, name.volume, extent, entry) else {
             continue;
         };
+        log.apply(extent, entry, &mut header);
         let found = Some((is_named, written, Entry::pack(Some(entry))));
         if found > newest[at]
             && (is_named || holds_data(disk, files, (name.volume, extent, slot), &header)?)

@@ -2,6 +2,7 @@
 
 mod crashes;
 mod faults;
+mod header_log;
 mod layers;
 #[path = "../../../tests/src/length.rs"]
 mod length;

@@ -64,6 +64,7 @@ fn a_header_whose_last_write_was_lost_is_not_believed() {
     rig.restart();
     let before = rig.disk.dump(&format!("{FOLDER}/headers")).unwrap();
     for round in 0..2 {
+        rig.store.set_header_policy(Default::default());
         rig.write(BlockRange::new(round, 1));
         rig.restart();
     }

@@ -1,6 +1,6 @@
 //! A store on a simulated disk, with the content that it must have.
 
-use crate::store::{StoreEvent, StoreOp, VolumeSpec, VolumeStore};
+use crate::store::{HeaderPolicy, StoreEvent, StoreOp, VolumeSpec, VolumeStore};
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange, VolumeId, block_checksum};
 use isthmus_journal::Disk;
@@ -9,6 +9,12 @@ use std::collections::BTreeMap;
 
 pub(super) const VOLUME: VolumeId = VolumeId(7);
 pub(super) const FOLDER: &str = "volumes/7";
+
+/// Every checkpoint logs what it can.
+pub(super) const LOGGING: HeaderPolicy = HeaderPolicy {
+    cached_max: 0,
+    logs_from: Some(1),
+};
 
 /// What an operation must answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +87,8 @@ impl Rig {
             },
         )
         .unwrap();
-        let (store, state, spec) = VolumeStore::open(&mut disk, FOLDER, 1).unwrap();
+        let (mut store, state, spec) = VolumeStore::open(&mut disk, FOLDER, 1).unwrap();
+        store.set_header_policy(LOGGING);
         assert_eq!(
             (state.len(), spec),
             (
@@ -303,6 +310,7 @@ impl Rig {
             }
         );
         self.store = store;
+        self.store.set_header_policy(LOGGING);
         state
     }
 
