@@ -46,7 +46,7 @@ const ALIVE_FOR: Duration = Duration::from_millis(150);
 /// How long the caller's thread waits for a lone write: well below the time after which peers end a silent session.
 const LONE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Reads that miss the page cache and wait at the same time.
+/// Reads that miss the page cache and wait at the same time, where the ring does not take them.
 const READERS: usize = 4;
 /// Buffered writes and punches at the same time.
 const WRITERS: usize = 2;
@@ -64,8 +64,8 @@ pub struct FileDisk {
     /// Each with whether its completion shows that the device is alive.
     in_flight: HashMap<OpId, (Submitted, bool)>,
     submitted: u64,
-    /// Until when the device counts as alive; none if the caller does not mind being blocked.
-    alive_until: Option<Instant>,
+    /// None if the caller does not mind being blocked.
+    alive: Option<Alive>,
     calls: Calls,
     bytes_in_flight: usize,
     completions: Arc<Completions>,
@@ -73,9 +73,9 @@ pub struct FileDisk {
     writers: Workers,
     syncers: Workers,
     durable_writers: Workers,
-    /// Takes durable writes instead of a worker, where it can.
+    /// Takes durable writes and reads instead of a worker, where it can.
     ring: Option<Ring>,
-    /// Durable writes that wait for [`FileDisk::start`].
+    /// Durable writes and reads that wait for [`FileDisk::start`].
     to_start: Vec<Job>,
     lone: Lone,
     buffer: AlignedBuffer,
@@ -86,6 +86,13 @@ pub struct FileDisk {
     chores_done: Arc<Mutex<VecDeque<ChoreDone>>>,
     /// Gives the space of what was removed back, which takes long for a large file.
     sweeper: Arc<Errands>,
+}
+
+/// Until when the device counts as alive. A frozen file system still reads.
+#[derive(Clone, Copy)]
+struct Alive {
+    writes: Instant,
+    reads: Instant,
 }
 
 /// A chore's result, and the files that it has opened.
@@ -123,7 +130,7 @@ impl FileDisk {
             files,
             in_flight: HashMap::new(),
             submitted: 0,
-            alive_until: None,
+            alive: None,
             calls: Calls::default(),
             bytes_in_flight: 0,
             readers: Workers::new(1, &completions),
@@ -164,11 +171,15 @@ impl FileDisk {
     /// Keeps a hung device from blocking the caller's thread for longer than `patience`, from now on: see [`Disk::is_blocked`].
     pub fn block_at_most(&mut self, patience: Duration) {
         self.calls = Calls::bounded(patience);
-        self.alive_until = Some(Instant::now());
+        let now = Instant::now();
+        self.alive = Some(Alive {
+            writes: now,
+            reads: now,
+        });
     }
 
     fn may_write_inline(&self) -> bool {
-        self.alive_until.is_none_or(|until| Instant::now() < until)
+        self.alive.is_none_or(|alive| Instant::now() < alive.writes)
     }
 
     /// Closes those of the many files that were not used for some seconds. To be called at least once a second, as is
@@ -177,7 +188,7 @@ impl FileDisk {
         self.files.close_idle(now);
     }
 
-    /// Has durable writes done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
+    /// Has durable writes and uncached reads done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
     /// complete, of which the waker says nothing. They are begun by [`FileDisk::start`]. To be called at most once; the disk must then
     /// be used by one thread, as long as that lives.
     ///
@@ -195,7 +206,7 @@ impl FileDisk {
         !self.to_start.is_empty() || self.ring.as_mut().is_some_and(Ring::is_to_start)
     }
 
-    /// Begins the durable writes that were submitted. It may take a while (a device that is told costs a virtual machine some 60 us), so
+    /// Begins the durable writes and the reads that were submitted. It may take a while (a device that is told costs a virtual machine some 60 us), so
     /// whoever has something to send does that first. Where short writes come one by one and the device is quick, it waits until the
     /// write is done; with `busy`, because the caller knows of something else to do, it does not.
     pub fn start(&mut self, busy: bool) {
@@ -209,15 +220,20 @@ impl FileDisk {
         } else {
             waits = self.lone.is_to_be_waited_for() && !busy;
         }
-        let is_inline = self.may_write_inline();
-        for job in std::mem::take(&mut self.to_start) {
+        let now = Instant::now();
+        let mut jobs = std::mem::take(&mut self.to_start);
+        for job in jobs.drain(..) {
+            let is_inline = self.alive.is_none_or(|alive| match job.work {
+                Work::Read { .. } => now < alive.reads.max(alive.writes),
+                _ => now < alive.writes,
+            });
             self.hand_to_ring(job, is_inline);
         }
+        self.to_start = jobs;
         match &mut self.ring {
             Some(ring) if waits && !ring.is_idle() => {
-                let start = Instant::now();
                 ring.start_and_wait(LONE_WAIT_MAX);
-                self.lone.took(start.elapsed());
+                self.lone.took(now.elapsed());
                 (self.completions.waker())();
             }
             Some(ring) => ring.start(),
@@ -226,17 +242,9 @@ impl FileDisk {
     }
 
     fn hand_to_ring(&mut self, job: Job, is_inline: bool) {
-        let refused = match (&mut self.ring, job) {
-            (
-                Some(ring),
-                Job {
-                    id,
-                    bytes,
-                    file,
-                    work: Work::WriteDurably { offset, parts },
-                },
-            ) => ring.write(id, bytes, file, offset, parts, is_inline).err(),
-            (_, job) => Some(job),
+        let refused = match &mut self.ring {
+            Some(ring) => ring.take(job, is_inline).err(),
+            None => Some(job),
         };
         if let Some(job) = refused {
             self.hand_to_worker(job);
@@ -274,7 +282,8 @@ impl FileDisk {
         if matches!(job.work, Work::Sync | Work::Punch { .. }) {
             self.hurry();
         }
-        if self.ring.is_some() && matches!(job.work, Work::WriteDurably { .. }) {
+        if self.ring.is_some() && matches!(job.work, Work::WriteDurably { .. } | Work::Read { .. })
+        {
             self.to_start.push(job);
         } else {
             self.hand_to_worker(job);
@@ -305,8 +314,8 @@ impl FileDisk {
         let Some((_, shows_life)) = self.in_flight.remove(&completion.id) else {
             panic!("{:?} completed, but is not in flight", completion.id);
         };
-        if let Some(until) = self.alive_until.as_mut().filter(|_| shows_life) {
-            *until = Instant::now() + ALIVE_FOR;
+        if let Some(alive) = self.alive.as_mut().filter(|_| shows_life) {
+            alive.writes = Instant::now() + ALIVE_FOR;
         }
         self.bytes_in_flight -= completion.bytes;
         out.push((completion.id, completion.result));
@@ -535,7 +544,13 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
         }
         for write in collected {
             match write {
-                Collected::Over(completion) => self.account(completion, out),
+                Collected::Over(completion) => {
+                    if let (Some(alive), Ok(Done::Read(_))) = (&mut self.alive, &completion.result)
+                    {
+                        alive.reads = Instant::now() + ALIVE_FOR;
+                    }
+                    self.account(completion, out);
+                }
                 Collected::ForWorker(job) => self.hand_to_worker(job),
             }
         }

@@ -12,7 +12,9 @@ pub(crate) const LONE_BYTES_MAX: usize = 16 << 10;
 const STREAK_MIN: u32 = 4;
 /// A write that took longer was slow.
 const SLOW: Duration = Duration::from_micros(400);
-/// Lone writes that are not waited for after a slow one; doubled as long as the next one is slow, too.
+/// The device is slow if most of so many writes were. A single slow one has only met a checkpoint.
+const JUDGED: u32 = u16::BITS;
+/// Lone writes that are not waited for after a slow one on a slow device; doubled as long as the next one is slow, too.
 const PAUSE_MIN: u32 = 32;
 const PAUSE_MAX: u32 = 8192;
 
@@ -22,6 +24,8 @@ pub(crate) struct Lone {
     /// Lone writes until one is waited for again.
     pause: u32,
     pause_next: u32,
+    /// A bit for each of the last writes that were waited for: whether it was slow.
+    slow: u16,
 }
 
 impl Lone {
@@ -30,6 +34,7 @@ impl Lone {
             streak: 0,
             pause: 0,
             pause_next: PAUSE_MIN,
+            slow: 0,
         }
     }
 
@@ -51,7 +56,8 @@ impl Lone {
 
     /// So long was waited for one.
     pub(crate) fn took(&mut self, time: Duration) {
-        if time <= SLOW {
+        self.slow = self.slow << 1 | u16::from(time > SLOW);
+        if time <= SLOW || self.slow.count_ones() <= JUDGED / 2 {
             self.pause_next = PAUSE_MIN;
             return;
         }
@@ -84,9 +90,23 @@ mod tests {
     }
 
     #[test]
+    fn a_quick_device_is_waited_for_although_some_writes_are_slow() {
+        let mut lone = Lone::new();
+        passed(&mut lone);
+        for write in 0..100 {
+            lone.took(if write % 3 == 0 { SLOW * 50 } else { SLOW });
+            assert_eq!(passed(&mut lone), 0);
+        }
+    }
+
+    #[test]
     fn a_slow_device_is_waited_for_less_and_less() {
         let mut lone = Lone::new();
         passed(&mut lone);
+        for _ in 0..JUDGED / 2 {
+            lone.took(SLOW * 2);
+            assert_eq!(passed(&mut lone), 0);
+        }
         let mut pause = PAUSE_MIN;
         for _ in 0..20 {
             lone.took(SLOW * 2);

@@ -149,6 +149,11 @@ impl OpenFile {
         self.sync_failed.store(true, Ordering::SeqCst);
     }
 
+    /// The file, for reads through the page cache.
+    pub(crate) fn buffered(&self) -> &File {
+        &self.buffered
+    }
+
     /// The file's length in bytes.
     pub(crate) fn length(&self) -> io::Result<u64> {
         Ok(self.buffered.metadata()?.len())

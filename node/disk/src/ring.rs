@@ -1,62 +1,51 @@
-//! Durable writes without a thread: handed to the kernel, and collected from it, by `io_uring`.
+//! Durable writes and uncached reads without a thread: handed to the kernel, and collected from it, by `io_uring`.
 //!
 //! A worker thread costs two hand-overs a write, each of which may have to wake a sleeping processor. Here the caller hands the write in
 //! with one system call, and sees its end in the same wait in which it sees its sockets.
 
 use crate::aligned::AlignedBuffer;
-use crate::open_file::OpenFile;
 use crate::workers::{Completion, Job, Work};
-use bytes::Bytes;
 use io_uring::{IoUring, opcode, squeue, types};
-use isthmus_journal::{Done, OpId};
+use isthmus_journal::Done;
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
-use std::sync::Arc;
 use std::time::Duration;
 
-/// Writes in flight at most: more than a journal and a checkpoint have at a time. What comes beyond goes to a worker.
-const WRITES_MAX: u32 = 64;
+/// Operations in flight at most. What comes beyond goes to a worker.
+const OPERATIONS_MAX: u32 = 256;
+/// Reads leave room for more writes than a journal and a checkpoint have at a time.
+const READS_MAX: u32 = OPERATIONS_MAX - 64;
+/// Threads that the kernel may start for operations that have to wait.
+const KERNEL_THREADS_MAX: u32 = 64;
 /// Buffers kept for later writes.
 const BUFFERS_KEPT: usize = 8;
 
-/// A write that the kernel has. It reads the buffer's memory until the write is collected.
+/// An operation that the kernel has. It uses the memory until the operation is collected.
 struct InFlight {
-    id: OpId,
-    bytes: usize,
-    file: Arc<OpenFile>,
-    offset: u64,
-    parts: Vec<Bytes>,
-    buffer: AlignedBuffer,
-    length: usize,
-    /// Buffered changes of the file that had completed when it was submitted.
-    changed_before: u64,
+    job: Job,
+    memory: Memory,
 }
 
-impl InFlight {
-    fn into_job(self) -> Job {
-        Job {
-            id: self.id,
-            bytes: self.bytes,
-            file: self.file,
-            work: Work::WriteDurably {
-                offset: self.offset,
-                parts: self.parts,
-            },
-        }
-    }
+enum Memory {
+    Write {
+        buffer: AlignedBuffer,
+        /// Buffered changes of the file that had completed when it was submitted.
+        changed_before: u64,
+    },
+    Read(Vec<u8>),
 }
 
-/// What became of a write.
+/// What became of an operation.
 pub(crate) enum Collected {
     /// It is over.
     Over(Completion),
-    /// A worker has to do it: the kernel won't write so, or more than the write has to be made durable.
+    /// A worker has to do it: the kernel won't, or did only a part, or more than a write has to be made durable.
     ForWorker(Job),
 }
 
-/// Writes at the kernel. Dropped, it waits for them.
+/// Operations at the kernel. Dropped, it waits for them.
 pub(crate) struct Ring {
     ring: IoUring,
     in_flight: BTreeMap<u64, InFlight>,
@@ -73,8 +62,8 @@ impl Ring {
         let cooperative = IoUring::builder()
             .setup_coop_taskrun()
             .setup_clamp()
-            .build(WRITES_MAX);
-        let mut ring = cooperative.or_else(|_| IoUring::new(WRITES_MAX))?;
+            .build(OPERATIONS_MAX);
+        let mut ring = cooperative.or_else(|_| IoUring::new(OPERATIONS_MAX))?;
         // Some profiles let a process have a ring and not use it.
         let probe = opcode::Nop::new().build();
         // SAFETY: it refers to no memory.
@@ -85,6 +74,8 @@ impl Ring {
         if ring.completion().next().is_none() {
             return Err(io::Error::other("a ring completes nothing"));
         }
+        // Where a file system can't read without a thread, the kernel has four for each processor. Before Linux 5.15 that can't be changed.
+        let _ = (ring.submitter()).register_iowq_max_workers(&mut [KERNEL_THREADS_MAX, 0]);
         Ok(Ring {
             ring,
             in_flight: BTreeMap::new(),
@@ -92,57 +83,54 @@ impl Ring {
         })
     }
 
-    /// Takes a durable write, to be begun by [`Ring::start`]; gives it back where a worker has to do it. Unless `is_inline`, a thread of
-    /// the kernel begins it.
-    pub(crate) fn write(
-        &mut self,
-        id: OpId,
-        bytes: usize,
-        file: Arc<OpenFile>,
-        offset: u64,
-        parts: Vec<Bytes>,
-        is_inline: bool,
-    ) -> Result<(), Job> {
-        let length: usize = parts.iter().map(Bytes::len).sum();
-        let fits = u32::try_from(length).ok();
-        let mut write = InFlight {
-            id,
-            bytes,
-            offset,
-            parts,
-            length,
-            changed_before: file.changed(),
-            buffer: AlignedBuffer::default(),
-            file,
+    /// Takes a durable write or a read, to be begun by [`Ring::start`]; gives it back where a worker has to do it. Unless `is_inline`, a
+    /// thread of the kernel begins it.
+    pub(crate) fn take(&mut self, job: Job, is_inline: bool) -> Result<(), Job> {
+        let Some((entry, memory)) = self.prepare(&job) else {
+            return Err(job);
         };
-        let Some(direct) = write.file.direct_for(offset, length) else {
-            return Err(write.into_job());
-        };
-        let Some(count) = fits.filter(|_| self.in_flight.len() < WRITES_MAX as usize) else {
-            return Err(write.into_job());
-        };
-        let descriptor = types::Fd(direct.as_raw_fd());
-        write.buffer = self.buffers.pop().unwrap_or_default();
-        let gathered = write.buffer.gather(&write.parts).as_ptr();
-        let entry = opcode::Write::new(descriptor, gathered, count)
-            .offset(offset)
-            .build()
-            .user_data(id.0);
         let entry = match is_inline {
             true => entry,
             false => entry.flags(squeue::Flags::ASYNC),
         };
-        // SAFETY: the memory and the file are owned by `write`, which stays in `in_flight`, with its buffer untouched and in place (a
-        // move of the owner doesn't move what it owns), until the kernel has said that the write is over.
-        let pushed = unsafe { self.ring.submission().push(&entry) };
-        if pushed.is_err() {
-            return Err(write.into_job());
+        // SAFETY: `memory` and the file stay in `in_flight`, untouched and in place (a move of the owner doesn't move what it owns),
+        // until the kernel has said that the operation is over.
+        if unsafe { self.ring.submission().push(&entry.user_data(job.id.0)) }.is_err() {
+            return Err(job);
         }
-        self.in_flight.insert(id.0, write);
+        self.in_flight.insert(job.id.0, InFlight { job, memory });
         Ok(())
     }
 
-    /// Whether it has no write.
+    fn prepare(&mut self, job: &Job) -> Option<(squeue::Entry, Memory)> {
+        let count = u32::try_from(job.bytes).ok()?;
+        let in_flight = self.in_flight.len() as u32;
+        match &job.work {
+            Work::WriteDurably { offset, parts } if in_flight < OPERATIONS_MAX => {
+                let file = types::Fd(job.file.direct_for(*offset, job.bytes)?.as_raw_fd());
+                let mut buffer = self.buffers.pop().unwrap_or_default();
+                let entry = opcode::Write::new(file, buffer.gather(parts).as_ptr(), count);
+                let changed_before = job.file.changed();
+                Some((
+                    entry.offset(*offset).build(),
+                    Memory::Write {
+                        buffer,
+                        changed_before,
+                    },
+                ))
+            }
+            // The kernel takes the highest offset for "where the file stands".
+            Work::Read { offset, .. } if in_flight < READS_MAX && *offset < u64::MAX => {
+                let file = types::Fd(job.file.buffered().as_raw_fd());
+                let mut bytes = vec![0; job.bytes];
+                let entry = opcode::Read::new(file, bytes.as_mut_ptr(), count);
+                Some((entry.offset(*offset).build(), Memory::Read(bytes)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether it has no operation.
     pub(crate) fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
     }
@@ -171,48 +159,62 @@ impl Ring {
         let _ = self.ring.submitter().submit_with_args(1, &arguments);
     }
 
-    /// Hands all writes that are over to `each`.
+    /// Hands all operations that are over to `each`.
     pub(crate) fn collect(&mut self, mut each: impl FnMut(Collected)) {
         if self.in_flight.is_empty() {
             return;
         }
         for entry in self.ring.completion() {
-            let write = self.in_flight.remove(&entry.user_data());
-            let mut write = write.expect("the kernel ends each write once");
-            let buffer = std::mem::take(&mut write.buffer);
-            if self.buffers.len() < BUFFERS_KEPT {
-                self.buffers.push(buffer);
-            }
-            each(judge(write, entry.result()));
+            let over = self.in_flight.remove(&entry.user_data());
+            let InFlight { job, memory } = over.expect("the kernel ends each operation once");
+            each(match memory {
+                Memory::Write {
+                    buffer,
+                    changed_before,
+                } => {
+                    if self.buffers.len() < BUFFERS_KEPT {
+                        self.buffers.push(buffer);
+                    }
+                    judge_write(job, changed_before, entry.result())
+                }
+                Memory::Read(bytes) => judge_read(job, bytes, entry.result()),
+            });
         }
     }
 }
 
-fn judge(write: InFlight, result: i32) -> Collected {
-    let over = |write: InFlight, result| {
-        Collected::Over(Completion {
-            id: write.id,
-            bytes: write.bytes,
-            result,
-        })
-    };
+fn over(job: &Job, result: io::Result<Done>) -> Collected {
+    Collected::Over(Completion {
+        id: job.id,
+        bytes: job.bytes,
+        result,
+    })
+}
+
+fn judge_read(job: Job, bytes: Vec<u8>, result: i32) -> Collected {
     match usize::try_from(result) {
-        Ok(count) if count == write.length && write.file.is_synced(write.changed_before) => {
-            match write.file.check_syncs() {
-                Ok(()) => over(write, Ok(Done::Finished)),
-                Err(error) => over(write, Err(error)),
-            }
+        Ok(count) if count == bytes.len() => over(&job, Ok(Done::Read(bytes.into()))),
+        // A bad sector is not tried twice: that may take seconds.
+        Err(_) if result == -libc::EIO => over(&job, Err(Errno::IO.into())),
+        _ => Collected::ForWorker(job),
+    }
+}
+
+fn judge_write(job: Job, changed_before: u64, result: i32) -> Collected {
+    match usize::try_from(result) {
+        Ok(count) if count == job.bytes && job.file.is_synced(changed_before) => {
+            over(&job, job.file.check_syncs().map(|()| Done::Finished))
         }
         // Short, or not alone: again, as a whole.
-        Ok(_) => Collected::ForWorker(write.into_job()),
+        Ok(_) => Collected::ForWorker(job),
         Err(_) => match Errno::from_raw_os_error(result.saturating_neg()) {
             Errno::INVAL | Errno::OPNOTSUPP => {
-                write.file.give_direct_up();
-                Collected::ForWorker(write.into_job())
+                job.file.give_direct_up();
+                Collected::ForWorker(job)
             }
             // Not begun: the kernel was short of something (of a thread, where it is cancelled).
-            Errno::AGAIN | Errno::INTR | Errno::CANCELED => Collected::ForWorker(write.into_job()),
-            errno => over(write, Err(errno.into())),
+            Errno::AGAIN | Errno::INTR | Errno::CANCELED => Collected::ForWorker(job),
+            errno => over(&job, Err(errno.into())),
         },
     }
 }
@@ -236,7 +238,7 @@ impl Drop for Ring {
             if let Err(error) = self.ring.submit_and_wait(1)
                 && error.kind() != io::ErrorKind::Interrupted
             {
-                // The kernel may still read the memory of what is in flight: it is left to it.
+                // The kernel may still use the memory of what is in flight: it is left to it.
                 std::mem::forget(std::mem::take(&mut self.in_flight));
                 return;
             }
