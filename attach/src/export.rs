@@ -241,6 +241,10 @@ impl Filesystem for ExportFolder {
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        if !self.requests.has_cache() {
+            // The kernel takes this for success, and does not ask again.
+            return reply.error(Errno::ENOSYS);
+        }
         let done = move |result: Result<Vec<u8>, i32>| match result {
             Ok(_) => reply.ok(),
             Err(error) => reply.error(Errno::from_i32(error)),

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use rustls::ClientConnection;
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
@@ -113,13 +113,17 @@ impl Read for Link {
 
 impl Write for Link {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         let Some(session) = &self.session else {
-            return self.socket.write(bytes);
+            return self.socket.write_vectored(parts);
         };
         self.outgoing.clear();
         let count = {
             let tls = &mut session.lock().tls;
-            let count = tls.writer().write(bytes)?;
+            let count = tls.writer().write_vectored(parts)?;
             while tls.wants_write() {
                 tls.write_tls(&mut self.outgoing)?;
             }
@@ -132,4 +136,21 @@ impl Write for Link {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Writes all parts, in as few calls as the stream allows.
+pub(crate) fn write_all_vectored(
+    stream: &mut impl Write,
+    mut parts: &mut [IoSlice<'_>],
+) -> io::Result<()> {
+    IoSlice::advance_slices(&mut parts, 0);
+    while !parts.is_empty() {
+        match stream.write_vectored(parts) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(count) => IoSlice::advance_slices(&mut parts, count),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

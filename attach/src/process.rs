@@ -104,7 +104,13 @@ fn serve_by_kernel(
         theirs.push(kernels);
     }
     let block_bytes = export.device_block_bytes();
-    NbdDevice::over(&theirs, export.bytes, block_bytes, file)?;
+    NbdDevice::over(
+        &theirs,
+        export.bytes,
+        block_bytes,
+        requests.has_cache(),
+        file,
+    )?;
     drop(theirs);
     info!(
         volume,

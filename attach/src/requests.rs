@@ -9,15 +9,17 @@
 //!
 //! A flush must not succeed over writes that the cluster has lost (I17): see [`Caching`].
 //!
-//! Threads: the *sender* owns the connection and makes the next one; a *receiver* for each connection takes the replies.
+//! Threads: the *sender* makes connections and sends what has queued up; a *receiver* for each connection takes the replies. A short
+//! request that comes alone is sent by whoever submits it (`sending`).
 
+mod sending;
 mod unflushed;
 
 use super::link::Link;
-use super::nbd::{self, Export, command};
+use super::nbd::{self, Export};
 use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Read};
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
@@ -34,11 +36,12 @@ const EIO: i32 = 5;
 /// The server or the export is being shut down.
 const ESHUTDOWN: u32 = 108;
 
-/// How a device keeps acknowledged writes from being lost unnoticed. A volume's durability can change while it is attached, so this
-/// does not depend on it. With durability `acknowledged`, FUA and FLUSH need no disk access.
+/// How a device keeps acknowledged writes from being lost unnoticed. Each way is safe with any durability, which can change while the
+/// volume is attached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caching {
-    /// Every change is durable when it is acknowledged (FUA). For shared attachments, where a resend could undo another machine's write.
+    /// Every change is durable when it is acknowledged (FUA), so the device has no write cache and gets no flushes. It costs nothing
+    /// with durability `acknowledged`. Shared attachments need it, because a resend could undo another machine's write.
     WriteThrough,
     /// Unflushed changes are kept, and resent on each new connection before anything else. `dial` must connect only while no other machine
     /// can have written since.
@@ -49,7 +52,7 @@ pub enum Caching {
 }
 
 impl Caching {
-    /// For an exclusive attachment or a publication. The cluster syncs every 100 ms anyway.
+    /// For an exclusive attachment or a publication of a volume with durability `flush`. The cluster syncs every 100 ms anyway.
     pub const EXCLUSIVE: Caching = Caching::Resend {
         flush_after: Duration::from_millis(250),
     };
@@ -115,6 +118,8 @@ pub type Dial = Box<dyn FnMut() -> Dialed + Send>;
 
 #[derive(Default)]
 struct State {
+    /// The present connection, unless somebody is writing to it.
+    link: Option<Link>,
     /// All that is unanswered, oldest first.
     requests: BTreeMap<u64, Request>,
     /// Those that the present connection does not have.
@@ -128,6 +133,8 @@ struct State {
     unflushed: Unflushed,
     /// A flush of this process's own is unanswered.
     is_flushing: bool,
+    /// The sender wakes by itself, no later than the next flush is due.
+    has_flush_timer: bool,
     /// How often its own requests were answered with EIO since the last flush. They are made anew for each connection.
     own_errors: u32,
     /// Why unflushed changes could not be resent. The device fails then.
@@ -169,6 +176,12 @@ impl State {
         self.stopping && self.requests.values().all(|it| it.done.is_none())
     }
 
+    /// Whether a flush is due, or will be before the sender wakes by itself.
+    fn is_flush_to_plan(&self) -> bool {
+        let has_changes = !self.is_flushing && self.unflushed.since().is_some();
+        has_changes && (!self.has_flush_timer || self.unflushed.wants_flush())
+    }
+
     /// Adds a flush if one is due. Otherwise returns when the next one will be.
     fn flush_if_due(&mut self, caching: Caching) -> Option<Instant> {
         let Caching::Resend { flush_after } = caching else {
@@ -188,6 +201,16 @@ struct Shared {
     caching: Caching,
     state: Mutex<State>,
     changed: Condvar,
+}
+
+impl Shared {
+    /// Wakes the sender, unless it would find nothing to do.
+    fn wake_sender(&self, state: &State) {
+        let has_news = !state.unsent.is_empty() || state.lost || state.leave || state.stopping;
+        if has_news || state.is_flush_to_plan() {
+            self.changed.notify_all();
+        }
+    }
 }
 
 /// The way to an export.
@@ -232,8 +255,16 @@ impl Requests {
             done(Err(EIO));
             return;
         }
-        state.add(action, offset, Some(done));
-        self.shared.changed.notify_all();
+        let cookie = state.add(action, offset, Some(done));
+        if sending::is_alone(&state, cookie) {
+            sending::send(&mut state, self.shared.caching);
+        }
+        self.shared.wake_sender(&state);
+    }
+
+    /// Whether the device needs flushes.
+    pub fn has_cache(&self) -> bool {
+        self.shared.caching != Caching::WriteThrough
     }
 
     /// The export's size.
@@ -282,7 +313,7 @@ enum End {
 fn live(shared: &Arc<Shared>, mut stream: Link, mut dial: Dial) {
     let mut back_off = BACK_OFF_MIN;
     loop {
-        let ended = use_up(shared, &mut stream);
+        let ended = use_up(shared, stream);
         let failure = shared.state.lock().failure.clone();
         if let Some(reason) = failure {
             error!(%reason, "this attachment has failed: all I/O will fail");
@@ -390,90 +421,46 @@ fn give_up(shared: &Shared) {
 }
 
 /// Uses a connection to its end; whether anything was answered on it.
-fn use_up(shared: &Arc<Shared>, stream: &mut Link) -> (End, bool) {
+fn use_up(shared: &Arc<Shared>, stream: Link) -> (End, bool) {
     let receiver = stream.try_clone().and_then(|stream| {
         let shared = Arc::clone(shared);
         thread::Builder::new()
             .name("nbd-receiver".to_owned())
             .spawn(move || receive_all(&shared, stream))
     });
-    let end = send_all(shared, stream);
+    let (end, mut stream) = send_all(shared, stream);
     if matches!(end, End::Left | End::Stopped) {
-        nbd::leave(stream);
+        nbd::leave(&mut stream);
     }
     stream.cut();
     let answered = receiver.is_ok_and(|thread| thread.join().unwrap_or(false));
     (end, answered)
 }
 
-fn send_all(shared: &Shared, stream: &mut Link) -> End {
+/// Sends until the connection ends, and gives it back then.
+fn send_all(shared: &Shared, stream: Link) -> (End, Link) {
+    let mut state = shared.state.lock();
+    state.link = Some(stream);
     loop {
-        let (header, data) = {
-            let mut state = shared.state.lock();
-            let cookie = loop {
-                if state.lost {
-                    return End::Lost;
-                }
-                let flush_at = state.flush_if_due(shared.caching);
-                if state.leave {
-                    if state.sent.is_empty() {
-                        return End::Left;
-                    }
-                } else if state.is_finished() {
-                    return End::Stopped;
-                } else if let Some(cookie) = next(&state) {
-                    break cookie;
-                }
-                match flush_at {
-                    Some(due) => _ = shared.changed.wait_until(&mut state, due),
-                    None => shared.changed.wait(&mut state),
-                }
-            };
-            state.unsent.remove(&cookie);
-            state.sent.insert(cookie);
-            let covers = state.unflushed.end();
-            state
-                .requests
-                .entry(cookie)
-                .and_modify(|it| it.covers = covers);
-            message(cookie, &state.requests[&cookie], shared.caching)
+        let flush_at = state.flush_if_due(shared.caching);
+        let end = match (state.lost, state.leave) {
+            (true, _) => Some(End::Lost),
+            (false, true) => state.sent.is_empty().then_some(End::Left),
+            (false, false) => state.is_finished().then_some(End::Stopped),
         };
-        let sent = stream
-            .write_all(&header)
-            .and_then(|()| data.map_or(Ok(()), |data| stream.write_all(&data)));
-        if sent.is_err() {
-            shared.state.lock().lost = true;
+        if let Some(end) = end {
+            if let Some(stream) = state.link.take() {
+                return (end, stream);
+            }
+        } else if !state.leave && sending::send(&mut state, shared.caching) {
+            continue;
+        }
+        state.has_flush_timer = flush_at.is_some();
+        match flush_at {
+            Some(due) => _ = shared.changed.wait_until(&mut state, due),
+            None => shared.changed.wait(&mut state),
         }
     }
-}
-
-/// The oldest request that may be sent.
-fn next(state: &State) -> Option<u64> {
-    if let Some((first, last)) = state.resends.first().zip(state.resends.last()) {
-        return state.unsent.range(first..=last).next().copied();
-    }
-    state.unsent.iter().copied().find(|cookie| {
-        let request = &state.requests[cookie];
-        !request.changes()
-            || !state.unflushed.is_full()
-                && !state
-                    .requests
-                    .range(..cookie)
-                    .any(|(_, older)| older.changes() && older.overlaps(request))
-    })
-}
-
-fn message(cookie: u64, request: &Request, caching: Caching) -> ([u8; 28], Option<Arc<[u8]>>) {
-    let (command, data) = match &request.action {
-        Action::Read(_) => (command::READ, None),
-        Action::Write(data) => (command::WRITE, Some(Arc::clone(data))),
-        Action::Zero(_) => (command::WRITE_ZEROES, None),
-        Action::Flush => (command::FLUSH, None),
-    };
-    let is_durable = request.changes() && caching == Caching::WriteThrough;
-    let flags = if is_durable { nbd::FUA } else { 0 };
-    let header = nbd::header(command, flags, cookie, request.offset, request.bytes());
-    (header, data)
 }
 
 /// Takes replies until the connection ends; whether there was a good one.
@@ -539,7 +526,6 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
     let request = {
         let mut state = shared.state.lock();
         state.sent.remove(&cookie);
-        shared.changed.notify_all();
         let request = state.requests.remove(&cookie).ok_or_else(unknown)?;
         let is_resend = state.resends.remove(&cookie);
         if error == 0 && !is_resend && shared.caching != Caching::WriteThrough {
@@ -554,6 +540,7 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
         if request.done.is_none() && !is_resend {
             state.is_flushing = false;
         }
+        shared.wake_sender(&state);
         request
     };
     let result = match i32::try_from(error) {

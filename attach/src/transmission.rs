@@ -1,9 +1,10 @@
 //! The server's side of NBD after the handshake, for the kernel's client: its requests become ours, whoever of several sockets brings them.
 
+use super::link::write_all_vectored;
 use super::nbd::command;
 use super::requests::{Action, Requests};
 use parking_lot::Mutex;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, IoSlice, Read};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -55,9 +56,9 @@ fn take(
         command::DISCONNECT => return Ok(false),
         command::READ => Action::Read(length),
         command::WRITE => {
-            let mut data = vec![0; length as usize];
-            input.read_exact(&mut data)?;
-            Action::Write(Arc::from(data))
+            let mut data: Arc<[u8]> = std::iter::repeat_n(0, length as usize).collect();
+            input.read_exact(Arc::make_mut(&mut data))?;
+            Action::Write(data)
         }
         command::FLUSH => Action::Flush,
         // Who discards reads zeroes afterwards, which TRIM does not promise.
@@ -104,16 +105,14 @@ fn word(header: &[u8; 28], at: usize) -> u32 {
 
 fn answer(replies: &Mutex<UnixStream>, cookie: [u8; 8], result: Result<Vec<u8>, i32>) {
     let error = result.as_ref().err().copied().unwrap_or(0);
-    let mut reply = Vec::with_capacity(16);
-    reply.extend(REPLY_MAGIC.to_be_bytes());
-    reply.extend(error.to_be_bytes());
-    reply.extend(cookie);
+    let mut header = [0; 16];
+    header[..4].copy_from_slice(&REPLY_MAGIC.to_be_bytes());
+    header[4..8].copy_from_slice(&error.to_be_bytes());
+    header[8..].copy_from_slice(&cookie);
     let data = result.unwrap_or_default();
-    let mut stream = replies.lock();
+    let mut parts = [IoSlice::new(&header), IoSlice::new(&data)];
     // Nobody waits for the answer once the kernel has left.
-    let _ = stream
-        .write_all(&reply)
-        .and_then(|()| stream.write_all(&data));
+    let _ = write_all_vectored(&mut *replies.lock(), &mut parts);
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! fails instead of being written over that. A volume that loses acknowledged writes is published anew, with the same effect.
 
 use crate::cluster::{Cluster, Trouble};
+use isthmus_api::Durability;
 use isthmus_attach::device::Device;
 use isthmus_attach::nbd::{self, OpenError};
 use isthmus_attach::partitions::Partitions;
@@ -160,9 +161,13 @@ pub fn run(options: Options) -> anyhow::Result<()> {
     let cluster = Cluster::new(&options.api).map_err(anyhow::Error::msg)?;
     let (link, export) =
         nbd::open(&options.nbd, &options.volume).map_err(|error| anyhow::anyhow!("{error}"))?;
+    let caching = match cluster.volume(&options.volume).map(|it| it.durability) {
+        Ok(Durability::Acknowledged) => Caching::WriteThrough,
+        Ok(Durability::Flush) | Err(_) => Caching::EXCLUSIVE,
+    };
     let (volume, at) = (options.volume.clone(), options.at.clone());
     let dial = Box::new(move || dial(&options, &cluster));
-    let requests = Requests::start(link, export, Caching::EXCLUSIVE, dial)?;
+    let requests = Requests::start(link, export, caching, dial)?;
     process::serve(&volume, &at, &lock, export, Partitions::Hidden, requests)
 }
 

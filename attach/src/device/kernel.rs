@@ -96,11 +96,12 @@ impl NbdDevice {
         }))
     }
 
-    /// Makes a device whose requests come by these sockets.
+    /// Makes a device whose requests come by these sockets. Unless it `has_cache`, the kernel sends no flushes.
     pub fn over(
         sockets: &[UnixStream],
         bytes: u64,
         block_bytes: u32,
+        has_cache: bool,
         file: &Path,
     ) -> io::Result<NbdDevice> {
         let mut items = Attributes::default();
@@ -109,7 +110,8 @@ impl NbdDevice {
             item.add(SOCKET_FD, &socket.as_raw_fd().to_ne_bytes());
             items.add(SOCKET_ITEM, &item.0);
         }
-        let flags = HAS_FLAGS | SEND_FLUSH | SEND_TRIM | SEND_WRITE_ZEROES | CAN_MULTI_CONN;
+        let flush = if has_cache { SEND_FLUSH } else { 0 };
+        let flags = HAS_FLAGS | flush | SEND_TRIM | SEND_WRITE_ZEROES | CAN_MULTI_CONN;
         let mut wanted = Attributes::default();
         wanted.add(SIZE_BYTES, &bytes.to_ne_bytes());
         wanted.add(BLOCK_SIZE_BYTES, &u64::from(block_bytes).to_ne_bytes());

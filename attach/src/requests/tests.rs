@@ -1,6 +1,8 @@
 //! The other side is a socket on which each request is seen, and answered by hand.
 
 use super::*;
+use crate::nbd::command;
+use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 
 const LIMIT: Duration = Duration::from_secs(10);

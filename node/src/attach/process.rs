@@ -6,6 +6,7 @@ use super::names;
 use super::patience::{Setback, persist};
 use super::places::{out_of_reach, places};
 use anyhow::Context;
+use isthmus_api::Durability;
 use isthmus_attach::link::Link;
 use isthmus_attach::nbd::Export;
 use isthmus_attach::partitions::{self, Partitions};
@@ -44,6 +45,7 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
     let known: Places = Arc::new(Mutex::new(record.places.clone()));
     let (waits, hears) = mpsc::sync_channel(1);
     let (admin, its, theirs) = (Admin::new(&record.home)?, local.clone(), Arc::clone(&known));
+    let durability = admin.volume(volume).map(|it| it.durability);
     let refreshing = thread::Builder::new().name("places".to_owned());
     refreshing.spawn(move || refresh(&admin, &its, &theirs, &hears))?;
 
@@ -73,10 +75,11 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
     };
     let mut route = route(record, known, Box::new(tell));
     let (link, export) = persist(OPEN_LIMIT, || open(&mut route))?;
-    let caching = match record.attachment.shared {
-        true => Caching::WriteThrough,
-        false => Caching::EXCLUSIVE,
-    };
+    let caching =
+        match record.attachment.shared || matches!(durability, Ok(Durability::Acknowledged)) {
+            true => Caching::WriteThrough,
+            false => Caching::EXCLUSIVE,
+        };
     process::serve(
         volume,
         &parts.mount_point(volume),
