@@ -27,6 +27,8 @@ pub struct Job {
     pub depth: u32,
     /// A flush follows each write, and its time counts.
     pub flushes: bool,
+    /// It touches only the first block of each MiB.
+    pub is_sparse: bool,
 }
 
 impl Job {
@@ -37,6 +39,16 @@ impl Job {
             bytes,
             depth,
             flushes: false,
+            is_sparse: false,
+        }
+    }
+
+    /// The same on the blocks that [`fill_sparsely`] writes.
+    #[must_use]
+    pub const fn sparse(self) -> Job {
+        Job {
+            is_sparse: true,
+            ..self
         }
     }
 
@@ -84,7 +96,7 @@ pub struct Figures {
 /// What fio works on: the first bytes of a volume.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
-    /// The volume's NBD URI; or [`RBD`] and the file in which Ceph's clients read where it is.
+    /// The volume's NBD URI; a block device; or [`RBD`] and the file in which Ceph's clients read where it is.
     pub uri: &'a str,
     /// The network namespace in which the client is, if not the test's own.
     pub namespace: Option<&'a str>,
@@ -98,6 +110,19 @@ pub struct Place<'a> {
 /// fio fails.
 pub fn fill(place: &Place<'_>) -> anyhow::Result<()> {
     run(place, &Job::new("fill", "write", 1 << 20, 8), None).map(drop)
+}
+
+/// Writes the first block of each MiB.
+///
+/// # Errors
+/// fio fails.
+pub fn fill_sparsely(place: &Place<'_>) -> anyhow::Result<()> {
+    run(
+        place,
+        &Job::new("fill", "write:1020k", 4096, 32).sparse(),
+        None,
+    )
+    .map(drop)
 }
 
 /// Runs a job there, for so long, or once over all of it.
@@ -121,6 +146,11 @@ pub fn run(place: &Place<'_>, job: &Job, time: Option<Duration>) -> anyhow::Resu
         "--output-format=json",
     ]);
     match uri.strip_prefix(RBD) {
+        None if uri.starts_with("/dev/") => command.args([
+            "--ioengine=libaio",
+            "--direct=1",
+            &format!("--filename={uri}"),
+        ]),
         None => command.args(["--ioengine=nbd", &format!("--uri={uri}")]),
         Some(configuration) => command
             .env("CEPH_CONF", configuration)
@@ -134,6 +164,11 @@ pub fn run(place: &Place<'_>, job: &Job, time: Option<Duration>) -> anyhow::Resu
         .arg(format!("--iodepth={}", job.depth));
     if job.flushes {
         command.arg("--fsync=1");
+    }
+    match (job.is_sparse, time) {
+        (true, Some(_)) => _ = command.arg("--blockalign=1M"),
+        (true, None) => _ = command.arg(format!("--io_size={}", bytes >> 8)),
+        (false, _) => {}
     }
     let kind = match job.pattern {
         "randrw" => {

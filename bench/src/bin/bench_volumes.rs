@@ -124,6 +124,7 @@ fn depth(cluster: &Cluster, time: Duration) -> anyhow::Result<Row> {
         pattern: "randwrite",
         bytes: BLOCK_BYTES as u32,
         depth: WRITERS as u32,
+        is_sparse: false,
         flushes: false,
     };
     let uri = cluster.nbd(Node::A1).uri("demo");
