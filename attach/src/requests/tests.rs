@@ -359,3 +359,34 @@ fn a_shared_device_writes_through_and_resends_nothing_that_was_acknowledged() {
     world.submit(3, Action::Flush, 0);
     assert_eq!(world.accept().see().command, command::FLUSH);
 }
+
+#[test]
+fn requests_of_many_threads_arrive_whole_whoever_sends_them() {
+    const THREADS: u8 = 4;
+    const EACH: u64 = 300;
+    let (world, mut peer) = World::new();
+    thread::scope(|scope| {
+        for mark in 0..THREADS {
+            let requests = world.requests.clone();
+            scope.spawn(move || {
+                for round in 0..EACH {
+                    // Short ones go from this thread when they are alone, and long ones never.
+                    let data = vec![mark; BLOCK as usize * if round % 7 == 0 { 64 } else { 1 }];
+                    let (done, hears) = mpsc::channel();
+                    let done = Box::new(move |result| done.send(result).unwrap());
+                    requests.submit(Action::Write(data.into()), u64::from(mark) << 20, done);
+                    assert_eq!(hears.recv_timeout(LIMIT).unwrap(), Ok(Vec::new()));
+                }
+            });
+        }
+        for _ in 0..u64::from(THREADS) * EACH {
+            let seen = peer.serve();
+            assert_eq!(seen.flags, nbd::FUA);
+            assert!(
+                seen.data
+                    .iter()
+                    .all(|it| u64::from(*it) == seen.offset >> 20)
+            );
+        }
+    });
+}

@@ -155,7 +155,14 @@ pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
     };
     let volume = client.call(&endpoints::change_policy(&name, &wanted))?;
     output::print(&volume, |volume| {
-        format!("Volume {} changed successfully\n", volume.name)
+        let has_device = !volume.attachments.is_empty() || !volume.published.is_empty();
+        let hint = match has_device && matches!(durability, Some(Durability::Flush)) {
+            true => {
+                "A device that was attached without a write cache gets one when it is attached again.\n"
+            }
+            false => "",
+        };
+        format!("Volume {} changed successfully\n{hint}", volume.name)
     })
 }
 
