@@ -427,6 +427,27 @@ impl<D: Disk, R> Host<D, R> {
         at_once
     }
 
+    /// The part of [`Host::run`] that clients wait for: takes the disk's completions, and hands it what was journalled. A whole run has to
+    /// follow.
+    pub fn run_journal(&mut self, now: Time, outputs: &mut Outputs<R>) {
+        self.each_awake(|host, volume| _ = host.has_gone_back(volume, outputs));
+        if outputs.went_back.is_none() {
+            self.take_completions(now, outputs);
+            self.journal.step(&mut self.disk);
+        }
+    }
+
+    /// Whether the replica lacks records that it has acknowledged. The node has to end then.
+    fn has_gone_back(&self, volume: VolumeId, outputs: &mut Outputs<R>) -> bool {
+        let is_short = (self.replicas.get(&volume)).is_some_and(|it| it.engine().is_short());
+        // Without a mark the members were never reconciled, and may differ.
+        let has_gone_back = is_short && self.catalog.mark(volume).is_some();
+        if has_gone_back {
+            outputs.went_back = Some(volume);
+        }
+        has_gone_back
+    }
+
     /// Lets volumes begin that have waited for their turn to bring a replica back.
     fn call_turns(&mut self, now: Time, outputs: &mut Outputs<R>) {
         while let Some(volume) = self.turns.next_called(now) {
@@ -449,12 +470,9 @@ impl<D: Disk, R> Host<D, R> {
     fn step_stores(&mut self, now: Time, outputs: &mut Outputs<R>) -> bool {
         let mut busy = false;
         self.each_awake(|host, volume| {
-            if let Some(replica) = host.replicas.get_mut(&volume) {
-                // Without a mark the members were never reconciled, and may differ.
-                if replica.engine().is_short() && host.catalog.mark(volume).is_some() {
-                    outputs.went_back = Some(volume);
-                    return;
-                }
+            if !host.has_gone_back(volume, outputs)
+                && let Some(replica) = host.replicas.get_mut(&volume)
+            {
                 busy |= replica.step_store(context!(host, now, outputs), &mut host.disk);
                 busy |= host.carry_between_origins(now, volume, outputs);
             }

@@ -208,8 +208,9 @@ impl FileDisk {
 
     /// Begins the durable writes and the reads that were submitted. It may take a while (a device that is told costs a virtual machine some 60 us), so
     /// whoever has something to send does that first. Where short writes come one by one and the device is quick, it waits until the
-    /// write is done; with `busy`, because the caller knows of something else to do, it does not.
-    pub fn start(&mut self, busy: bool) {
+    /// write is done; with `busy`, because the caller knows of something else to do, it does not. Returns whether it has waited: the
+    /// caller then has to collect the completion unprompted.
+    pub fn start(&mut self, busy: bool) -> bool {
         let alone = self.to_start.len() == 1 && self.ring.as_ref().is_some_and(Ring::is_idle);
         let short = |job: &Job| job.bytes <= LONE_BYTES_MAX && job.can_be_direct();
         let mut waits = false;
@@ -234,11 +235,12 @@ impl FileDisk {
             Some(ring) if waits && !ring.is_idle() => {
                 ring.start_and_wait(LONE_WAIT_MAX);
                 self.lone.took(now.elapsed());
-                (self.completions.waker())();
+                return true;
             }
             Some(ring) => ring.start(),
             None => {}
         }
+        false
     }
 
     fn hand_to_ring(&mut self, job: Job, is_inline: bool) {
@@ -263,7 +265,16 @@ impl FileDisk {
         !self.kept_back.is_empty()
     }
 
-    fn keep_back(&mut self, job: Job) {
+    fn keep_back(&mut self, mut job: Job) {
+        // A client that waits for each write would wait for this one's write-back, too.
+        job.work = match job.work {
+            Work::Write { offset, parts }
+                if job.bytes <= LONE_BYTES_MAX && self.lone.is_steady() =>
+            {
+                Work::WriteLazily { offset, parts }
+            }
+            work => work,
+        };
         self.kept_back_bytes += job.bytes;
         self.kept_back.push(job);
         if self.kept_back.len() >= KEPT_BACK_MAX || self.kept_back_bytes >= KEPT_BACK_BYTES_MAX {
@@ -347,7 +358,7 @@ impl FileDisk {
     fn workers_for(&self, work: &Work) -> &Workers {
         match work {
             Work::Read { .. } => &self.readers,
-            Work::Write { .. } | Work::Punch { .. } => &self.writers,
+            Work::Write { .. } | Work::WriteLazily { .. } | Work::Punch { .. } => &self.writers,
             Work::Sync => &self.syncers,
             Work::WriteDurably { .. } => &self.durable_writers,
         }

@@ -11,7 +11,7 @@ pub(crate) const LONE_BYTES_MAX: usize = 16 << 10;
 /// Lone writes in a row, from which on the next one is waited for.
 const STREAK_MIN: u32 = 4;
 /// A write that took longer was slow.
-const SLOW: Duration = Duration::from_micros(400);
+const SLOW: Duration = Duration::from_micros(600);
 /// The device is slow if most of so many writes were. A single slow one has only met a checkpoint.
 const JUDGED: u32 = u16::BITS;
 /// Lone writes that are not waited for after a slow one on a slow device; doubled as long as the next one is slow, too.
@@ -54,10 +54,19 @@ impl Lone {
         !pausing
     }
 
+    /// Whether the last writes came alone, and the device is quick.
+    pub(crate) fn is_steady(&self) -> bool {
+        self.streak > STREAK_MIN && !self.is_slow()
+    }
+
+    fn is_slow(&self) -> bool {
+        self.slow.count_ones() > JUDGED / 2
+    }
+
     /// So long was waited for one.
     pub(crate) fn took(&mut self, time: Duration) {
         self.slow = self.slow << 1 | u16::from(time > SLOW);
-        if time <= SLOW || self.slow.count_ones() <= JUDGED / 2 {
+        if time <= SLOW || !self.is_slow() {
             self.pause_next = PAUSE_MIN;
             return;
         }
@@ -95,6 +104,7 @@ mod tests {
         passed(&mut lone);
         for write in 0..100 {
             lone.took(if write % 3 == 0 { SLOW * 50 } else { SLOW });
+            assert!(lone.is_steady());
             assert_eq!(passed(&mut lone), 0);
         }
     }
@@ -110,6 +120,7 @@ mod tests {
         let mut pause = PAUSE_MIN;
         for _ in 0..20 {
             lone.took(SLOW * 2);
+            assert!(!lone.is_steady());
             assert_eq!(passed(&mut lone), pause);
             pause = (pause * 2).min(PAUSE_MAX);
         }

@@ -17,11 +17,28 @@ pub(crate) type Waker = Arc<dyn Fn() + Send + Sync>;
 
 /// An operation that has its file and is on its way to a worker.
 pub(crate) enum Work {
-    Read { offset: u64, length: usize },
-    Write { offset: u64, parts: Vec<Bytes> },
-    WriteDurably { offset: u64, parts: Vec<Bytes> },
+    Read {
+        offset: u64,
+        length: usize,
+    },
+    Write {
+        offset: u64,
+        parts: Vec<Bytes>,
+    },
+    /// Left in the page cache until a sync, or until another write's write-back takes it along.
+    WriteLazily {
+        offset: u64,
+        parts: Vec<Bytes>,
+    },
+    WriteDurably {
+        offset: u64,
+        parts: Vec<Bytes>,
+    },
     Sync,
-    Punch { offset: u64, length: u64 },
+    Punch {
+        offset: u64,
+        length: u64,
+    },
 }
 
 impl Work {
@@ -54,6 +71,9 @@ impl Work {
             }
             Work::Write { offset, parts } => {
                 file.write_ahead(offset, &parts).map(|()| Done::Finished)
+            }
+            Work::WriteLazily { offset, parts } => {
+                file.write(offset, &parts).map(|()| Done::Finished)
             }
             Work::WriteDurably { offset, parts } => file
                 .write_durably(offset, &parts, buffer)
@@ -163,7 +183,10 @@ impl Queue {
     fn begin(&mut self) -> Option<Job> {
         let at = self.jobs.iter().position(|job| self.may_begin(job))?;
         let job = self.jobs.remove(at)?;
-        if matches!(job.work, Work::Write { .. } | Work::Punch { .. }) {
+        if matches!(
+            job.work,
+            Work::Write { .. } | Work::WriteLazily { .. } | Work::Punch { .. }
+        ) {
             self.changing.push(Arc::clone(&job.file));
         }
         Some(job)

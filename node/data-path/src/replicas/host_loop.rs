@@ -23,6 +23,7 @@ use std::os::fd::OwnedFd;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -82,6 +83,19 @@ async fn completed(completions: Option<&AsyncFd<OwnedFd>>) {
     }
 }
 
+/// Lets the tasks run that were just woken. Unlike tokio's `yield_now`, it costs no look at the sockets.
+async fn let_others_run() {
+    let mut has_yielded = false;
+    std::future::poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return std::task::Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        std::task::Poll::Pending
+    })
+    .await;
+}
+
 impl HostLoop {
     /// The loop's state. Nothing runs yet.
     pub fn new(
@@ -123,7 +137,9 @@ impl HostLoop {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         let mut alarm = pin!(sleep_until(Instant::now()));
         // SAFETY: the descriptor is owned, and closed by no one else.
-        let completions = completions.map(|completions| unsafe { AsyncFd::register(completions) });
+        let completions = completions.map(|completions| unsafe {
+            AsyncFd::register_with_interest(completions, Interest::READABLE)
+        });
         let completions = completions
             .transpose()
             .expect("the kernel watches a descriptor more");
@@ -159,6 +175,9 @@ impl HostLoop {
                     break;
                 }
             }
+            if self.outputs.went_back.is_none() {
+                self.hurry_on(cache).await;
+            }
             self.look_at_crowded();
             let now = clock::now();
             at_once = self.host.run(now, &mut self.outputs);
@@ -174,21 +193,39 @@ impl HostLoop {
             if let Some(command) = self.host.marks_due(now) {
                 self.note_marks(command);
             }
-            let handed_out = self.hand_out();
-            if self.host.disk_mut().is_to_start() {
-                if handed_out {
-                    // It goes on its way first: the peer's journal takes longer than this one.
-                    tokio::task::yield_now().await;
-                }
-                let busy = !self.receiver.is_empty();
-                self.host.disk_mut().start(busy);
-            }
+            at_once |= self.hand_out_and_start().await;
             self.look_at_kept_back();
             self.host.disk_mut().close_idle(now.since(Time::default()));
             if self.is_over() {
                 return;
             }
         }
+    }
+
+    /// Does what a client waits for, ahead of the extents' work: frames, replies, and the journal's write.
+    async fn hurry_on(&mut self, cache: &mut Cache) {
+        // A second time for the write that the first has waited for.
+        for _ in 0..2 {
+            self.host.run_journal(clock::now(), &mut self.outputs);
+            if self.outputs.went_back.is_some() {
+                return;
+            }
+            cache.note(self.host.journal_written());
+            if !self.hand_out_and_start().await {
+                return;
+            }
+        }
+    }
+
+    /// Returns whether the disk has completed a write meanwhile.
+    async fn hand_out_and_start(&mut self) -> bool {
+        if self.hand_out() {
+            // It goes on its way first: the peer's journal takes longer than this one.
+            let_others_run().await;
+        }
+        let busy = !self.receiver.is_empty();
+        let disk = self.host.disk_mut();
+        disk.is_to_start() && disk.start(busy)
     }
 
     /// Lets the disk do the writes that it has kept back for long enough.

@@ -226,3 +226,38 @@ fn a_held_write_is_in_the_file_when_it_completes_and_waits_for_nobody() {
     let id = bench.submit(write(file, 500_000, b"durable", true));
     assert_eq!(bench.collect(1)[0].0, id);
 }
+
+#[test]
+fn the_ring_reads_many_blocks_at_once_and_a_worker_what_lies_past_the_end() {
+    let Some(mut bench) = Bench::new() else {
+        return;
+    };
+    // So long that none is tried on the caller's thread.
+    let (length, count) = (INLINE_BYTES_MAX + 4096, 32);
+    let content: Vec<u8> = (0..count)
+        .flat_map(|at| pattern(length, at as u8))
+        .collect();
+    std::fs::write(bench.folder.path().join("slots"), &content).unwrap();
+    let file = bench.disk.open("slots").unwrap();
+    let mut submit = |at: usize| {
+        let offset = at as u64;
+        bench.submit(DiskOp::Read {
+            file,
+            offset,
+            length,
+        })
+    };
+    let mut expected = HashMap::new();
+    for (at, part) in content.chunks(length).enumerate() {
+        expected.insert(submit(at * length), part.to_vec());
+    }
+    let last = [&content[content.len() - 100..], &vec![0; length - 100]].concat();
+    expected.insert(submit(content.len() - 100), last);
+    assert_eq!(bench.disk.to_start.len(), count + 1);
+    for (id, result) in bench.collect(count + 1) {
+        let Ok(Done::Read(bytes)) = result else {
+            panic!("{result:?}");
+        };
+        assert!(expected.remove(&id).unwrap() == bytes);
+    }
+}
