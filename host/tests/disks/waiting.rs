@@ -1,6 +1,7 @@
 //! Clients that wait: for a primary that has none, which is one only to bring another replica back; and for news of their volume.
 
 use super::world::World;
+use bytes::Bytes;
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_host::ClientRequest;
 use std::time::Duration;
@@ -69,4 +70,30 @@ fn what_is_allocated_is_told_only_by_who_has_the_right_to_serve() {
     assert!(!world.is_answered(asked), "its right is over");
     world.hear();
     world.run_until("it serves alone", |world| world.is_answered(asked));
+}
+
+#[test]
+fn a_durable_write_that_waits_while_its_volume_changes_to_flush_is_durable_when_answered() {
+    for seed in 0..4 {
+        let mut world = World::new(seed, &[32]);
+        world.attach(0, 1);
+        // More than the journals take at once.
+        let writes = Vec::from_iter((0..128).map(|at| {
+            let (offset, data) = (at * 64 * BLOCK_BYTES, Bytes::from(vec![7; 256 << 10]));
+            let write = Box::new(ClientRequest::Write { offset, data });
+            world.submit(0, 1, ClientRequest::Durably(write))
+        }));
+        world.answer_what_is_held(1);
+        world.run_until("all are answered", |world| {
+            writes.iter().all(|it| world.is_answered(*it))
+        });
+        for node in 0..2 {
+            world.crash(node);
+        }
+        for node in 0..2 {
+            world.start(node);
+        }
+        world.attach(0, 1);
+        assert!(world.holds(0, 1, 120 * 64, 8 * 64, 7), "seed {seed}");
+    }
 }

@@ -176,7 +176,7 @@ impl<R> Replica<R> {
                 waits: None,
                 parts_left: 1,
                 error: None,
-                durably: durably && self.engine.answers_held(),
+                durably,
             },
         );
         if let Some(admitted) = admitted {
@@ -336,7 +336,9 @@ impl<R> Replica<R> {
             ClientRequest::Read { .. } | ClientRequest::Status { .. } => {}
         }
         let request = self.requests.open.get(&number);
-        if request.is_some_and(|request| request.durably && request.waits.is_none()) {
+        if request.is_some_and(|request| request.durably && request.waits.is_none())
+            && self.engine.answers_held()
+        {
             // Right behind the records, so that they are made durable as they arrive.
             self.with_engine(context, |engine, now, effects| {
                 engine.want_durable(now, effects)
@@ -471,6 +473,8 @@ impl<R> Replica<R> {
         if request.parts_left == 0
             && request.error.is_none()
             && std::mem::take(&mut request.durably)
+            // Asked only now: the volume's durability may have changed while the request waited.
+            && self.engine.answers_held()
         {
             // Held everywhere; now what makes it durable is waited for.
             request.parts_left = 1;
