@@ -9,10 +9,9 @@
 //! checkpoint fails until the store is opened anew and its owner has redone what came after the checkpoint found.
 
 use super::format::{
-    Entries, Entry, Header, LogPage, MapPageName, PAGE_BYTES, Record, Root, SLOT_BYTES, Stamp,
+    Entries, Entry, Header, MapPageName, PAGE_BYTES, ROOT_LOG_BYTES, Root, SLOT_BYTES, Stamp,
     StoredPage, Superblock,
 };
-use super::growth::map_bytes;
 use super::header_cache::Changed;
 use super::parts::header_offset;
 use super::{Job, StoreEvent, StoreOp, VolumeStore};
@@ -52,6 +51,8 @@ pub(super) struct Checkpoints {
     data_unsynced: bool,
     /// Lengths of the root files.
     root_room: [u64; 2],
+    /// The length of the last root that was cut.
+    root_bytes: u64,
     /// A write found no space while slots waited for the next checkpoint.
     space_wanted: bool,
     /// No checkpoint can be trusted any more.
@@ -91,7 +92,10 @@ enum PageWrite {
         stored: StoredPage,
         entries: Arc<Entries>,
     },
-    Log(LogPage, Vec<Record>),
+    Log {
+        offset: u64,
+        bytes: Bytes,
+    },
     Root {
         offset: u64,
         bytes: Bytes,
@@ -116,7 +120,8 @@ struct Running {
 }
 
 impl Checkpoints {
-    pub(super) fn new(durable: u64, root_room: [u64; 2]) -> Checkpoints {
+    pub(super) fn new(superblock: &Superblock, root_room: [u64; 2]) -> Checkpoints {
+        let durable = superblock.generation;
         Checkpoints {
             durable,
             next: durable + 1,
@@ -128,6 +133,7 @@ impl Checkpoints {
             bytes_since_cut: 0,
             data_unsynced: false,
             root_room,
+            root_bytes: superblock.root_bytes,
             space_wanted: false,
             broken: false,
         }
@@ -331,7 +337,11 @@ impl VolumeStore {
         let slots = changed.iter().map(|it| it.slot).collect();
         let (appended, whole) = self.log_headers(changed, generation, disk);
         let headers = self.cut_headers(whole, generation, &mut pending);
-        pending.extend((appended.into_iter()).map(|(page, records)| PageWrite::Log(page, records)));
+        for (page, bytes) in appended {
+            // Two writes, so that one that is lost or goes astray costs one copy.
+            let copies = page.offsets().map(|offset| (offset, bytes.clone()));
+            pending.extend(copies.map(|(offset, bytes)| PageWrite::Log { offset, bytes }));
+        }
         let (cuts, table) = self.map.cut(generation);
         let pages = cuts.iter().map(|cut| cut.stored).collect();
         pending.extend(cuts.into_iter().map(|cut| PageWrite::Map {
@@ -362,7 +372,10 @@ impl VolumeStore {
             root_crc: crc32fast::hash(&root),
         };
         self.checkpoints.space_wanted = false;
-        let failure = self.make_room_for_root(&superblock, disk).err();
+        self.checkpoints.root_bytes = superblock.root_bytes;
+        let failure = self
+            .make_room_for_root(root_index(generation), superblock.root_bytes, disk)
+            .err();
         if failure.is_some() && self.is_layered {
             self.drop_ballast(disk);
         }
@@ -419,14 +432,25 @@ impl VolumeStore {
         cuts
     }
 
-    fn make_room_for_root<D: Disk>(
+    /// Makes room in both root files for a root that lists so many more pages of the log, and for its second copy.
+    pub(super) fn make_room_to_list<D: Disk>(
         &mut self,
-        superblock: &Superblock,
+        pages: usize,
         disk: &mut D,
     ) -> io::Result<()> {
-        let index = root_index(superblock.generation);
-        if superblock.root_bytes > self.checkpoints.root_room[index] {
-            let room = superblock.root_bytes.next_multiple_of(ROOT_GROWTH_BYTES);
+        let root = self.checkpoints.root_bytes + (pages * ROOT_LOG_BYTES) as u64;
+        (0..2)
+            .try_for_each(|index| self.make_room_for_root(index, 2 * Root::copy_offset(root), disk))
+    }
+
+    fn make_room_for_root<D: Disk>(
+        &mut self,
+        index: usize,
+        bytes: u64,
+        disk: &mut D,
+    ) -> io::Result<()> {
+        if bytes > self.checkpoints.root_room[index] {
+            let room = bytes.next_multiple_of(ROOT_GROWTH_BYTES);
             disk.resize(self.files.roots[index], room, true)?;
             self.checkpoints.root_room[index] = room;
         }
@@ -595,11 +619,7 @@ impl PageWrite {
                     super::format::encode_map_page(name, generation, &entries),
                 )
             }
-            PageWrite::Log(page, records) => (
-                files.map,
-                map_bytes(page.location),
-                page.encode(volume, &records),
-            ),
+            PageWrite::Log { offset, bytes } => (files.map, offset, bytes),
             PageWrite::Root { offset, bytes } => {
                 (files.roots[root_index(generation)], offset, bytes)
             }

@@ -4,6 +4,7 @@ use super::block_set::BlockSet;
 use super::format::{Entry, LOG_RECORDS, LogPage, Record};
 use super::header_cache::{Change, Changed};
 use super::{CLEAN_HEADERS_MIN, DIRTY_HEADERS_WANTED_MAX, VolumeStore};
+use bytes::Bytes;
 use isthmus_journal::Disk;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -36,11 +37,25 @@ pub struct HeaderPolicy {
 pub(super) struct Folding {
     due: VecDeque<(u32, Entry)>,
     /// The slots of those that are being read.
-    pub(super) loading: BTreeSet<u32>,
+    loading: BTreeSet<u32>,
+    /// Of those that could not be. They are folded if something else reads them.
+    unreadable: BTreeSet<u32>,
 }
 
-/// A page that a checkpoint adds to the log.
-pub(super) type Appended = (LogPage, Vec<Record>);
+impl Folding {
+    /// A header's read is over. Returns whether it was read in order to be folded.
+    pub(super) fn end_load(&mut self, slot: u32, has_failed: bool) -> bool {
+        let was_ours = self.loading.remove(&slot);
+        match has_failed {
+            true => self.unreadable.extend(was_ours.then_some(slot)),
+            false => _ = self.unreadable.remove(&slot),
+        }
+        was_ours
+    }
+}
+
+/// A page that a checkpoint adds to the log, and its content.
+pub(super) type Appended = (LogPage, Bytes);
 
 impl VolumeStore {
     /// Sets how headers are kept from now on.
@@ -75,6 +90,8 @@ impl VolumeStore {
         let pages = records.len().div_ceil(LOG_RECORDS);
         let is_logged = self.logs_from.is_some_and(|min| logged.len() >= min)
             && self.header_log_pages() + pages <= self.log_pages_wanted() + PAGES_BEHIND_MAX
+            && self.starving.tickets.is_empty()
+            && self.make_room_to_list(pages, disk).is_ok()
             && self.make_room_for_log(pages as u32, disk).is_ok();
         if !is_logged {
             whole.append(&mut logged);
@@ -88,7 +105,7 @@ impl VolumeStore {
                 generation,
             };
             self.log.append(page, records);
-            appended.push((page, records.to_vec()));
+            appended.push((page, page.encode(self.spec.volume, records)));
         }
         (self.map).give_locations(self.log.take_unneeded().map(|page| page.location));
         (appended, whole)
@@ -111,11 +128,6 @@ impl VolumeStore {
         self.folding.due = overdue.take(FOLDS_MAX).collect();
     }
 
-    /// The store was just opened: chooses only headers whose records have lost a copy. How long the log may be is not known yet.
-    pub(super) fn plan_repair_of_log(&mut self) {
-        self.folding.due = self.log.overdue(usize::MAX).take(FOLDS_MAX).collect();
-    }
-
     /// Marks the chosen headers as changed, and reads those that are not in memory.
     pub(super) fn step_folding(&mut self) {
         while self.folding.loading.len() < LOADS_MAX
@@ -123,9 +135,12 @@ impl VolumeStore {
         {
             if self.map.find(extent, entry.slot).map(|(_, it)| it) != Some(entry) {
                 self.log.forget(entry.slot);
+                self.folding.unreadable.remove(&entry.slot);
             } else if self.headers.contains(entry.slot) {
                 self.headers.change(entry.slot);
-            } else if !self.active.contains_key(&extent) {
+            } else if !self.active.contains_key(&extent)
+                && !self.folding.unreadable.contains(&entry.slot)
+            {
                 // A busy extent is chosen again after the next checkpoint.
                 self.active.entry(extent).or_default();
                 self.folding.loading.insert(entry.slot);

@@ -419,7 +419,11 @@ impl LogPage {
         }
     }
 
-    /// Both copies.
+    /// Where its copies are in the map file.
+    pub(super) fn offsets(self) -> [u64; 2] {
+        [0, 1].map(|copy| (u64::from(self.location) * 2 + copy) * PAGE_BYTES as u64)
+    }
+
     pub(super) fn encode(self, volume: VolumeId, records: &[Record]) -> Bytes {
         assert!(records.len() <= LOG_RECORDS, "{} records", records.len());
         let mut page = vec![0; PAGE_BYTES];
@@ -433,7 +437,7 @@ impl LogPage {
             to[16] = record.block;
         }
         self.head(volume, records.len() as u32).seal(&mut page);
-        Bytes::from(page.repeat(2))
+        Bytes::from(page)
     }
 
     /// The records in one copy.
@@ -570,7 +574,7 @@ pub(super) struct Root {
 /// Bytes for each map page in a root, without layers and with them.
 const ROOT_PAGE_BYTES: [usize; 2] = [16, 20];
 /// Bytes for each page of the log.
-const ROOT_LOG_BYTES: usize = 12;
+pub(super) const ROOT_LOG_BYTES: usize = 12;
 
 impl Root {
     fn is_layered(head: &[u8]) -> bool {

@@ -26,8 +26,6 @@ pub(super) struct HeaderLog {
     pages: VecDeque<LogPage>,
     /// The number of the first page. Numbers are not stored.
     first: u64,
-    /// Pages before this one are to leave, however short the log is.
-    damaged_before: u64,
     by_slot: BTreeMap<u32, Logged>,
     by_age: BTreeSet<(u64, u32)>,
     records: usize,
@@ -64,11 +62,6 @@ impl HeaderLog {
         }
     }
 
-    /// The last page has only one sound copy.
-    pub(super) fn note_damaged(&mut self) {
-        self.damaged_before = self.first + self.pages.len() as u64;
-    }
-
     fn find(&self, extent: u32, entry: Entry) -> Option<&Logged> {
         (self.by_slot.get(&entry.slot)).filter(|it| (it.extent, it.entry) == (extent, entry))
     }
@@ -100,8 +93,7 @@ impl HeaderLog {
     /// The headers that keep the log from shrinking to `pages_max`, oldest first.
     pub(super) fn overdue(&self, pages_max: usize) -> impl Iterator<Item = (u32, Entry)> {
         let excess = self.pages.len().saturating_sub(pages_max) as u64;
-        let before = (self.first + excess).max(self.damaged_before);
-        let old = self.by_age.range(..(before, 0));
+        let old = self.by_age.range(..(self.first + excess, 0));
         old.map(|(_, slot)| &self.by_slot[slot])
             .map(|it| (it.extent, it.entry))
     }

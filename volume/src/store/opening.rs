@@ -151,7 +151,7 @@ impl VolumeStore {
         if root.holes.is_some() {
             slots.doubt_free_groups();
         }
-        let mut store = VolumeStore {
+        let store = VolumeStore {
             is_layered: root.holes.is_some(),
             holes: root.holes.unwrap_or_default(),
             floor: 0,
@@ -178,14 +178,13 @@ impl VolumeStore {
             tickets: 0,
             requests: BTreeMap::new(),
             changes: BTreeSet::new(),
-            checkpoints: Checkpoints::new(superblock.generation, root_room),
+            checkpoints: Checkpoints::new(&superblock, root_room),
             jobs: BTreeMap::new(),
             hurried: false,
             recovered,
             outbox: VecDeque::new(),
             events: Vec::new(),
         };
-        store.plan_repair_of_log();
         Ok((store, root.state, spec))
     }
 
@@ -347,22 +346,25 @@ fn read_log<D: Disk>(
         if page.location >= map_pairs {
             return Err(StoreError::Damaged(NAME));
         }
-        let mut copy = |number: u64| {
-            let offset = map_bytes(page.location) + number * PAGE_BYTES as u64;
+        let mut copy = |offset| {
             read_or_blank(disk, files.map, offset, PAGE_BYTES, NAME)
                 .map(|bytes| page.decode(&bytes, superblock.volume))
         };
-        match (copy(0)?, copy(1)?) {
-            (Ok(records), Ok(_)) => log.append(*page, &records),
-            (Ok(records), Err(_)) | (Err(_), Ok(records)) => {
-                log.append(*page, &records);
-                log.note_damaged();
-                if !recovered.contains(&NAME) {
-                    recovered.push(NAME);
-                }
-            }
+        let [first, second] = page.offsets();
+        let (records, damaged) = match (copy(first)?, copy(second)?) {
+            (Ok(records), Ok(_)) => (records, None),
+            (Ok(records), Err(_)) => (records, Some(second)),
+            (Err(_), Ok(records)) => (records, Some(first)),
             (Err(fault), Err(_)) => return Err(StoreError::of_page(NAME, fault)),
+        };
+        if let Some(offset) = damaged {
+            // If that fails, the sound copy still does.
+            let _ = disk.write_now(files.map, offset, &page.encode(superblock.volume, &records));
+            if !recovered.contains(&NAME) {
+                recovered.push(NAME);
+            }
         }
+        log.append(*page, &records);
     }
     Ok(log)
 }

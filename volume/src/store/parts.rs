@@ -137,7 +137,7 @@ impl VolumeStore {
             self.map.find(extent, entry.slot).is_some(),
             "extent {extent} keeps its slot while its header is read"
         );
-        let is_to_fold = self.folding.loading.remove(&entry.slot);
+        let is_to_fold = self.folding.end_load(entry.slot, result.is_err());
         match result {
             Ok(Done::Read(page)) => {
                 // What a damaged header said is lost; each block is bad until it is written or cleared.
@@ -152,6 +152,8 @@ impl VolumeStore {
                 }
             }
             Ok(Done::Finished) => panic!("a read completes with what was read"),
+            // What waits may not need this header. If it does, it reads it itself.
+            Err(_) if is_to_fold => {}
             Err(error) => {
                 // A write must not wait for ever to hear of its space: it shall meet this error itself.
                 self.reserved.set(entry.slot, Steps::ALL);

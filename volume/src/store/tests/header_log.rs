@@ -113,7 +113,7 @@ fn a_checkpoint_that_cannot_write_the_log_loses_no_record() {
 }
 
 #[test]
-fn one_destroyed_copy_of_a_log_page_costs_nothing_and_is_not_kept() {
+fn one_destroyed_copy_of_a_log_page_costs_nothing_and_is_written_again() {
     for copy in 0..2 {
         let mut rig = scattered(5);
         write_block_of_each_extent(&mut rig, 5);
@@ -147,5 +147,40 @@ fn a_rebuilt_map_finds_extents_whose_only_checksums_are_in_the_log() {
     overwrite(&mut rig, "map", 0, &[0xa5; 8192]);
     rig.open();
     assert_eq!(rig.store.recovered_metadata(), ["map"]);
+    rig.check_all();
+}
+
+#[test]
+fn a_header_that_cannot_be_read_for_folding_fails_nothing_that_does_not_need_it() {
+    let mut rig = scattered(8);
+    write_block_of_each_extent(&mut rig, 9);
+    rig.restart();
+    rig.disk.fail_reads(&format!("{FOLDER}/headers"), 0..8192);
+    // Until the checkpoint after which the first extent's header is read.
+    for round in 0.. {
+        rig.write(BlockRange::new(256 * (EXTENTS - 1) + round, 1));
+        rig.checkpoint();
+        rig.step();
+        while !rig.expected.is_empty() && rig.tick() {}
+        if !rig.store.is_idle() {
+            break;
+        }
+    }
+    rig.clear(BlockRange::new(0, 256));
+    rig.restart();
+    assert!(rig.failed.is_empty(), "{:?}", rig.failed);
+    rig.check_all();
+}
+
+#[test]
+fn on_a_full_disk_a_checkpoint_writes_whole_headers() {
+    let mut rig = scattered(9);
+    rig.disk
+        .set_capacity_bytes(Some(rig.disk.allocated_bytes()));
+    for _ in 0..20 {
+        write_block_of_each_extent(&mut rig, 0);
+        rig.restart();
+    }
+    assert!(rig.failed.is_empty(), "{:?}", rig.failed);
     rig.check_all();
 }
