@@ -64,6 +64,7 @@ pub struct FileDisk {
     /// Each with whether its completion shows that the device is alive.
     in_flight: HashMap<OpId, (Submitted, bool)>,
     submitted: u64,
+    reads_in_flight: usize,
     /// None if the caller does not mind being blocked.
     alive: Option<Alive>,
     calls: Calls,
@@ -130,6 +131,7 @@ impl FileDisk {
             files,
             in_flight: HashMap::new(),
             submitted: 0,
+            reads_in_flight: 0,
             alive: None,
             calls: Calls::default(),
             bytes_in_flight: 0,
@@ -221,11 +223,12 @@ impl FileDisk {
         } else {
             waits = self.lone.is_to_be_waited_for() && !busy;
         }
-        let now = Instant::now();
+        let (now, only_reads) = (Instant::now(), self.reads_in_flight == self.in_flight.len());
         let mut jobs = std::mem::take(&mut self.to_start);
         for job in jobs.drain(..) {
             let is_inline = self.alive.is_none_or(|alive| match job.work {
-                Work::Read { .. } => now < alive.reads.max(alive.writes),
+                // On XFS it would wait for a change of its file, on any file system for room behind writes that hang.
+                Work::Read { .. } => only_reads && now < alive.reads.max(alive.writes),
                 _ => now < alive.writes,
             });
             self.hand_to_ring(job, is_inline);
@@ -315,6 +318,7 @@ impl FileDisk {
             id,
             is_read: matches!(work, Work::Read { .. }),
         };
+        self.reads_in_flight += usize::from(submitted.is_read);
         let shows_life = matches!(work, Work::WriteDurably { .. } | Work::Sync);
         let earlier = self.in_flight.insert(id, (submitted, shows_life));
         assert!(earlier.is_none(), "{id:?} is in flight already");
@@ -322,12 +326,13 @@ impl FileDisk {
     }
 
     fn account(&mut self, completion: Completion, out: &mut Vec<(OpId, io::Result<Done>)>) {
-        let Some((_, shows_life)) = self.in_flight.remove(&completion.id) else {
+        let Some((submitted, shows_life)) = self.in_flight.remove(&completion.id) else {
             panic!("{:?} completed, but is not in flight", completion.id);
         };
         if let Some(alive) = self.alive.as_mut().filter(|_| shows_life) {
             alive.writes = Instant::now() + ALIVE_FOR;
         }
+        self.reads_in_flight -= usize::from(submitted.is_read);
         self.bytes_in_flight -= completion.bytes;
         out.push((completion.id, completion.result));
     }
@@ -511,6 +516,7 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
         let bytes: usize = parts.iter().map(Bytes::len).sum();
         let work = Work::Write { offset, parts };
         self.admit(id, bytes, &work)?;
+        self.lone.crowd();
         let is_inline = bytes <= INLINE_BYTES_MAX && self.may_write_inline();
         let result = match (self.files.get(file), work) {
             (Ok(None), work) => {

@@ -13,12 +13,10 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::time::Duration;
 
-/// Operations in flight at most. What comes beyond goes to a worker.
-const OPERATIONS_MAX: u32 = 256;
+/// Operations in flight at most, and threads that the kernel may start for them. What comes beyond goes to a worker.
+const OPERATIONS_MAX: u32 = 80;
 /// Reads leave room for more writes than a journal and a checkpoint have at a time.
-const READS_MAX: u32 = OPERATIONS_MAX - 64;
-/// Threads that the kernel may start for operations that have to wait.
-const KERNEL_THREADS_MAX: u32 = 64;
+const READS_MAX: u32 = 64;
 /// Buffers kept for later writes.
 const BUFFERS_KEPT: usize = 8;
 
@@ -75,7 +73,7 @@ impl Ring {
             return Err(io::Error::other("a ring completes nothing"));
         }
         // Where a file system can't read without a thread, the kernel has four for each processor. Before Linux 5.15 that can't be changed.
-        let _ = (ring.submitter()).register_iowq_max_workers(&mut [KERNEL_THREADS_MAX, 0]);
+        let _ = (ring.submitter()).register_iowq_max_workers(&mut [OPERATIONS_MAX, 0]);
         Ok(Ring {
             ring,
             in_flight: BTreeMap::new(),
