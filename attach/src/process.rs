@@ -63,6 +63,7 @@ pub fn serve(
     partitions: Partitions,
     (requests, sender): (Requests, JoinHandle<()>),
 ) -> anyhow::Result<()> {
+    info!(volume, write_cache = requests.has_cache(), "attaching");
     shutdown::release_at_sigterm(at).context("can't handle SIGTERM")?;
     let by_kernel = kernel::find().and_then(|()| {
         let (guard, file) = (Guard::start(at, lock)?, at.join(export::FILE));

@@ -117,6 +117,9 @@ pub struct World {
     /// Whether checkpoints log header changes, however few. Older transcripts do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logs_headers: bool,
+    /// Whether each run of a host begins with its journal, as in `isthmusd`. Older transcripts do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_journal_first: bool,
     /// Whether the operator asks any node, whose planner may refuse to activate or deactivate. In older transcripts, the best connected node
     /// plans each such request as a retry, which always reaches kvdb.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

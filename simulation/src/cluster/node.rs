@@ -585,6 +585,9 @@ impl Simulation {
             return;
         }
         let mut outputs = Outputs::default();
+        if self.scenario.world.runs_journal_first {
+            host.run_journal(time, &mut outputs);
+        }
         let again = host.run(time, &mut outputs);
         self.take_outputs(index, outputs);
         let node = &mut self.nodes[index];

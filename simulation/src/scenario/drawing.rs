@@ -251,6 +251,7 @@ impl Scenario {
             scenario.world.writes_streams_once = seed >= UNPINNED_FROM;
             scenario.world.paces_links = seed >= UNPINNED_FROM;
             scenario.world.logs_headers = seed >= UNPINNED_FROM && seed % 4 != 3;
+            scenario.world.runs_journal_first = seed >= UNPINNED_FROM;
             scenario.world.planners_refuse = seed >= UNPINNED_FROM;
             if Random::new(seed ^ 0x7363_7275).chance(1, 3) {
                 scenario.world.scrub_pause_us = Some(1_000_000);
@@ -300,6 +301,7 @@ fn draw_world(random: &mut Random) -> World {
         writes_streams_once: false,
         paces_links: false,
         logs_headers: false,
+        runs_journal_first: false,
         planners_refuse: false,
         link_kib_per_second: None,
     }

@@ -19,14 +19,19 @@ const BYTES: u64 = 32 << 20;
 
 /// The stable names are this whole machine's, so each test has a volume name of its own.
 fn cluster(test: &str) -> (Cluster, String) {
+    cluster_with(test, &[])
+}
+
+fn cluster_with(test: &str, arguments: &[&str]) -> (Cluster, String) {
     let volume = format!("{test}-{}.img", std::process::id());
-    let options = Options::with_volume(1 << 20).and_volume(&volume, BYTES, &[]);
+    let options = Options::with_volume(1 << 20).and_volume(&volume, BYTES, arguments);
     (Cluster::start(&options.with_workers(&[B1])), volume)
 }
 
 #[test]
 fn a_mounted_file_system_loses_nothing_to_restarts_moves_and_failovers() {
-    let (mut cluster, volume) = cluster("mounted");
+    // With a write cache, and so with resends. The other tests' devices have none.
+    let (mut cluster, volume) = cluster_with("mounted", &["--durability", "flush"]);
     let [a1, b1, w1] = ["a1", "b1", "w1"].map(|node| Machine::new(&cluster, node, &volume));
     let device = a1.done("attach");
     assert_eq!(a1.done("attach"), device);
