@@ -86,9 +86,10 @@ fn records_do_not_apply_to_a_later_header_of_their_slot() {
     rig.clear(BlockRange::new(5, 1));
     rig.clear(BlockRange::new(256, 256));
     rig.restart();
+    rig.write(BlockRange::new(8, 1));
     rig.write(BlockRange::new(256 + 6, 1));
     rig.restart();
-    assert_eq!(rig.store.header_log_pages(), 1);
+    assert_eq!(rig.store.header_log_pages(), 2);
     rig.check_all();
 }
 
