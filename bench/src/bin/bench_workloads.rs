@@ -101,7 +101,7 @@ fn compare(
     let mut runs = [Vec::new(), Vec::new()];
     for repetition in 1..=REPETITIONS {
         for (side, runs) in runs.iter_mut().enumerate() {
-            // What the last run left in the caches would go to the disk beside this one.
+            // Dirty pages of the previous run would otherwise be written during this run.
             rustix::fs::sync();
             runs.push(measure(side)?);
         }

@@ -24,7 +24,7 @@ pub(super) const PAGE_ENTRIES: u32 = 504;
 const SECTOR_BYTES: usize = 512;
 
 const VERSION: u16 = 1;
-/// What a root adds to [`VERSION`] if its store has layers, and if it has a log of header changes. All other pages stay as they are.
+/// Added to [`VERSION`] in the root of a store with layers, and of a store with a header log. Other pages keep [`VERSION`].
 const WITH_LAYERS: u16 = 1;
 const WITH_LOG: u16 = 2;
 /// Bytes of a [`Record`], and how many a page of the log has room for.
