@@ -511,14 +511,7 @@ impl Superblock {
 
     /// The superblock of the next checkpoint, if `file` begins with that checkpoint's complete root.
     pub(super) fn next_from_root(&self, file: &[u8]) -> Option<Superblock> {
-        let head = file.get(..HEAD_BYTES)?;
-        let is_layered = Root::is_layered(head);
-        let pages = u64::from(u32::from_le_bytes(get(head, 28)));
-        let root_bytes = (HEAD_BYTES as u64
-            + pages * ROOT_PAGE_BYTES[usize::from(is_layered)] as u64)
-            .checked_add(u64::from_le_bytes(get(head, 32)))?
-            .checked_add(u64::from_le_bytes(get(head, 40)))?
-            .checked_add(u64::from_le_bytes(get(head, 48)))?;
+        let root_bytes = Root::stated_bytes(file)?;
         let root = file.get(..usize::try_from(root_bytes).ok()?)?;
         let head = Head::check(root, MAGIC_ROOT).ok()?;
         let is_next = head.generation.checked_sub(1) == Some(self.generation);
@@ -577,6 +570,17 @@ const ROOT_PAGE_BYTES: [usize; 2] = [16, 20];
 pub(super) const ROOT_LOG_BYTES: usize = 12;
 
 impl Root {
+    /// The length that the head at the start of `file` gives its root. Nothing is verified yet.
+    pub(super) fn stated_bytes(file: &[u8]) -> Option<u64> {
+        let head = file.get(..HEAD_BYTES)?;
+        let is_layered = Root::is_layered(head);
+        let pages = u64::from(u32::from_le_bytes(get(head, 28)));
+        (HEAD_BYTES as u64 + pages * ROOT_PAGE_BYTES[usize::from(is_layered)] as u64)
+            .checked_add(u64::from_le_bytes(get(head, 32)))?
+            .checked_add(u64::from_le_bytes(get(head, 40)))?
+            .checked_add(u64::from_le_bytes(get(head, 48)))
+    }
+
     fn is_layered(head: &[u8]) -> bool {
         u16::from_le_bytes(get(head, 4)).wrapping_sub(VERSION) & WITH_LAYERS != 0
     }

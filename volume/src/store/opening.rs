@@ -252,7 +252,7 @@ fn read_or_blank<D: Disk>(
     }
 }
 
-/// The whole root file of a generation.
+/// The start of a generation's root file, with all of the root that begins there. The file's own length may be damaged too.
 fn read_root_file<D: Disk>(
     disk: &mut D,
     folder: &str,
@@ -261,7 +261,19 @@ fn read_root_file<D: Disk>(
     let file = open(disk, folder, ["root.0", "root.1"][root_index(generation)])?;
     let length = disk.length(file);
     let length = length.map_err(StoreError::io(format!("length of a root of {folder}")))?;
-    read(disk, file, 0, length as usize, "root")
+    let start = read(
+        disk,
+        file,
+        0,
+        length.min(ROOT_GROWTH_BYTES) as usize,
+        "root",
+    )?;
+    match Root::stated_bytes(&start) {
+        Some(bytes) if bytes > ROOT_GROWTH_BYTES && bytes <= length => {
+            read(disk, file, 0, bytes as usize, "root")
+        }
+        _ => Ok(start),
+    }
 }
 
 /// The newest superblock. A crash can tear one of the two pages but never spoils all of its sectors, so a page without any
