@@ -19,6 +19,14 @@ impl Random {
         std::hash::RandomState::new().build_hasher().finish() % 1_000_000_000
     }
 
+    /// The seed of a test: fixed, so that a change passes or fails on its own account, and fresh in the long tests.
+    pub fn test_seed() -> u64 {
+        match std::env::var_os("ISTHMUS_LONG_TESTS") {
+            Some(_) => Random::fresh_seed(),
+            None => 565_126_100,
+        }
+    }
+
     /// Any number.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);

@@ -99,7 +99,7 @@ impl Target for Planted {
 fn planted_faults_are_found_and_a_sound_decoder_passes() {
     let folder = std::env::temp_dir().join(format!("isthmus-planted-{}", std::process::id()));
     current::keep_in(folder.clone());
-    let seed = Random::fresh_seed();
+    let seed = Random::test_seed();
     println!("seed {seed}");
     let breaks = |fault| {
         let mut runner = Runner::new(Box::new(Planted(fault)), seed);

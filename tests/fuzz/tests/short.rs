@@ -1,4 +1,4 @@
-//! A few ten thousand fresh cases, and a place for nothing else: a failing case is known by what runs at that time.
+//! A few ten thousand cases, and a place for nothing else: a failing case is known by what runs at that time.
 
 use fuzz::random::Random;
 use fuzz::runner::{Runner, run_all};
@@ -8,7 +8,7 @@ const CASES: u64 = 30_000;
 
 #[test]
 fn no_decoder_breaks_a_rule() {
-    let seed = Random::fresh_seed();
+    let seed = Random::test_seed();
     println!("seed {seed}, {CASES} cases");
     let mut runners: Vec<Runner> = targets::all()
         .into_iter()
