@@ -12,7 +12,8 @@ impl<R> Replica<R> {
     /// The oldest request of a client, if it is overdue.
     pub(super) fn overdue(&self, now: Time) -> Option<Overdue> {
         let is_overdue = |since: &Time| now.since(*since) >= OVERDUE_AFTER;
-        let Some(since) = self.requests.oldest().filter(is_overdue) else {
+        let oldest = (self.requests.oldest().into_iter()).chain(self.barrier.oldest());
+        let Some(since) = oldest.min().filter(is_overdue) else {
             return Some(Overdue {
                 since: self.images.oldest_read().filter(is_overdue)?,
                 waits_for: Obstacle::Disk,

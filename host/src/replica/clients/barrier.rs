@@ -32,6 +32,11 @@ impl<R> Barrier<R> {
         self.0.is_empty()
     }
 
+    /// When the first request arrived.
+    pub fn oldest(&self) -> Option<Time> {
+        self.0.front().map(|it| it.since)
+    }
+
     pub(super) fn hold(&mut self, since: Time, reply: R, request: ClientRequest, is_first: bool) {
         self.0.push_back(Held {
             reply,
