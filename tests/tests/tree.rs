@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 28] = [
+const ARROWS: [(&str, &[&str]); 29] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -41,6 +41,7 @@ const ARROWS: [(&str, &[&str]); 28] = [
     ("isthmus-disk", &["isthmus-journal"]),
     ("isthmus-transport", &["isthmus-engine"]),
     ("isthmus-nbd", &[]),
+    ("isthmus-transfer", &[]),
     (
         "isthmus-host",
         &[
