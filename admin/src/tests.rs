@@ -70,6 +70,8 @@ pub const NODES: [(u32, &str, &str); 3] = [
 pub fn runtime(node: u32) -> NodeTelemetry {
     NodeTelemetry {
         snapshots_read: Vec::new(),
+        transfers: Vec::new(),
+        secret_keys: Vec::new(),
         node,
         name: NODES[node as usize - 1].1.to_owned(),
         version: "0".to_owned(),

@@ -1,9 +1,11 @@
 //! What a node says in the API's types, as the controllers take it.
 
-use crate::telemetry::NodeTelemetry;
+use crate::telemetry::{NodeTelemetry, TransferTelemetry};
 use isthmus_api::{FaultKind, NodeProblemKind, VolumeRole, VolumeRuntime};
-use isthmus_catalog::{Catalog, Level, NodeTerms};
-use isthmus_control::{Process, Progress, ReplicaReport, Report, RotationReport, Space};
+use isthmus_catalog::{Catalog, JobId, Level, NodeTerms};
+use isthmus_control::{
+    Process, Progress, ReplicaReport, Report, RotationReport, Space, TransferReport,
+};
 use isthmus_engine::{Epoch, NodeId, Seq, SnapshotId, VolumeId};
 use std::time::Duration;
 
@@ -59,6 +61,10 @@ pub fn report(catalog: &Catalog, node: NodeId, said: &NodeTelemetry, heard_at_ms
             .copied()
             .map(SnapshotId)
             .collect(),
+        transfers: (said.transfers.iter())
+            .map(|it| (JobId(it.job), transfer(it)))
+            .collect(),
+        secret_keys: said.secret_keys.iter().copied().collect(),
         schedule_bytes: (said.volumes.iter())
             .filter(|it| !it.schedule_bytes.is_empty())
             .map(|it| (VolumeId(it.volume), it.schedule_bytes.clone()))
@@ -89,6 +95,18 @@ pub fn process(catalog: &Catalog, node: NodeId, said: &NodeTelemetry) -> Process
 /// Whether a replica's disk lets it serve.
 pub fn can_serve(said: &VolumeRuntime) -> bool {
     replica(said).can_serve()
+}
+
+fn transfer(said: &TransferTelemetry) -> TransferReport {
+    TransferReport {
+        fence: said.fence,
+        progress: (said.total_bytes > 0).then(|| Progress {
+            done_bytes: said.done_bytes.min(said.total_bytes),
+            total_bytes: said.total_bytes,
+        }),
+        activity: said.activity,
+        obstacle: said.obstacle.clone(),
+    }
 }
 
 fn replica(said: &VolumeRuntime) -> ReplicaReport {

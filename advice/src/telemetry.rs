@@ -59,6 +59,29 @@ pub struct NodeTelemetry {
     /// The ids of the snapshots that clients have open on its replicas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshots_read: Vec<u64>,
+    /// The jobs whose data it moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub transfers: Vec<TransferTelemetry>,
+    /// The ids of the keys with which it can decrypt stored secrets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secret_keys: Vec<u64>,
+}
+
+/// A worker's state in one job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransferTelemetry {
+    /// The job's id.
+    pub job: u64,
+    /// The fencing number that the worker has.
+    pub fence: u64,
+    /// Bytes that need no more work.
+    pub done_bytes: u64,
+    /// Bytes in all; zero until that is known.
+    pub total_bytes: u64,
+    /// Rises with all useful work.
+    pub activity: u64,
+    /// The error that the worker is retrying after, for people.
+    pub obstacle: Option<String>,
 }
 
 impl NodeTelemetry {

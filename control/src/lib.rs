@@ -31,4 +31,6 @@ pub use agenda::{Agenda, Settings, Topic, Turn};
 pub use bare::BareAgenda;
 pub use controller::{Controller, Detail, Findings, View};
 pub use policy::Policy;
-pub use report::{Process, Progress, ReplicaReport, Report, Reports, RotationReport, Space};
+pub use report::{
+    Process, Progress, ReplicaReport, Report, Reports, RotationReport, Space, TransferReport,
+};

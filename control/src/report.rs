@@ -1,6 +1,6 @@
 //! What a node says of itself, and whose word counts.
 
-use isthmus_catalog::{Catalog, NodeTerms, starts_counted};
+use isthmus_catalog::{Catalog, JobId, NodeTerms, starts_counted};
 use isthmus_engine::{Epoch, Incarnation, NodeId, Seq, SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,8 +35,25 @@ pub struct Report {
     pub snapshots_read: BTreeSet<SnapshotId>,
     /// For each replica that was asked for: the space that deleting each schedule's snapshots would free, as far as it is measured.
     pub schedule_bytes: BTreeMap<VolumeId, BTreeMap<String, u64>>,
+    /// The jobs whose data it moves.
+    pub transfers: BTreeMap<JobId, TransferReport>,
+    /// The ids of the keys with which it can decrypt stored secrets.
+    pub secret_keys: BTreeSet<u64>,
     /// Its replicas, if they were asked for.
     pub replicas: BTreeMap<VolumeId, ReplicaReport>,
+}
+
+/// What a worker says about its job.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TransferReport {
+    /// The fencing number that it works under.
+    pub fence: u64,
+    /// How far it is, once it knows the total.
+    pub progress: Option<Progress>,
+    /// Rises with all useful work.
+    pub activity: u64,
+    /// The error that it is retrying after, for people.
+    pub obstacle: Option<String>,
 }
 
 /// The file system that holds a node's data.

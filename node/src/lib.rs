@@ -45,6 +45,7 @@ mod setup;
 mod standard_output;
 mod store;
 mod switchboard;
+pub mod transfers;
 mod updates_waiting;
 mod visitors;
 

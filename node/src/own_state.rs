@@ -13,6 +13,7 @@ use crate::links::Links;
 use crate::neighbours::Neighbours;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
+use crate::transfers::registry::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_advice::telemetry::replica::{self, Moment};
@@ -63,6 +64,8 @@ pub struct OwnState {
     pub waiting: UpdatesWaiting,
     /// How far the jobs are, while it leads kvdb.
     pub job_progress: JobProgress,
+    /// The jobs whose data it moves.
+    pub transfers: Transfers,
     /// What it needs of its machine.
     pub needs: Needs,
     /// Its data directory.
@@ -106,6 +109,8 @@ impl OwnState {
             volumes,
             freezes: state.freezes,
             snapshots_read: state.snapshots_read.iter().map(|it| it.0).collect(),
+            transfers: self.transfers.list(),
+            secret_keys: Vec::new(),
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),

@@ -31,6 +31,7 @@ use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
+use crate::transfers::registry::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
 use crate::visitors;
 use crate::{boot, control, membership, prerequisites};
@@ -188,6 +189,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         data_path: Arc::clone(&data_path),
         waiting: waiting.clone(),
         job_progress: job_progress.clone(),
+        transfers: Transfers::default(),
         space: StoreSpace::follow(&config.data_dir),
         links: Links::new(
             &config.node,

@@ -19,6 +19,8 @@ pub const NODES: [(u32, &str, &str); 3] = [
 pub fn report(node: u32) -> Report {
     Report {
         snapshots_read: [].into(),
+        transfers: [].into(),
+        secret_keys: [].into(),
         schedule_bytes: [].into(),
         process: Process {
             incarnation: Some(Incarnation(u64::from(node))),

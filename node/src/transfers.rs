@@ -1,0 +1,3 @@
+//! A node's part in jobs that move volume data out of the cluster or into it.
+
+pub mod registry;
