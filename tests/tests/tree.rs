@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 29] = [
+const ARROWS: [(&str, &[&str]); 31] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -42,6 +42,8 @@ const ARROWS: [(&str, &[&str]); 29] = [
     ("isthmus-transport", &["isthmus-engine"]),
     ("isthmus-nbd", &[]),
     ("isthmus-transfer", &[]),
+    ("isthmus-repository", &["isthmus-transfer"]),
+    ("test-s3", &[]),
     (
         "isthmus-host",
         &[

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use tests::binaries::workspace;
 
-const CRATES: [&str; 3] = ["admin", "advice", "control"];
+const CRATES: [&str; 4] = ["admin", "advice", "control", "transfer/repository"];
 /// Stands for a module's own file among its children.
 const PARENT: &str = "(parent)";
 

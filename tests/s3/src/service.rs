@@ -1,0 +1,159 @@
+//! The calls that restic and Isthmus use, forwarded to `s3s-fs` unless a fault applies.
+
+use parking_lot::Mutex;
+use s3s::dto::*;
+use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
+use s3s_fs::FileSystem;
+use std::sync::Arc;
+use tokio::sync::RwLock;
+
+/// How the server misbehaves.
+#[derive(Clone, Debug, Default)]
+pub struct Faults {
+    /// Overwrites objects in spite of `If-None-Match`.
+    pub ignore_conditions: bool,
+    /// Answers every nth request with 503 SlowDown. Zero means never.
+    pub throttle_every: u64,
+    /// The keys expire after that many more writes and deletions; with zero they have expired.
+    pub expire_after_writes: Option<u64>,
+    /// Refuses writes and deletions.
+    pub read_only: bool,
+    /// Answers RequestTimeTooSkewed.
+    pub skewed_clock: bool,
+    /// Counts all requests.
+    pub requests: u64,
+}
+
+pub(crate) struct Service {
+    files: FileSystem,
+    faults: Arc<Mutex<Faults>>,
+    /// `s3s-fs` checks a condition and then writes, and its listings fail if a file vanishes. So writes run alone.
+    turn: RwLock<()>,
+}
+
+type Answer<T> = S3Result<S3Response<T>>;
+
+impl Service {
+    pub fn new(files: FileSystem, faults: Arc<Mutex<Faults>>) -> Self {
+        Self {
+            files,
+            faults,
+            turn: RwLock::new(()),
+        }
+    }
+
+    async fn read<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
+        let _turn = self.turn.read().await;
+        self.admit(false)?;
+        call.await
+    }
+
+    async fn write<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
+        let _turn = self.turn.write().await;
+        self.admit(true)?;
+        call.await
+    }
+
+    fn admit(&self, is_write: bool) -> S3Result<()> {
+        let mut faults = self.faults.lock();
+        faults.requests += 1;
+        if faults.skewed_clock {
+            return Err(s3_error!(RequestTimeTooSkewed));
+        } else if faults.requests.is_multiple_of(faults.throttle_every) {
+            return Err(s3_error!(SlowDown));
+        } else if faults.expire_after_writes == Some(0) {
+            return Err(s3_error!(ExpiredToken));
+        } else if faults.read_only && is_write {
+            return Err(s3_error!(AccessDenied));
+        }
+        faults.expire_after_writes = faults
+            .expire_after_writes
+            .map(|left| left - u64::from(is_write));
+        Ok(())
+    }
+}
+
+#[async_trait::async_trait]
+impl S3 for Service {
+    async fn put_object(&self, mut request: S3Request<PutObjectInput>) -> Answer<PutObjectOutput> {
+        if self.faults.lock().ignore_conditions {
+            (request.input.if_none_match, request.input.if_match) = (None, None);
+        }
+        // The body is received first, so that a slow client holds up nobody, and a refused one gets its answer.
+        if let Some(body) = request.input.body.take() {
+            let body = s3s::Body::from(body).store_all_limited(1 << 30).await;
+            request.input.body =
+                Some(s3s::Body::from(body.map_err(|_| s3_error!(IncompleteBody))?).into());
+        }
+        self.write(self.files.put_object(request)).await
+    }
+
+    async fn list_objects_v2(
+        &self,
+        mut request: S3Request<ListObjectsV2Input>,
+    ) -> Answer<ListObjectsV2Output> {
+        // restic sends an empty delimiter for none.
+        request.input.delimiter.take_if(|it| it.is_empty());
+        self.read(self.files.list_objects_v2(request)).await
+    }
+
+    async fn get_object(&self, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
+        self.read(self.files.get_object(request)).await
+    }
+
+    async fn head_object(&self, request: S3Request<HeadObjectInput>) -> Answer<HeadObjectOutput> {
+        self.read(self.files.head_object(request)).await
+    }
+
+    async fn head_bucket(&self, request: S3Request<HeadBucketInput>) -> Answer<HeadBucketOutput> {
+        self.read(self.files.head_bucket(request)).await
+    }
+
+    async fn get_bucket_location(
+        &self,
+        request: S3Request<GetBucketLocationInput>,
+    ) -> Answer<GetBucketLocationOutput> {
+        self.read(self.files.get_bucket_location(request)).await
+    }
+
+    async fn create_bucket(
+        &self,
+        request: S3Request<CreateBucketInput>,
+    ) -> Answer<CreateBucketOutput> {
+        self.write(self.files.create_bucket(request)).await
+    }
+
+    async fn delete_object(
+        &self,
+        request: S3Request<DeleteObjectInput>,
+    ) -> Answer<DeleteObjectOutput> {
+        self.write(self.files.delete_object(request)).await
+    }
+
+    async fn create_multipart_upload(
+        &self,
+        request: S3Request<CreateMultipartUploadInput>,
+    ) -> Answer<CreateMultipartUploadOutput> {
+        self.write(self.files.create_multipart_upload(request))
+            .await
+    }
+
+    async fn upload_part(&self, request: S3Request<UploadPartInput>) -> Answer<UploadPartOutput> {
+        self.write(self.files.upload_part(request)).await
+    }
+
+    async fn complete_multipart_upload(
+        &self,
+        request: S3Request<CompleteMultipartUploadInput>,
+    ) -> Answer<CompleteMultipartUploadOutput> {
+        self.write(self.files.complete_multipart_upload(request))
+            .await
+    }
+
+    async fn abort_multipart_upload(
+        &self,
+        request: S3Request<AbortMultipartUploadInput>,
+    ) -> Answer<AbortMultipartUploadOutput> {
+        self.write(self.files.abort_multipart_upload(request)).await
+    }
+}

@@ -1,0 +1,114 @@
+//! Progress notes: the chunks that an attempt has read, so that the next attempt need not read them.
+
+use super::plan::{Plan, UNKNOWN};
+use crate::error::Error;
+use crate::id::Id;
+use crate::index::Index;
+use crate::meter::Meter;
+use crate::repository::Repository;
+use crate::task::blocking;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Holds files named `JOB-RANDOM`.
+pub(crate) const FOLDER: &str = "isthmus/progress";
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// The work since the previous note. Its blobs need not be stored yet: the next attempt looks each one up.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Note {
+    /// The volume's position in the request, the chunk's size and number, and its id.
+    pub chunks: Vec<(usize, u64, u64, Id)>,
+    pub counts: Counts,
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Counts {
+    pub read_bytes: u64,
+    pub stored_bytes: u64,
+    pub metadata_bytes: u64,
+}
+
+/// The notes of one job.
+#[derive(Clone)]
+pub(super) struct Notes {
+    pub repository: Repository,
+    /// A hash of the token, the snapshot and the volumes.
+    pub job: Id,
+}
+
+impl Notes {
+    pub async fn write(&self, note: Note) -> Result<(), Error> {
+        let repository = self.repository.clone();
+        let file = blocking(move || Ok(repository.encode(&note))).await?;
+        self.repository
+            .store
+            .put(&format!("{FOLDER}/{}-{:.16}", self.job, Id::random()), file)
+            .await
+    }
+
+    /// Fills in the chunks that earlier attempts have stored, and returns those attempts' counts.
+    pub async fn apply(
+        &self,
+        plans: &[Plan],
+        index: &Arc<Index>,
+        meter: &Meter,
+    ) -> Result<Counts, Error> {
+        let mut sum = Counts::default();
+        for path in self.paths().await? {
+            let note: Note = match self.repository.load(path, FILE_BYTES_MAX).await {
+                Ok(Some(note)) => note,
+                Ok(None) | Err(Error::Unreadable { .. }) => continue,
+                Err(error) => return Err(error),
+            };
+            sum.add(note.counts);
+            let (plans, index) = (plans.to_vec(), index.clone());
+            let applied = blocking(move || {
+                for (volume, chunk_bytes, chunk, id) in note.chunks {
+                    let plan = plans
+                        .get(volume)
+                        .filter(|it| it.grid.chunk_bytes == chunk_bytes && chunk < it.grid.count());
+                    if let Some(plan) = plan
+                        && plan.chunks.get(chunk)? == UNKNOWN
+                        && index.can_reuse(id)?
+                    {
+                        plan.chunks.set(chunk, id)?;
+                    }
+                }
+                Ok(())
+            });
+            applied.await?;
+            meter.tick();
+        }
+        Ok(sum)
+    }
+
+    /// Pruning removes the notes that this leaves.
+    pub async fn remove(&self) {
+        for path in self.paths().await.unwrap_or_default() {
+            if self.repository.store.delete(&path).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn paths(&self) -> Result<Vec<String>, Error> {
+        let (notes, job) = (
+            self.repository.store.list(FOLDER).await?,
+            self.job.to_string(),
+        );
+        Ok(notes
+            .iter()
+            .filter(|it| it.name.starts_with(&job))
+            .map(|it| format!("{FOLDER}/{}", it.name))
+            .collect())
+    }
+}
+
+impl Counts {
+    pub fn add(&mut self, other: Self) {
+        self.read_bytes = self.read_bytes.saturating_add(other.read_bytes);
+        self.stored_bytes = self.stored_bytes.saturating_add(other.stored_bytes);
+        self.metadata_bytes = self.metadata_bytes.saturating_add(other.metadata_bytes);
+    }
+}

@@ -1,0 +1,119 @@
+//! What to back up.
+
+use crate::access::require;
+use crate::chunks::Grid;
+use crate::error::Error;
+use crate::heads::Set;
+use crate::snapshot::{MANIFEST_BYTES_MAX, MANIFEST_NAME};
+use bytes::Bytes;
+use isthmus_transfer::{Image, SnapshotIdentity, VolumeDescription};
+use std::collections::BTreeSet;
+
+const VOLUMES_MAX: usize = 64;
+const FILES_MAX: usize = 256;
+
+/// A backup to make.
+pub struct BackupRequest<I> {
+    /// Unique for the job. A retry with this token resumes, or returns the finished backup.
+    pub token: String,
+    /// The point in time, since 1970.
+    pub time_ms: u64,
+    /// Becomes the snapshot's host name.
+    pub cluster_name: String,
+    /// The snapshot that the images belong to.
+    pub snapshot: SnapshotIdentity,
+    /// None for a manual backup.
+    pub set: Option<Set>,
+    /// From 1 to 64.
+    pub volumes: Vec<BackupVolume<I>>,
+    /// Kept in the manifest.
+    pub schedules: serde_json::Value,
+    /// Stored under `/.isthmus/`.
+    pub files: Vec<(String, Bytes)>,
+}
+
+/// One volume of a backup.
+pub struct BackupVolume<I> {
+    /// Its size must be the image's.
+    pub description: VolumeDescription,
+    /// Its content.
+    pub image: I,
+    /// With a parent, only changes are read.
+    pub parent: Option<Parent>,
+}
+
+/// An earlier backup of a volume. It is ignored unless it was made from that snapshot, with the same cluster, lineage and volume id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Parent {
+    /// Its full id.
+    pub backup_id: String,
+    /// The snapshot that it was made from.
+    pub base_snapshot_id: u64,
+}
+
+impl<I: Image> BackupRequest<I> {
+    pub(super) fn check(&self) -> Result<(), Error> {
+        require(!self.token.is_empty(), "a backup needs a token")?;
+        require(
+            (1..=VOLUMES_MAX).contains(&self.volumes.len()),
+            "a backup has from 1 to 64 volumes",
+        )?;
+        let volumes = self.volumes.iter().map(|it| it.description.name.as_str());
+        require(
+            are_file_names(volumes),
+            "the volumes of a backup need different names, without slashes",
+        )?;
+        let files = self
+            .files
+            .iter()
+            .map(|it| it.0.as_str())
+            .chain([MANIFEST_NAME]);
+        require(
+            self.files.len() <= FILES_MAX && are_file_names(files),
+            "a backup has at most 256 other files, with different names without slashes",
+        )?;
+        for BackupVolume {
+            description, image, ..
+        } in &self.volumes
+        {
+            let grid = Grid::checked(image.bytes(), Grid::for_volume(image.bytes()).chunk_bytes);
+            require(
+                grid.is_some_and(|it| it.bytes == description.bytes),
+                &format!(
+                    "volume {} has a size that can't be backed up",
+                    description.name
+                ),
+            )?;
+        }
+        let descriptions = Vec::from_iter(self.volumes.iter().map(|it| &it.description));
+        let json = serde_json::json!([
+            descriptions,
+            self.schedules,
+            self.snapshot,
+            self.token,
+            self.cluster_name
+        ]);
+        require(
+            json.to_string().len() < MANIFEST_BYTES_MAX - (64 << 10),
+            "the labels and schedules are too large for a backup",
+        )?;
+        self.time().map(drop)
+    }
+
+    /// In RFC 3339.
+    pub(super) fn time(&self) -> Result<String, Error> {
+        let time = i64::try_from(self.time_ms)
+            .ok()
+            .and_then(|it| jiff::Timestamp::from_millisecond(it).ok());
+        time.map(|it| it.to_string())
+            .ok_or_else(|| Error::Invalid("the backup's time is out of range".into()))
+    }
+}
+
+fn are_file_names<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
+    let mut seen = BTreeSet::new();
+    names.all(|name| {
+        let is_plain = !name.contains(|it: char| it.is_control() || "/\\\"".contains(it));
+        is_plain && !matches!(name, "" | "." | "..") && name.len() <= 250 && seen.insert(name)
+    })
+}

@@ -1,0 +1,189 @@
+//! Collects new blobs into packs, uploads these, and records the progress in index files and notes.
+
+use super::notes::{Counts, Note, Notes};
+use crate::error::Error;
+use crate::id::Id;
+use crate::index;
+use crate::lock::Lock;
+use crate::meter::Meter;
+use crate::pack::{self, Blob, Pack, Sealed};
+use crate::repository::Repository;
+use crate::task::{blocking, joined};
+use std::collections::HashSet;
+use std::fs::File;
+use std::mem::take;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+/// Smaller than restic's 16 MiB, because our pruning frees only whole packs.
+const PACK_BYTES: usize = 8 << 20;
+const PACK_BLOBS_MAX: usize = 8192;
+const UPLOADS_MAX: usize = 3;
+/// Checkpoints follow after 1, 2, 4 and more packs, up to this many.
+const CHECKPOINT_PACKS_MAX: usize = 128;
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
+/// That many new blobs are remembered at least. A repetition further apart is stored again, which restic allows.
+const RECENT_BLOBS: usize = 200_000;
+
+pub(super) struct Uploader<'a> {
+    repository: &'a Repository,
+    lock: &'a Lock,
+    notes: &'a Notes,
+    meter: &'a Meter,
+    /// The open pack.
+    data: Vec<u8>,
+    blobs: Vec<Blob>,
+    uploads: JoinSet<Result<Pack, Error>>,
+    /// Uploaded, but in no index file yet.
+    unindexed: Vec<Pack>,
+    recent: [HashSet<Id>; 2],
+    pub note: Note,
+    /// The sum of the notes that are written.
+    noted: Counts,
+    checkpoint_packs: usize,
+    checkpoint_at: Instant,
+}
+
+impl<'a> Uploader<'a> {
+    pub fn new(lock: &'a Lock, notes: &'a Notes, noted: Counts, meter: &'a Meter) -> Self {
+        Self {
+            repository: &notes.repository,
+            lock,
+            notes,
+            meter,
+            data: Vec::new(),
+            blobs: Vec::new(),
+            uploads: JoinSet::new(),
+            unindexed: Vec::new(),
+            recent: Default::default(),
+            note: Note::default(),
+            noted,
+            checkpoint_packs: 1,
+            checkpoint_at: Instant::now(),
+        }
+    }
+
+    pub fn counts(&self) -> Counts {
+        let mut counts = self.noted;
+        counts.add(self.note.counts);
+        counts
+    }
+
+    pub async fn add(&mut self, sealed: Sealed) -> Result<(), Error> {
+        if self.recent[1].contains(&sealed.blob.id) || !self.recent[0].insert(sealed.blob.id) {
+            return Ok(());
+        }
+        if self.recent[0].len() >= RECENT_BLOBS {
+            self.recent.swap(0, 1);
+            self.recent[0].clear();
+        }
+        if self.data.len() + sealed.data.len() > PACK_BYTES || self.blobs.len() >= PACK_BLOBS_MAX {
+            self.close_pack().await?;
+        }
+        if self.data.is_empty() {
+            self.data.reserve(PACK_BYTES + (64 << 10));
+        }
+        self.blobs.push(Blob {
+            offset: self.data.len() as u32,
+            ..sealed.blob
+        });
+        self.data.extend_from_slice(&sealed.data);
+        Ok(())
+    }
+
+    pub async fn checkpoint_if_due(&mut self) -> Result<(), Error> {
+        while let Some(upload) = self.uploads.try_join_next() {
+            self.uploaded(joined(upload)?);
+        }
+        if self.checkpoint_at.elapsed() > CHECKPOINT_INTERVAL {
+            self.flush().await?;
+        } else if self.unindexed.len() < self.checkpoint_packs
+            && self.note.chunks.len() < index::file::BLOBS_MAX
+        {
+            return Ok(());
+        }
+        self.checkpoint_packs = CHECKPOINT_PACKS_MAX.min(self.checkpoint_packs * 2);
+        self.checkpoint().await
+    }
+
+    /// Indexes the packs that are uploaded, and writes a note.
+    pub async fn checkpoint(&mut self) -> Result<(), Error> {
+        self.write_index().await?;
+        self.noted = self.counts();
+        self.checkpoint_at = Instant::now();
+        self.notes.write(take(&mut self.note)).await
+    }
+
+    /// Uploads all blobs that were added.
+    pub async fn flush(&mut self) -> Result<(), Error> {
+        self.close_pack().await?;
+        self.wait_for_uploads(0).await
+    }
+
+    pub async fn add_trees(&mut self, pack: Pack, file: File) -> Result<(), Error> {
+        self.repository
+            .store
+            .put_file(&pack::path(pack.id), file, pack.bytes())
+            .await?;
+        self.note.counts.metadata_bytes += pack.bytes();
+        self.uploaded(pack);
+        Ok(())
+    }
+
+    pub async fn write_index(&mut self) -> Result<(), Error> {
+        if self.unindexed.is_empty() {
+            return Ok(());
+        }
+        // Without the lock, a prune may have deleted these packs.
+        self.lock.confirm().await?;
+        let (_, bytes) =
+            index::file::write(self.repository, self.lock, take(&mut self.unindexed)).await?;
+        self.note.counts.metadata_bytes += bytes;
+        self.stored(bytes);
+        Ok(())
+    }
+
+    async fn close_pack(&mut self) -> Result<(), Error> {
+        if self.blobs.is_empty() {
+            return Ok(());
+        }
+        self.wait_for_uploads(UPLOADS_MAX - 1).await?;
+        let (mut data, blobs) = (take(&mut self.data), take(&mut self.blobs));
+        let (key, store) = (self.repository.key.clone(), self.repository.store.clone());
+        self.uploads.spawn(async move {
+            let closed = blocking(move || {
+                data.extend(pack::trailer(&key, &blobs));
+                Ok((
+                    Pack {
+                        id: Id::of(&data),
+                        blobs,
+                    },
+                    data,
+                ))
+            });
+            let (pack, data) = closed.await?;
+            store.put(&pack::path(pack.id), data.into()).await?;
+            Ok(pack)
+        });
+        Ok(())
+    }
+
+    async fn wait_for_uploads(&mut self, left_max: usize) -> Result<(), Error> {
+        while self.uploads.len() > left_max {
+            if let Some(upload) = self.uploads.join_next().await {
+                self.uploaded(joined(upload)?);
+            }
+        }
+        Ok(())
+    }
+
+    fn uploaded(&mut self, pack: Pack) {
+        self.stored(pack.bytes());
+        self.unindexed.push(pack);
+    }
+
+    fn stored(&mut self, bytes: u64) {
+        self.note.counts.stored_bytes += bytes;
+        self.meter.stored(bytes);
+    }
+}

@@ -1,0 +1,46 @@
+//! Backups of volumes in restic's repository format, version 2 (decision 70).
+//!
+//! Invariants:
+//! * Packs are written before their index, and the index before the snapshot. Pruning goes the other way. So an operation
+//!   can stop anywhere, by an error, a crash or a dropped future, and leaves only garbage.
+//! * A backup refers only to blobs that are indexed, in a pack that exists and is not known to be damaged.
+//! * No byte is restored before its blob's MAC and hash have been verified.
+//! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
+//!
+//! Reading order: `access`, `store`, `key`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
+//! `lock`, `heads`; the operations (`backup`, `restore`, `check`, `prune`).
+
+mod access;
+mod backup;
+mod cache;
+mod check;
+mod chunks;
+mod creation;
+mod error;
+mod heads;
+mod id;
+mod index;
+mod key;
+mod lock;
+mod meter;
+mod pack;
+mod probe;
+mod prune;
+mod repository;
+mod restore;
+mod snapshot;
+mod store;
+mod task;
+mod tree;
+
+pub use access::{Access, Credentials};
+pub use backup::request::{BackupRequest, BackupVolume, Parent};
+pub use check::{CheckReport, Damage};
+pub use error::Error;
+pub use heads::{Set, Writer};
+pub use meter::Meter;
+pub use probe::{Sighting, sees_probe};
+pub use prune::PruneReport;
+pub use repository::{LockOwner, Repository};
+pub use restore::RestoreRequest;
+pub use snapshot::{Backup, Listing};

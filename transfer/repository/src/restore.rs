@@ -1,0 +1,378 @@
+//! Restores a volume from a backup, in ascending order.
+
+mod batch;
+mod fetch;
+
+use crate::chunks::{BLOCK_BYTES, Grid, IdList, Zeroes, add_range};
+use crate::error::Error;
+use crate::id::Id;
+use crate::index::{self, Index, Place};
+use crate::lock::Lock;
+use crate::meter::Meter;
+use crate::pack::Kind;
+use crate::repository::Repository;
+use crate::task::blocking;
+use crate::tree;
+use batch::{Batch, Chunk, Source, Step};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
+use isthmus_transfer::{Image, Target, VolumeError};
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+const BATCH_BYTES: u64 = 4 << 20;
+const BATCHES_MAX: usize = 4;
+/// How often a restore follows prunes that move its blobs.
+const RELOADS_MAX: usize = 20;
+
+/// A volume to restore.
+pub struct RestoreRequest<'a, I> {
+    /// The backup's id, or a unique start of it.
+    pub backup_id: String,
+    /// The volume's name in the backup.
+    pub volume: String,
+    /// Where to resume: an offset that was passed to [`Target::reached`], or zero.
+    pub from_offset: u64,
+    /// The target's content, for a restore in place. It may be larger than the backup. Without it, the target must read as zeroes.
+    pub present: Option<&'a I>,
+    /// Whether damaged ranges become zeroes, instead of failing the restore.
+    pub accept_damage: bool,
+}
+
+impl Repository {
+    /// Restores a volume, flushes the target, and returns the damaged ranges that were accepted.
+    ///
+    /// [`Target::reached`] never passes a damaged range, so a resumed restore reports all of them too.
+    pub async fn restore<I: Image>(
+        &self,
+        request: RestoreRequest<'_, I>,
+        target: &mut impl Target,
+        meter: &Meter,
+    ) -> Result<Vec<Range<u64>>, Error> {
+        // The lock only keeps prunes away. Every blob is verified, so a restore need not wait for one.
+        let lock = match Lock::shared(self).await {
+            Ok(lock) => Some(lock),
+            Err(error) if error.forbids_writing() || matches!(error, Error::Locked { .. }) => None,
+            Err(error) => return Err(error),
+        };
+        let outcome = Box::pin(async {
+            Run::start(self, &request, meter)
+                .await?
+                .finish(target)
+                .await
+        })
+        .await;
+        match lock {
+            Some(lock) => lock.release(outcome).await,
+            None => outcome,
+        }
+    }
+}
+
+struct Run<'a, I> {
+    repository: &'a Repository,
+    request: &'a RestoreRequest<'a, I>,
+    meter: &'a Meter,
+    index: Arc<Index>,
+    reloads: usize,
+    grid: Grid,
+    zeroes: Zeroes,
+    ids: IdList,
+    /// For each chunk, whether the target has data there. Empty unless the restore is in place.
+    occupied: Arc<[bool]>,
+    damaged: Vec<Range<u64>>,
+    bad_packs: BTreeSet<Id>,
+}
+
+impl<'a, I: Image> Run<'a, I> {
+    async fn start(
+        repository: &'a Repository,
+        request: &'a RestoreRequest<'a, I>,
+        meter: &'a Meter,
+    ) -> Result<Self, Error> {
+        crate::access::require(
+            request.from_offset.is_multiple_of(BLOCK_BYTES as u64),
+            "a restore resumes at a multiple of 4 KiB",
+        )?;
+        let stored = repository.find_stored(&request.backup_id).await?;
+        let backup = &stored.manifest.backup;
+        let number = backup
+            .volumes
+            .iter()
+            .position(|it| it.name == request.volume)
+            .ok_or_else(|| {
+                let names =
+                    Vec::from_iter(backup.volumes.iter().map(|it| it.name.as_str())).join(", ");
+                Error::Invalid(format!(
+                    "backup {:.8} has no volume {}. It has: {names}",
+                    backup.id, request.volume
+                ))
+            })?;
+        let (grid, mut reloads) = (stored.grid(number), 0);
+        let (index, ids) = loop {
+            let index = Index::load(repository, meter).await?;
+            let root = tree::reader::read(repository, &index, stored.tree, meter).await;
+            match root.and_then(|root| stored.chunks(&root, number)) {
+                Ok(ids) => break (index, ids),
+                Err(Error::Unreadable { .. })
+                    if was_pruned(repository, request, &index, &mut reloads).await? => {}
+                Err(Error::Unreadable { what, why }) => {
+                    let ranges = Vec::from_iter(Some(0..grid.bytes));
+                    return Err(Error::Damaged {
+                        volume: request.volume.clone(),
+                        ranges,
+                        why: format!("nothing can be restored without {what}, and {why}"),
+                    });
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        let occupied = match request.present {
+            Some(present) => occupied(present, grid, meter).await?.into(),
+            None => Arc::default(),
+        };
+        let (zeroes, damaged, bad_packs) = (grid.zeroes(), Vec::new(), BTreeSet::new());
+        Ok(Self {
+            repository,
+            request,
+            meter,
+            index,
+            reloads,
+            grid,
+            zeroes,
+            ids,
+            occupied,
+            damaged,
+            bad_packs,
+        })
+    }
+
+    async fn finish<T: Target>(mut self, target: &mut T) -> Result<Vec<Range<u64>>, Error> {
+        let (request, grid) = (self.request, self.grid);
+        let is_complete = self.survey().await?;
+        // If blobs are known to be missing, the target is not touched unless it can do without them.
+        if !is_complete && !request.accept_damage {
+            self.pass(None::<&mut T>).await?;
+        }
+        if self.damaged.is_empty() {
+            self.pass(Some(target)).await?;
+        }
+        for pack in self.bad_packs.clone() {
+            if let Err(error) = index::mark_damaged(self.repository, pack).await {
+                tracing::warn!(%error, %pack, "can't mark a pack as damaged");
+                break;
+            }
+        }
+        if !self.damaged.is_empty() && !request.accept_damage {
+            let why = match (self.bad_packs.first(), self.bad_packs.len()) {
+                (None, _) => "its data is not in the repository's index".into(),
+                (Some(pack), 1) => format!("pack {pack:.8} is damaged or missing"),
+                (Some(pack), count) => {
+                    format!("{count} packs are damaged or missing, among them {pack:.8}")
+                }
+            };
+            return Err(Error::Damaged {
+                volume: request.volume.clone(),
+                ranges: self.damaged,
+                why,
+            });
+        }
+        let (tail, end) = (
+            grid.bytes.max(request.from_offset),
+            request.present.map_or(0, Image::bytes),
+        );
+        if tail < end {
+            target.zero(tail, end - tail).await?;
+        }
+        if self.damaged.is_empty() {
+            target.reached(tail.max(end)).await?;
+        }
+        target.flush().await?;
+        Ok(self.damaged)
+    }
+
+    /// Counts the work, and returns whether every blob has a place.
+    async fn survey(&self) -> Result<bool, Error> {
+        let (index, grid, zeroes) = (self.index.clone(), self.grid, self.zeroes);
+        let chunks = self.chunks_from(self.request.from_offset / grid.chunk_bytes);
+        let counted = blocking(move || {
+            let (mut bytes, mut is_complete) = (0, true);
+            for chunk in chunks {
+                let Chunk { number, id, .. } = chunk?;
+                bytes += grid.length(number);
+                is_complete &= id == zeroes.id(number)
+                    || index.places(id, Kind::Data)?.iter().any(Place::exists);
+            }
+            Ok((bytes, is_complete))
+        });
+        let (bytes, is_complete) = counted.await?;
+        self.meter.planned(bytes);
+        Ok(is_complete)
+    }
+
+    /// Goes through the volume once. Without a target, and after damage that is not accepted, it only looks for damage.
+    async fn pass(&mut self, mut target: Option<&mut impl Target>) -> Result<(), Error> {
+        let (repository, request, meter, grid) =
+            (self.repository, self.request, self.meter, self.grid);
+        let mut first = request.from_offset / grid.chunk_bytes;
+        'reload: loop {
+            let index = self.index.clone();
+            let source = Source {
+                repository,
+                index: &index,
+                grid,
+                zeroes: self.zeroes,
+                present: request.present,
+                meter,
+            };
+            let (mut chunks, mut batches) = (self.chunks_from(first), FuturesOrdered::new());
+            loop {
+                while batches.len() < BATCHES_MAX {
+                    let batch = chunks
+                        .by_ref()
+                        .take((BATCH_BYTES / grid.chunk_bytes) as usize);
+                    match batch.collect::<Result<Vec<_>, _>>()? {
+                        batch if batch.is_empty() => break,
+                        batch => batches.push_back(source.prepare(batch)),
+                    }
+                }
+                let Some(batch) = batches.next().await.transpose()? else {
+                    return Ok(());
+                };
+                let is_damaged = batch
+                    .steps
+                    .iter()
+                    .any(|it| matches!(it, Step::Damaged { .. }));
+                if (is_damaged || !batch.bad_packs.is_empty())
+                    && was_pruned(repository, request, &index, &mut self.reloads).await?
+                {
+                    drop(batches);
+                    self.index = Index::load(repository, meter).await?;
+                    first = batch.chunks[0].number;
+                    continue 'reload;
+                }
+                if is_damaged && !request.accept_damage {
+                    target = None;
+                }
+                self.apply(batch, target.as_deref_mut()).await?;
+            }
+        }
+    }
+
+    async fn apply(
+        &mut self,
+        batch: Batch,
+        mut target: Option<&mut impl Target>,
+    ) -> Result<(), Error> {
+        self.bad_packs.extend(batch.bad_packs);
+        self.meter.tick();
+        // The first chunk may begin below the offset to resume at.
+        let from = self.request.from_offset;
+        for step in batch.steps {
+            if let Step::Damaged { range, .. } = &step {
+                add_range(&mut self.damaged, range.clone());
+            }
+            let Some(target) = target.as_deref_mut() else {
+                continue;
+            };
+            match step {
+                Step::Write(offset, data) if offset + data.len() as u64 > from => {
+                    let data = data.slice(from.saturating_sub(offset) as usize..);
+                    self.meter.pace(data.len() as u64).await;
+                    target.write(offset.max(from), data).await?;
+                }
+                Step::Zero(range)
+                | Step::Damaged {
+                    range,
+                    is_occupied: true,
+                } if range.end > from => {
+                    let start = range.start.max(from);
+                    target.zero(start, range.end - start).await?;
+                }
+                Step::Write(..) | Step::Zero(_) | Step::Damaged { .. } => {}
+            }
+        }
+        if let (Some(target), Some(last)) = (target, batch.chunks.last()) {
+            self.meter.done(
+                batch
+                    .chunks
+                    .iter()
+                    .map(|it| self.grid.length(it.number))
+                    .sum(),
+            );
+            if self.damaged.is_empty() {
+                target
+                    .reached(self.grid.range(last.number).end.max(from))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The chunks that hold data, in the backup or in the target.
+    fn chunks_from(&self, first: u64) -> Box<dyn Iterator<Item = Result<Chunk, Error>> + Send> {
+        let (zeroes, occupied) = (self.zeroes, self.occupied.clone());
+        let chunk = move |(number, id): (u64, Id)| {
+            let is_occupied = occupied.get(number as usize) == Some(&true);
+            (is_occupied || id != zeroes.id(number)).then_some(Chunk {
+                number,
+                id,
+                is_occupied,
+            })
+        };
+        Box::new(
+            self.ids
+                .iter_from(first)
+                .filter_map(move |item| item.map(&chunk).transpose()),
+        )
+    }
+}
+
+/// Whether a prune explains missing blobs. Fails if it took the backup too.
+async fn was_pruned<I>(
+    repository: &Repository,
+    request: &RestoreRequest<'_, I>,
+    index: &Index,
+    reloads: &mut usize,
+) -> Result<bool, Error> {
+    if !index.is_outdated(repository).await? {
+        return Ok(false);
+    }
+    repository.find_stored(&request.backup_id).await?;
+    *reloads += 1;
+    if *reloads > RELOADS_MAX {
+        Err(Error::LockLost)
+    } else {
+        Ok(true)
+    }
+}
+
+async fn occupied(
+    present: &impl Image,
+    grid: Grid,
+    meter: &Meter,
+) -> Result<Vec<bool>, VolumeError> {
+    let (mut occupied, mut next) = (vec![false; grid.count() as usize], Some(0));
+    while let Some(offset) = next.filter(|it| *it < grid.bytes.min(present.bytes())) {
+        let page = present.changes(None, offset).await?;
+        if page.next.is_some_and(|it| it <= offset) {
+            return Err(VolumeError::Failed(
+                "the list of changes does not advance".into(),
+            ));
+        }
+        for change in page
+            .ranges
+            .iter()
+            .filter(|it| !it.is_zero && it.offset < grid.bytes)
+        {
+            let end = change.offset.saturating_add(change.length).min(grid.bytes);
+            occupied[(change.offset / grid.chunk_bytes) as usize
+                ..end.div_ceil(grid.chunk_bytes) as usize]
+                .fill(true);
+        }
+        next = page.next;
+        meter.tick();
+    }
+    Ok(occupied)
+}

@@ -1,0 +1,166 @@
+//! Writes trees into a pack in a scratch file. All calls block.
+
+use crate::chunks::IdList;
+use crate::error::Error;
+use crate::id::{Hasher, Id, random};
+use crate::key::OVERHEAD_BYTES;
+use crate::pack::{self, Blob, COMPRESSION_LEVEL, Kind, Pack};
+use crate::repository::Repository;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufWriter, Read, Seek, Write};
+
+pub(crate) enum Entry {
+    File { bytes: u64, content: IdList },
+    Folder(Id),
+}
+
+pub(crate) struct TreePack {
+    repository: Repository,
+    file: File,
+    hasher: Hasher,
+    blobs: Vec<Blob>,
+}
+
+/// Hashes and counts what passes.
+struct Tally<W> {
+    inner: W,
+    hasher: Hasher,
+    bytes: u64,
+}
+
+impl TreePack {
+    pub fn new(repository: Repository) -> Result<Self, Error> {
+        let file = repository.cache.scratch()?;
+        Ok(Self {
+            repository,
+            file,
+            hasher: Hasher::new(),
+            blobs: Vec::new(),
+        })
+    }
+
+    /// Adds a tree whose entries all have that time.
+    pub fn add(&mut self, entries: &BTreeMap<String, Entry>, time: &str) -> Result<Id, Error> {
+        let packed = zstd::Encoder::new(self.repository.cache.scratch()?, COMPRESSION_LEVEL)
+            .map_err(Error::cache)?;
+        let mut json = BufWriter::with_capacity(
+            1 << 17,
+            Tally {
+                inner: packed,
+                hasher: Hasher::new(),
+                bytes: 0,
+            },
+        );
+        write_json(&mut json, entries, time).map_err(Error::cache)?;
+        let json = json
+            .into_inner()
+            .map_err(|it| Error::cache(it.into_error()))?;
+        let packed_bytes = json
+            .inner
+            .finish()
+            .and_then(|it| self.append_sealed(it))
+            .map_err(Error::cache)?;
+        let narrow = |bytes: u64| {
+            u32::try_from(bytes)
+                .map_err(|_| Error::Invalid("the volumes are too large for one backup".into()))
+        };
+        let blob = Blob {
+            id: json.hasher.finish(),
+            kind: Kind::Tree,
+            offset: narrow(self.blobs.last().map_or(0, |it| it.range().end))?,
+            length: narrow(packed_bytes + OVERHEAD_BYTES as u64)?,
+            uncompressed_length: narrow(json.bytes)?,
+        };
+        self.blobs.push(blob);
+        Ok(blob.id)
+    }
+
+    pub fn finish(mut self) -> Result<(Pack, File), Error> {
+        self.append(&pack::trailer(&self.repository.key, &self.blobs))
+            .map_err(Error::cache)?;
+        Ok((
+            Pack {
+                id: self.hasher.finish(),
+                blobs: self.blobs,
+            },
+            self.file,
+        ))
+    }
+
+    /// Returns the size of `plain`.
+    fn append_sealed(&mut self, mut plain: File) -> io::Result<u64> {
+        const PIECE_BYTES: u64 = 1 << 20;
+        let (iv, bytes) = (random(), plain.stream_position()?);
+        let mut cipher = self.repository.key.cipher(iv);
+        self.append(&iv)?;
+        plain.rewind()?;
+        for offset in (0..bytes).step_by(PIECE_BYTES as usize) {
+            let mut piece = vec![0; PIECE_BYTES.min(bytes - offset) as usize];
+            plain.read_exact(&mut piece)?;
+            cipher.encrypt(&mut piece);
+            self.append(&piece)?;
+        }
+        self.append(&cipher.mac())?;
+        Ok(bytes)
+    }
+
+    fn append(&mut self, data: &[u8]) -> io::Result<()> {
+        self.hasher.update(data);
+        self.file.write_all(data)
+    }
+}
+
+fn write_json(
+    out: &mut impl Write,
+    entries: &BTreeMap<String, Entry>,
+    time: &str,
+) -> io::Result<()> {
+    /// Go's `os.ModeDir`.
+    const FOLDER_MODE: u32 = 1 << 31;
+    out.write_all(br#"{"nodes":["#)?;
+    for (number, (name, entry)) in entries.iter().enumerate() {
+        let comma = if number == 0 { "" } else { "," };
+        write!(
+            out,
+            r#"{comma}{{"name":{},"mtime":"{time}","atime":"{time}","ctime":"{time}","uid":0,"gid":0,"#,
+            json!(name)
+        )?;
+        match entry {
+            Entry::Folder(id) => write!(
+                out,
+                r#""type":"dir","mode":{},"content":null,"subtree":"{id}"}}"#,
+                FOLDER_MODE | 0o700
+            )?,
+            Entry::File { bytes, content } => {
+                write!(
+                    out,
+                    r#""type":"file","mode":{},"size":{bytes},"links":1,"content":["#,
+                    0o600
+                )?;
+                for item in content.iter_from(0) {
+                    let (at, id) = item.map_err(io::Error::other)?;
+                    out.write_all(if at == 0 { b"\"" } else { b",\"" })?;
+                    out.write_all(&id.hex())?;
+                    out.write_all(b"\"")?;
+                }
+                out.write_all(b"]}")?;
+            }
+        }
+    }
+    out.write_all(b"]}\n")
+}
+
+impl<W: Write> Write for Tally<W> {
+    fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        self.inner.write_all(data)?;
+        self.hasher.update(data);
+        self.bytes += data.len() as u64;
+        Ok(data.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+}
