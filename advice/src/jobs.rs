@@ -11,11 +11,12 @@ use isthmus_api::{
     VerdictLevel,
 };
 use isthmus_catalog::{
-    Catalog, EvacuationJob, JobId, JobKind as Kind, JobOutcome, JobRecord, JobStage, Level, Refusal,
+    Catalog, EvacuationJob, Intake, JobId, JobKind as Kind, JobOutcome, JobRecord, JobStage, Level,
+    Refusal,
 };
 use isthmus_control::Reports;
 use isthmus_control::jobs::evacuation::moves_left;
-use isthmus_control::jobs::{Runner, restore};
+use isthmus_control::jobs::{Runner, intake, restore};
 use isthmus_engine::VolumeId;
 
 /// Volumes that a reason names.
@@ -144,6 +145,9 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
         Kind::Flatten { volume } => add_flatten(facts, reports, *volume, &mut job),
         Kind::Restore { volumes, .. } => add_restore(facts, reports, record, volumes, &mut job),
     }
+    if let Some(it) = record.intake() {
+        add_intake(reports, (id, record), it, &mut job);
+    }
     match &record.end {
         Some(end) => {
             if let JobOutcome::Failed(why) = &end.outcome {
@@ -233,7 +237,9 @@ fn add_restore(
         .unzip();
     let is_open = |id: &VolumeId| {
         let volume = catalog.volumes.get(id);
-        volume.is_some_and(|it| it.restore_to_write().is_some() || it.is_half_restored())
+        volume.is_some_and(|it| {
+            it.restore_to_write().is_some() || it.is_receiving() || it.is_half_restored()
+        })
     };
     let id = blocked
         .or(volumes.iter().copied().find(is_open))
@@ -271,6 +277,30 @@ fn add_restore(
         None if job.state == JobState::Failed => (String::new(), explain),
         None => return,
     };
+}
+
+/// Adds what only the worker knows to the words of [`add_restore`].
+fn add_intake(reports: &Reports, (id, record): (JobId, &JobRecord), it: &Intake, job: &mut Job) {
+    let said = intake::report(reports, id, record);
+    let cancel = format!("remove the cause, or undo the job with domain-ctl cancel job {id}");
+    if record.end.is_some() {
+        job.reason.clone_from(&it.note);
+    } else if let Some(why) = &it.failure {
+        if job.reason.is_empty() {
+            job.reason.clone_from(why);
+        }
+    } else if let Some(obstacle) = said.and_then(|it| it.obstacle.clone()) {
+        (job.reason, job.next) = (obstacle, cancel);
+    } else if said.is_none()
+        && !it.is_finished
+        && (job.reason.is_empty() || record.worker.is_some())
+    {
+        job.reason = match &job.worker {
+            Some(node) => format!("its worker {node} does not report"),
+            None => "it has no worker yet".to_owned(),
+        };
+        job.next = "domain-ctl get nodes".to_owned();
+    }
 }
 
 fn add_flatten(facts: &Facts, reports: &Reports, id: VolumeId, job: &mut Job) {

@@ -10,6 +10,7 @@
 
 pub mod causes;
 pub mod deleted;
+pub mod descriptions;
 pub mod differences;
 pub mod domain_changes;
 pub mod domains;

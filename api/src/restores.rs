@@ -81,6 +81,18 @@ pub struct Restoring {
     pub since_ms: u64,
     /// Its progress; null while no primary reports it.
     pub progress: Option<Progress>,
+    /// Only if the content comes from a backup or an import. `snapshot` is empty then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receiving: Option<Receiving>,
+}
+
+/// A job that writes content from outside the cluster to a volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Receiving {
+    /// The job's ID. The job shows the progress.
+    pub job: String,
+    /// What happens to the volume, for people: `imported`, or `restored from a backup`.
+    pub how: String,
 }
 
 /// How a volume's last restore ended.

@@ -308,6 +308,26 @@ impl<D: Disk, R> Host<D, R> {
         }
     }
 
+    /// A job's worker changes or flushes a volume that it restores from outside. It needs no attachment: the job keeps a primary
+    /// serving, and each request is checked against the job's fencing number.
+    pub fn submit_for_job(
+        &mut self,
+        now: Time,
+        volume: VolumeId,
+        worker: (isthmus_catalog::JobId, u64),
+        reply: R,
+        request: ClientRequest,
+        outputs: &mut Outputs<R>,
+    ) {
+        match self.catalog().check_intake_writer(worker, volume) {
+            Ok(()) => self.submit(now, volume, Submission::Next, reply, request, outputs),
+            Err(refusal) => {
+                let error = ClientError::NotServed(refusal.to_string());
+                outputs.replies.push((reply, Outcome::Failed(error)));
+            }
+        }
+    }
+
     /// An attached client asks for something. `submission` is what [`crate::writers::Writers::on_request`] has said of it.
     pub fn submit(
         &mut self,

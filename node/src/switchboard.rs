@@ -15,6 +15,7 @@ use isthmusd_data_path::alarm::Alarm;
 use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::SERVICE_LATENCIES;
+use isthmusd_data_path::peers::SERVICE_TRANSFERS;
 use isthmusd_data_path::peers::{
     SERVICE_CATALOG, SERVICE_CERTIFICATES, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS,
     SERVICE_FOUNDING, SERVICE_IMAGES, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE,
@@ -118,6 +119,7 @@ impl Handler for Switchboard {
                 SERVICE_DIAGNOSTICS => diagnostics.answer().await,
                 SERVICE_CERTIFICATES => signing::answer(&own.keeper, peer, &request).await,
                 SERVICE_IMAGES => images::answer(&own, &request).await.unwrap_or_default(),
+                SERVICE_TRANSFERS => crate::transfers::calls::answer(&own, peer, request).await,
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }

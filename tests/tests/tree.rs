@@ -73,6 +73,7 @@ const ARROWS: [(&str, &[&str]); 31] = [
             "isthmus-engine",
             "isthmus-host",
             "isthmus-mutation",
+            "isthmus-transfer",
         ],
     ),
     (

@@ -5,6 +5,9 @@ use isthmus_api::{Remedy, Volume};
 use isthmus_catalog::{Catalog, VolumeRecord};
 
 pub fn facts(catalog: &Catalog, record: &VolumeRecord, shown: &Volume) -> Vec<String> {
+    if let Some(it) = shown.restore.as_ref().and_then(|it| it.receiving.as_ref()) {
+        return vec![format!("it is being {} by job {}", it.how, it.job)];
+    }
     if let Some(restore) = &shown.restore {
         let progress = (restore.progress).map_or_else(String::new, |it| format!(" ({it})"));
         return vec![format!(
@@ -48,7 +51,7 @@ pub fn remedies(catalog: &Catalog, record: &VolumeRecord) -> Vec<Remedy> {
         let job = jobs.find(|(_, job)| catalog.restored_by(job).any(|(_, it)| it == record));
         let consequence = "goes back to what it held before instead";
         let back = match job {
-            _ if restore.to == restore.before => None,
+            _ if restore.to == restore.before && !record.is_receiving() => None,
             Some((id, _)) => Some(remedy(format!("domain-ctl cancel job {id}"), consequence)),
             None => restore_to(restore.before, consequence),
         };

@@ -54,8 +54,18 @@ pub fn restore(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<Res
         snapshot.map(|it| it.name.clone()).unwrap_or_default()
     };
     let said = record.primary.and_then(|it| facts.runtime(it.node, id));
+    let receiving =
+        (facts.whole_catalog.intake_of(id)).map(|(job, intake)| isthmus_api::Receiving {
+            job: job.to_string(),
+            how: intake.source.participle().to_owned(),
+        });
     Some(Restoring {
-        snapshot: name(&restore.to),
+        snapshot: if receiving.is_some() {
+            String::new()
+        } else {
+            name(&restore.to)
+        },
+        receiving,
         before: name(&restore.before),
         since_ms: restore.since_ms,
         progress: said.and_then(|it| it.images?.restoring),

@@ -190,7 +190,8 @@ impl Case<'_> {
             return Some(Ailment::new(Down, text, self.explain()));
         }
         let restore = self.shown.restore.as_ref()?;
-        let text = "[is|are] being restored, and [takes|take] no clients";
+        let how = restore.receiving.as_ref().map_or("restored", |it| &it.how);
+        let text = format!("[is|are] being {how}, and [takes|take] no clients");
         let next = format!("wait: domain-ctl describe volume {}", self.shown.name);
         Some(Ailment {
             since_ms: Some(restore.since_ms),

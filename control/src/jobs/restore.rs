@@ -22,7 +22,7 @@ pub fn obstacle(
 ) -> Option<(VolumeId, Obstacle)> {
     let mut volumes = catalog
         .restored_by(job)
-        .filter(|(_, it)| it.restore_to_write().is_some());
+        .filter(|(_, it)| it.restore_to_write().is_some() || it.is_receiving());
     volumes.find_map(|(id, volume)| Some((id, obstacle_of(catalog, reports, id, volume)?)))
 }
 

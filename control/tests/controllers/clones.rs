@@ -20,6 +20,7 @@ fn extend(catalog: &mut Catalog) -> Answer {
     let (cut, has_held) = (Some(Cut { position, bytes }), true);
     let record = SnapshotRecord {
         holds: [].into(),
+        provenances: [].into(),
         name: format!("s{}", volume.0),
         created_ms: 0,
         state: SnapshotState::Ready,

@@ -13,7 +13,7 @@ mod volume;
 pub use access::AccessCommand;
 pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
-pub use job::{JobCommand, MoveStep};
+pub use job::{IntakeStep, JobCommand, MoveStep};
 pub use node::{NodeCommand, Start};
 pub use replica::{ReplicaCommand, Sighting};
 pub use schedule::{DueRun, ScheduleCommand};

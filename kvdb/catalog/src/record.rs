@@ -9,6 +9,7 @@ mod attachment;
 mod audit;
 mod cluster;
 mod domain;
+mod intake;
 mod job;
 mod jobs;
 mod node;
@@ -31,6 +32,10 @@ pub use cluster::{Catalog, Lineage};
 pub use domain::{
     DomainRecord, DomainRole, DomainState, DomainUpdate, FailoverReport, FailoverVolume,
     UpdateAction, UpdateStatus,
+};
+pub use intake::{
+    Destination, Intake, IntakePlan, IntakeSource, IntakeVolume, NewVolume, PlannedVolume,
+    Provenance,
 };
 pub use job::{
     EvacuationJob, JobEnd, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,

@@ -14,6 +14,7 @@ mod generations;
 mod growth;
 mod half_restores;
 mod holds;
+mod intakes;
 mod jobs;
 mod levels;
 mod losses;

@@ -17,6 +17,8 @@ pub const SERVICE_RUNTIME: u8 = 2;
 pub const SERVICE_LATENCIES: u8 = 21;
 /// About the snapshots that a node holds: JSON of the node's `api::access::ImageQuestion`. Earlier versions answer nothing.
 pub const SERVICE_IMAGES: u8 = 22;
+/// Reads a snapshot or writes a volume for a job: see the node's `transfers::calls`. Needs level 3.
+pub const SERVICE_TRANSFERS: u8 = 30;
 /// The applied catalog, if it is newer than the revision asked with (8 bytes, little-endian).
 pub const SERVICE_CATALOG: u8 = 3;
 /// The catalog by a linearizable read.

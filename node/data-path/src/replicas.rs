@@ -349,6 +349,24 @@ impl DataPath for Replicas {
         Box::pin(images::ask(&self.inputs, volume, snapshot, request))
     }
 
+    fn submit_for_job(
+        &self,
+        volume: VolumeId,
+        worker: (isthmus_catalog::JobId, u64),
+        request: isthmus_host::ClientRequest,
+    ) -> BoxFuture<'_, Outcome> {
+        let (answer, answered) = oneshot::channel();
+        let ticket = inputs::Ticket::Own(answer);
+        self.inputs.send(Input::Job {
+            volume,
+            worker,
+            request,
+            ticket,
+        });
+        let stopping = isthmus_host::ClientError::NotServed("this node is stopping".to_owned());
+        Box::pin(async move { answered.await.unwrap_or(Outcome::Failed(stopping)) })
+    }
+
     fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let server = self.server.lock().take();

@@ -2,9 +2,9 @@
 
 use crate::pages::Span;
 use bytes::Bytes;
-use isthmus_catalog::{BootId, Catalog};
+use isthmus_catalog::{BootId, Catalog, JobId};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use isthmus_host::{ClientError, ImageRequest, ImageStatus, Outcome, VolumeFigures};
+use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, VolumeFigures};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::Entrance;
 use isthmus_transport::{Lane, SessionId, Tunnel};
@@ -101,6 +101,16 @@ pub trait DataPath: Send + Sync + 'static {
         _volume: VolumeId,
         _snapshot: SnapshotId,
         _request: ImageRequest,
+    ) -> BoxFuture<'_, Outcome> {
+        Box::pin(async { Outcome::Failed(ClientError::NoReplica) })
+    }
+
+    /// Submits a request of a job's worker, which is named by the job and its fencing number. The request is queued before this returns.
+    fn submit_for_job(
+        &self,
+        _volume: VolumeId,
+        _worker: (JobId, u64),
+        _request: ClientRequest,
     ) -> BoxFuture<'_, Outcome> {
         Box::pin(async { Outcome::Failed(ClientError::NoReplica) })
     }

@@ -186,6 +186,8 @@ pub enum Mutation {
     ServeHalfRestore,
     /// A restore that fails halfway lets clients in.
     ServeFailedRestore,
+    /// A primary takes writes of a job's worker whose fencing number is stale.
+    AdmitStaleWorker,
     /// A schedule deletes held snapshots.
     PruneHeldSnapshots,
     /// A schedule deletes the last snapshots of a volume that can still be undeleted.

@@ -132,7 +132,9 @@ pub fn volume_lines(volume: &Volume, now_ms: u64) -> Vec<(&'static str, String)>
             .map(|it| ("Freeing space", it.to_string())),
     );
     lines.extend(volume.origin.as_ref().map(|it| ("Clone of", origin(it))));
-    if let Some(restore) = &volume.restore {
+    if let Some(it) = volume.restore.as_ref().and_then(|it| it.receiving.as_ref()) {
+        lines.push(("Restoring", format!("being {} by job {}", it.how, it.job)));
+    } else if let Some(restore) = &volume.restore {
         let progress = (restore.progress).map_or_else(String::new, |it| format!(" ({it})"));
         let (to, age) = (&restore.snapshot, timestamp::age(now_ms, restore.since_ms));
         lines.push((

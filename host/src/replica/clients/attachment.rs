@@ -306,6 +306,9 @@ impl<R> Replica<R> {
         if record.is_half_restored() {
             return Some(record.half_restore_refusal());
         }
+        if let Some(refusal) = catalog.receiving_refusal(self.volume) {
+            return Some(refusal);
+        }
         if record.restore.is_some() {
             return Some(format!(
                 "volume {0} is being restored from a snapshot: connect again when that is over; `domain-ctl describe volume {0}` shows how far it is",

@@ -68,11 +68,12 @@ impl<R> Replica<R> {
         self.images.is_unseen = false;
         self.look_at_dropped();
         self.follow_series(catalog);
-        let restore = catalog
-            .volumes
-            .get(&volume)
-            .and_then(|it| it.restore_to_write());
-        self.on_restore(context, restore);
+        let record = catalog.volumes.get(&volume);
+        let receiving = record
+            .filter(|it| it.is_receiving())
+            .and_then(|it| it.restore);
+        let restore = receiving.or(record.and_then(|it| it.restore_to_write()));
+        self.on_restore(context, restore, receiving.is_some());
         let cutting = catalog.snapshots.cutting(volume);
         self.images.cutting.keep_only(cutting.map(|(id, _)| id));
         let needs_primary =

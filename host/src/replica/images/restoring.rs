@@ -31,6 +31,8 @@ const FIRST_PASS_SHARE: u64 = 15;
 #[derive(Debug, Default)]
 pub(super) struct Restoring {
     wanted: Option<Restore>,
+    /// Whether a job's worker writes the content, and this primary only keeps clients out.
+    is_receiving: bool,
     run: Option<Run>,
     not_before: Time,
     /// All before this place is restored.
@@ -92,6 +94,7 @@ impl Restoring {
     pub fn stop(&mut self) {
         *self = Restoring {
             wanted: self.wanted,
+            is_receiving: self.is_receiving,
             is_short_of_space: self.is_short_of_space && self.wanted.is_some(),
             ..Restoring::default()
         };
@@ -121,8 +124,15 @@ impl Restoring {
 }
 
 impl<R> Replica<R> {
-    pub(super) fn on_restore(&mut self, context: &mut Context<'_, R>, restore: Option<Restore>) {
-        if std::mem::replace(&mut self.images.restoring.wanted, restore) != restore {
+    pub(super) fn on_restore(
+        &mut self,
+        context: &mut Context<'_, R>,
+        restore: Option<Restore>,
+        is_receiving: bool,
+    ) {
+        let restoring = &mut self.images.restoring;
+        if (restoring.wanted, restoring.is_receiving) != (restore, is_receiving) {
+            (restoring.wanted, restoring.is_receiving) = (restore, is_receiving);
             self.images.restoring.stop();
             if restore.is_some() && self.attachment.clients() > 0 {
                 context.outputs.demoted.push(self.volume);
@@ -147,7 +157,9 @@ impl<R> Replica<R> {
 
     pub(super) fn look_at_restoring(&mut self, context: &mut Context<'_, R>) {
         let restore = self.images.restoring.wanted;
-        let Some(restore) = restore.filter(|_| self.engine.is_serving()) else {
+        let Some(restore) =
+            restore.filter(|_| self.engine.is_serving() && !self.images.restoring.is_receiving)
+        else {
             return;
         };
         if self.images.restoring.run.is_none() {

@@ -180,6 +180,7 @@ impl Catalog {
                 schedule: None,
                 is_deleted: false,
                 holds: [].into(),
+                provenances: [].into(),
             },
         };
         let (cut, has_held) = (Some(cut), true);

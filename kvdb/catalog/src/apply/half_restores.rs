@@ -36,6 +36,7 @@ impl Catalog {
         if self.level < Level::THIRD {
             return;
         }
+        self.void_intake(id);
         if Mutation::ServeHalfRestore.is_on() {
             self.volumes.edit(id, |it| it.half_restores.clear());
         }

@@ -5,10 +5,11 @@
 //!              │  ▲ Advance
 //!              └─ Cancel ──▶ undoing ── End ──▶ cancelled or failed
 //! ```
-//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `flattening` and `restores`.
+//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `flattening`, `restores` and `intakes`.
 
 mod evacuations;
 mod flattening;
+mod intakes;
 mod restores;
 
 use super::{Outcome, cut};
@@ -45,6 +46,12 @@ impl Catalog {
         match *command {
             JobCommand::Evacuate { node } => self.begin_evacuation(node, cause),
             JobCommand::Flatten { volume } => self.begin_flatten(volume, cause),
+            JobCommand::Receive { ref plan } => self.begin_intake(plan, cause),
+            JobCommand::Received {
+                job,
+                fence,
+                ref step,
+            } => self.advance_intake((job, fence), step, at_ms),
             JobCommand::Advance {
                 job,
                 fence,
@@ -89,9 +96,12 @@ impl Catalog {
             let outcome = match &job.kind {
                 JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
                 JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
-                JobKind::Restore { volumes, since_ms } => {
-                    self.follow_restore(&job, volumes, *since_ms)
-                }
+                JobKind::Restore {
+                    intake: Some(_), ..
+                } => self.follow_intake(id, is_forced, request.cause.at_ms),
+                JobKind::Restore {
+                    volumes, since_ms, ..
+                } => self.follow_restore(&job, volumes, *since_ms),
             };
             news.extend(outcome.map(|it| self.end_job(id, it, request.cause.at_ms)));
         }
@@ -216,6 +226,12 @@ impl Catalog {
     ) -> Result<Outcome, Refusal> {
         let job = self.fenced_job(id, fence)?;
         let outcome = match (&job.kind, failure) {
+            (
+                JobKind::Restore {
+                    intake: Some(_), ..
+                },
+                Some(why),
+            ) => return Ok(self.fail_intake(id, why)),
             (JobKind::Restore { .. }, _) => {
                 let why = format!("job {id} ends only with its volume's restore");
                 return Err(Refusal::Invalid(why));
@@ -243,6 +259,9 @@ impl Catalog {
         let undone = match job.kind {
             JobKind::Evacuation(_) => false,
             JobKind::Flatten { .. } => true,
+            JobKind::Restore {
+                intake: Some(_), ..
+            } => self.cancel_intake(id, cause.at_ms),
             JobKind::Restore { .. } => self.cancel_restore(&job.clone()),
         };
         self.jobs.edit(id, |job| {

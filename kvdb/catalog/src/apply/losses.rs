@@ -54,6 +54,7 @@ impl Catalog {
             }
         }
         self.note_loss_in_failover(id);
+        self.void_intake(id);
         Some(format!("LOSS: {}", self.describe_loss(id)?))
     }
 

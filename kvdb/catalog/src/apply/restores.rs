@@ -46,6 +46,19 @@ impl Catalog {
             return Ok(Outcome::Audited(Answer::Done, what));
         }
         what.push_str(&format!("; what it holds now is kept as snapshot {before}"));
+        self.check_restorable(ids, force, &mut what)?;
+        let before = self.begin_snapshot(before, ids, Taker::Restore, at_ms)?;
+        self.aim_restore(&group, (to, before), at_ms);
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    /// Whether a restore of these volumes may begin. Adds the users that it ends to the text for the audit trail.
+    pub(super) fn check_restorable(
+        &self,
+        ids: &BTreeSet<VolumeId>,
+        force: bool,
+        what: &mut String,
+    ) -> Result<(), Refusal> {
         for id in ids {
             let volume = self.volume(*id)?;
             if let Some((_, other)) = self.snapshots.cutting(*id) {
@@ -65,9 +78,7 @@ impl Catalog {
                 what.push_str(&format!("; taken from {}", self.node_name(node)));
             }
         }
-        let before = self.begin_snapshot(before, ids, Taker::Restore, at_ms)?;
-        self.aim_restore(&group, (to, before), at_ms);
-        Ok(Outcome::Audited(Answer::Done, what))
+        Ok(())
     }
 
     /// Whether the running restore of `id` has to change to get to `to`. A group changes its target only as a whole.
@@ -79,6 +90,7 @@ impl Catalog {
     ) -> Result<bool, Refusal> {
         let volume = self.volume(id)?;
         let is_going_back = matches!(volume.restore_course, RestoreCourse::Back { .. });
+        self.check_not_receiving(id)?;
         let is_alike = |it: &VolumeId| self.volumes[it].restore == volume.restore;
         let is_whole = is_going_back
             || self
@@ -198,12 +210,21 @@ impl Catalog {
             RestoreCourse::Back { why, frees_before } => {
                 (Some(format!("it was undone, because {why}")), *frees_before)
             }
-            RestoreCourse::Forward | RestoreCourse::Written => (None, false),
+            RestoreCourse::Forward | RestoreCourse::Written | RestoreCourse::Receiving => {
+                (None, false)
+            }
         };
         volume.settle_half_restores(restore, failure.is_some());
         volume.end_restore(failure.as_deref());
-        if frees_before && !self.volumes.is_cloned(id, restore.before) {
-            self.snapshots.edit(restore.before, |record| {
+        if frees_before {
+            self.leave_snapshot(id, restore.before);
+        }
+    }
+
+    /// Takes the volume out of the snapshot, unless a clone or a hold needs its image.
+    pub(super) fn leave_snapshot(&mut self, id: VolumeId, snapshot: SnapshotId) {
+        if !self.volumes.is_cloned(id, snapshot) {
+            self.snapshots.edit(snapshot, |record| {
                 if record.holds.is_empty() {
                     record.members.remove(&id);
                 }
@@ -226,7 +247,8 @@ impl Catalog {
         };
         let course = RestoreCourse::Back {
             why: cut(why),
-            frees_before: restore.to != restore.before,
+            frees_before: restore.to != restore.before
+                || volume.is_some_and(VolumeRecord::is_receiving),
         };
         for id in group {
             self.volumes.edit(id, |volume| {
@@ -268,6 +290,13 @@ impl Catalog {
     }
 
     pub(super) fn check_not_restoring(&self, volume: &VolumeRecord) -> Result<(), Refusal> {
+        if let Some((id, _)) = self
+            .volumes
+            .named(&volume.name)
+            .filter(|_| volume.is_receiving())
+        {
+            self.check_not_receiving(id)?;
+        }
         if let Some(restore) = volume.restore {
             return Err(Refusal::Restoring {
                 volume: volume.name.clone(),
@@ -313,7 +342,14 @@ impl VolumeRecord {
     /// The restore that its primary has to work on.
     #[must_use]
     pub fn restore_to_write(&self) -> Option<Restore> {
-        (self.restore).filter(|_| self.restore_course != RestoreCourse::Written)
+        (self.restore)
+            .filter(|_| self.restore_course != RestoreCourse::Written && !self.is_receiving())
+    }
+
+    /// Whether a job's worker writes content from outside to it.
+    #[must_use]
+    pub fn is_receiving(&self) -> bool {
+        self.restore_course == RestoreCourse::Receiving
     }
 
     /// Keeps how the restore ended, for whoever waits for it.

@@ -64,6 +64,7 @@ impl Catalog {
             },
             is_deleted: false,
             holds: [].into(),
+            provenances: [].into(),
         };
         self.snapshots.insert(id, record);
         Ok(id)
@@ -217,6 +218,9 @@ impl Catalog {
                 .and_then(|it| it.restore.as_mut());
             if let Some(restore) = restore.filter(|it| it.before == id) {
                 restore.before = new;
+                if restore.to == id {
+                    restore.to = new;
+                }
             }
         }
         self.snapshots.remove(id);

@@ -98,10 +98,16 @@ impl Catalog {
         );
         if let Some(restore) = volume.restore {
             rule(
-                covering(restore.to, id).is_some_and(|it| it.is_ready() && !it.is_deleted)
+                (volume.restore_course == RestoreCourse::Receiving
+                    || covering(restore.to, id).is_some_and(|it| it.is_ready() && !it.is_deleted))
                     && covering(restore.before, id)
                         .is_some_and(|it| !it.has_failed() && !it.is_deleted),
                 "the snapshots of a restore are kept",
+            );
+            rule(
+                volume.restore_course != RestoreCourse::Receiving
+                    || (restore.to == restore.before && self.intake_of(id).is_some()),
+                "a volume receives only while its job runs",
             );
             rule(
                 volume.published.is_none() && volume.attachments.is_empty(),

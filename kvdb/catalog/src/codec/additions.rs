@@ -59,6 +59,7 @@ struct ThirdLevel {
     half_restores: BTreeMap<VolumeId, BTreeMap<NodeId, HalfRestore>>,
     holds: BTreeMap<SnapshotId, BTreeMap<String, Hold>>,
     budgets: BTreeMap<String, u64>,
+    provenances: BTreeMap<SnapshotId, BTreeMap<VolumeId, crate::Provenance>>,
 }
 
 impl Additions {
@@ -124,6 +125,9 @@ impl Additions {
                 budgets: (catalog.schedules.iter())
                     .filter_map(|(name, it)| Some((name.clone(), it.space_bytes_max?)))
                     .collect(),
+                provenances: column(&catalog.snapshots, |it| {
+                    (!it.provenances.is_empty()).then(|| it.provenances.clone())
+                }),
             },
         }
     }
@@ -133,6 +137,7 @@ impl Additions {
         catalog.access = self.access;
         for (id, snapshot) in &mut self.snapshots {
             snapshot.holds = self.third.holds.remove(id).unwrap_or_default();
+            snapshot.provenances = self.third.provenances.remove(id).unwrap_or_default();
         }
         for (name, schedule) in &mut self.schedules {
             schedule.space_bytes_max = self.third.budgets.remove(name);

@@ -278,6 +278,10 @@ forms! {
             = [Snapshot(S::DeleteHeld { name })];
         CreateScheduleWithin(name: String, plan: Box<SchedulePlan>, replaces: bool, bytes: u64)
             = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: Some(bytes) })];
+        Receive(plan: Box<crate::IntakePlan>)
+            = [Job(J::Receive { plan })];
+        Received(job: JobId, fence: u64, step: crate::IntakeStep)
+            = [Job(J::Received { job, fence, step })];
     }
 }
 

@@ -1,6 +1,6 @@
 //! Commands about jobs. A restore's job begins with [`super::SnapshotCommand::Restore`].
 
-use crate::record::{JobId, JobStage};
+use crate::record::{IntakePlan, JobId, JobStage};
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,21 @@ pub enum JobCommand {
     Flatten {
         /// The clone.
         volume: VolumeId,
+    },
+    /// Begins a restore whose content comes from outside. Answered with the first volume; [`crate::Jobs::restore_of`] finds the job.
+    /// The worker gives up with [`JobCommand::End`].
+    Receive {
+        /// Its arguments.
+        plan: Box<IntakePlan>,
+    },
+    /// Records how far the worker of such a restore is.
+    Received {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// The step.
+        step: IntakeStep,
     },
     /// Records a job's stage and worker, and whether it is blocked. Another worker gets a new fencing number.
     Advance {
@@ -82,4 +97,23 @@ pub enum MoveStep {
     Finish(NodeId),
     /// Ends the move and keeps both replicas. Only a cancelled job does this.
     Keep,
+}
+
+/// What the worker of an intake has achieved. It has flushed what it reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum IntakeStep {
+    /// A later worker may resume at this offset.
+    Reached {
+        /// The volume.
+        volume: VolumeId,
+        /// In bytes.
+        offset: u64,
+    },
+    /// This volume is complete.
+    Done(VolumeId),
+    /// All volumes are done, and may take clients.
+    Finish {
+        /// A remark that the job shows; may be empty.
+        note: String,
+    },
 }

@@ -1,5 +1,6 @@
 //! A job: an operation of several steps that the cluster finishes by itself (decision 62).
 
+use super::intake::Intake;
 use crate::job_id::JobId;
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,8 @@ pub enum JobKind {
         volumes: Vec<VolumeId>,
         /// Identifies the restore: see [`crate::Restore::since_ms`].
         since_ms: u64,
+        /// Set if the content comes from outside, and not from a snapshot.
+        intake: Option<Box<Intake>>,
     },
     /// Makes a clone independent of its origin (decision 64).
     Flatten {
@@ -149,6 +152,15 @@ impl JobRecord {
         match self.why.as_str() {
             "" => format!("job {id}"),
             why => format!("job {id}: {why}"),
+        }
+    }
+
+    /// Its state, if it is a restore from outside.
+    #[must_use]
+    pub fn intake(&self) -> Option<&Intake> {
+        match &self.kind {
+            JobKind::Restore { intake, .. } => intake.as_deref(),
+            _ => None,
         }
     }
 

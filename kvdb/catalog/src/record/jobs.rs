@@ -21,7 +21,7 @@ impl Jobs {
     pub const RUNNING_MAX: usize = 1024;
     /// Ended jobs that are kept.
     pub const ENDED_MAX: usize = 256;
-    /// Moved replicas that the ended jobs may list together. Beyond this, the oldest jobs are dropped.
+    /// Moved replicas and received volumes that the ended jobs may list together. Beyond this, the oldest jobs are dropped.
     pub const MOVES_KEPT_MAX: usize = 20_000;
 
     /// The job with this number.
@@ -79,7 +79,10 @@ impl Jobs {
     pub(crate) fn retire(&mut self, id: JobId) {
         self.ended
             .extend(self.running.remove(&id).map(|it| (id, it)));
-        let moves = |job: &JobRecord| job.evacuation().map_or(0, |it| it.moved.len());
+        let moves = |job: &JobRecord| {
+            job.evacuation().map_or(0, |it| it.moved.len())
+                + job.intake().map_or(0, |it| it.volumes.len())
+        };
         let mut kept: usize = self.ended.iter().map(|(_, job)| moves(job)).sum();
         while (self.ended.len() > Jobs::ENDED_MAX || kept > Jobs::MOVES_KEPT_MAX)
             && let Some((_, oldest)) = self.ended.pop_front()

@@ -46,6 +46,8 @@ pub enum RestoreCourse {
         /// Whether the volume leaves the snapshot `before` at the end. Until then, the restored blocks are stored twice.
         frees_before: bool,
     },
+    /// A job's worker writes content from outside. [`Restore::to`] is the snapshot `before`, which is where a failure leads.
+    Receiving,
 }
 
 /// A replica has taken part in a restore, and is not known to have seen its end. No client has seen what it may hold (I17).

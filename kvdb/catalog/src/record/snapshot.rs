@@ -1,5 +1,6 @@
 //! A point in time of one volume or of a group, and what stands on it: clones and holds.
 
+use super::intake::Provenance;
 use isthmus_engine::{Position, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -22,6 +23,9 @@ pub struct SnapshotRecord {
     /// Its holds by their tags. Only a ready snapshot with a name has any. Empty below level 3, and stored apart from the released form.
     #[serde(skip)]
     pub holds: BTreeMap<String, Hold>,
+    /// For members that were imported: the snapshots that they are copies of. Stored like `holds`.
+    #[serde(skip)]
+    pub provenances: BTreeMap<VolumeId, Provenance>,
 }
 
 /// Keeps a snapshot from being deleted, and its deleted volumes from being erased.

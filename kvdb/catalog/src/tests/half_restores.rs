@@ -17,7 +17,7 @@ impl Cluster {
         cluster
     }
 
-    fn give_up_first_site(&mut self) {
+    pub(super) fn give_up_first_site(&mut self) {
         self.done(Command::Domain(DomainCommand::Deactivate {
             domain: self.catalog.domain_of(NodeId(1)).unwrap(),
             answering: nodes(&[2, 3]),

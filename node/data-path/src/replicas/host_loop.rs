@@ -272,6 +272,12 @@ impl HostLoop {
                 request,
                 ticket,
             } => self.submit(now, (volume, connection), request, ticket),
+            Input::Job {
+                volume,
+                worker,
+                request,
+                ticket,
+            } => (self.host).submit_for_job(now, volume, worker, ticket, request, outputs),
             Input::Image {
                 volume,
                 snapshot,

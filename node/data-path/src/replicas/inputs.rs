@@ -4,7 +4,7 @@ use super::proposals::Topic;
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome};
@@ -68,6 +68,13 @@ pub enum Input {
     Submit {
         volume: VolumeId,
         connection: u64,
+        request: ClientRequest,
+        ticket: Ticket,
+    },
+    /// A job's worker changes or flushes a volume.
+    Job {
+        volume: VolumeId,
+        worker: (JobId, u64),
         request: ClientRequest,
         ticket: Ticket,
     },

@@ -32,7 +32,16 @@ impl Catalog {
             _ => JobStage::Snapshotting,
         };
         let since_ms = restore.since_ms;
-        Some(self.begin_job(JobKind::Restore { volumes, since_ms }, title, stage, cause))
+        Some(self.begin_job(
+            JobKind::Restore {
+                volumes,
+                since_ms,
+                intake: None,
+            },
+            title,
+            stage,
+            cause,
+        ))
     }
 
     /// Marks the replicas that are being written, and ends a group that is done. Returns how the job ends, if its restore is over.
@@ -106,7 +115,9 @@ impl Catalog {
         job: &'a JobRecord,
     ) -> impl Iterator<Item = (VolumeId, &'a VolumeRecord)> {
         let (volumes, since_ms) = match &job.kind {
-            JobKind::Restore { volumes, since_ms } => (volumes.as_slice(), *since_ms),
+            JobKind::Restore {
+                volumes, since_ms, ..
+            } => (volumes.as_slice(), *since_ms),
             _ => (&[][..], 0),
         };
         let live = volumes

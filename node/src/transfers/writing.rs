@@ -1,0 +1,268 @@
+//! Writes a volume for the worker of an intake (decision 72), at whichever node is its primary.
+//!
+//! Changes go in batches, and a batch is sent again until a primary has acknowledged it. That is harmless, because a worker's changes do not
+//! overlap. Acknowledged changes are not kept: if the volume may have lost some, the catalog raises the job's fencing number.
+
+use super::calls::{self, Change, Failure, Question};
+use crate::own_state::OwnState;
+use bytes::Bytes;
+use isthmus_catalog::{
+    Answer, Catalog, Cause, Command, IntakeStep, JobCommand, JobId, JobStage, Request,
+};
+use isthmus_engine::{NodeId, VolumeId};
+use isthmus_transfer::{Target, VolumeError};
+use isthmusd_data_path::clock::now_ms;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// Batches under way, of 1 MiB at most.
+const BATCHES_MAX: usize = 8;
+/// How long a batch or a commit is tried: longer than a failover takes.
+const PATIENCE: Duration = Duration::from_secs(90);
+const PAUSE: Duration = Duration::from_millis(200);
+/// The interval between resume offsets. Each costs a flush and a commit.
+const NOTE_PERIOD: Duration = Duration::from_secs(5);
+/// Zeroing a range takes time in proportion to its data, so long ranges are split.
+const ZERO_BYTES_MAX: u64 = 1 << 30;
+
+/// One volume of an intake. After an error it stays failed: make a new one, and resume at the offset in the catalog.
+pub struct VolumeWriter {
+    route: Route,
+    batch: Vec<Change>,
+    batch_bytes: u64,
+    under_way: JoinSet<Result<(), VolumeError>>,
+    noted_at: Instant,
+    failure: Option<VolumeError>,
+}
+
+#[derive(Clone)]
+struct Route {
+    own: Arc<OwnState>,
+    worker: (JobId, u64),
+    volume: VolumeId,
+}
+
+impl VolumeWriter {
+    /// A writer for the worker with this fencing number. Its first changes wait until the volume's earlier content is saved.
+    pub fn new(own: Arc<OwnState>, job: JobId, fence: u64, volume: VolumeId) -> VolumeWriter {
+        let worker = (job, fence);
+        VolumeWriter {
+            route: Route {
+                own,
+                worker,
+                volume,
+            },
+            batch: Vec::new(),
+            batch_bytes: 0,
+            under_way: JoinSet::new(),
+            noted_at: Instant::now(),
+            failure: None,
+        }
+    }
+
+    /// Flushes, and records that the volume is complete.
+    ///
+    /// # Errors
+    /// As for any change.
+    pub async fn done(mut self) -> Result<(), VolumeError> {
+        self.flush().await?;
+        let Route {
+            own,
+            worker,
+            volume,
+        } = &self.route;
+        commit_step(own, *worker, IntakeStep::Done(*volume)).await
+    }
+
+    async fn push(&mut self, change: Change, bytes: u64) -> Result<(), VolumeError> {
+        if self.batch.len() == calls::CHANGES_MAX || self.batch_bytes + bytes > calls::BYTES_MAX {
+            self.send_batch().await?;
+        }
+        self.batch.push(change);
+        self.batch_bytes += bytes;
+        Ok(())
+    }
+
+    async fn send_batch(&mut self) -> Result<(), VolumeError> {
+        self.wait_until_at_most(BATCHES_MAX - 1).await?;
+        if !self.batch.is_empty() {
+            self.batch_bytes = 0;
+            (self.under_way).spawn(self.route.clone().deliver(std::mem::take(&mut self.batch)));
+        }
+        Ok(())
+    }
+
+    async fn wait_until_at_most(&mut self, batches: usize) -> Result<(), VolumeError> {
+        while self.failure.is_none()
+            && self.under_way.len() > batches
+            && let Some(joined) = self.under_way.join_next().await
+        {
+            let stopped = |_| Err(VolumeError::Unavailable("this node is stopping".to_owned()));
+            self.failure = joined.unwrap_or_else(stopped).err();
+        }
+        self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    fn check_range(&self, offset: u64, length: u64) -> Result<(), VolumeError> {
+        let catalog = self.route.own.kvdb.catalog();
+        let bytes = catalog.volumes.get(&self.route.volume).map(|it| it.bytes);
+        match offset.checked_add(length) {
+            Some(end) if bytes.is_none_or(|bytes| end <= bytes) => Ok(()),
+            _ => Err(VolumeError::Failed(format!(
+                "a change of {length} bytes at {offset} ends behind the volume"
+            ))),
+        }
+    }
+}
+
+impl Target for VolumeWriter {
+    async fn write(&mut self, mut offset: u64, mut data: Bytes) -> Result<(), VolumeError> {
+        self.check_range(offset, data.len() as u64)?;
+        while !data.is_empty() {
+            let length = data.len().min(calls::BYTES_MAX as usize);
+            let data = data.split_to(length);
+            self.push(
+                Change::Write {
+                    offset,
+                    length,
+                    data,
+                },
+                length as u64,
+            )
+            .await?;
+            offset += length as u64;
+        }
+        Ok(())
+    }
+
+    async fn zero(&mut self, offset: u64, length: u64) -> Result<(), VolumeError> {
+        self.check_range(offset, length)?;
+        let end = offset + length;
+        for offset in (offset..end).step_by(ZERO_BYTES_MAX as usize) {
+            let length = ZERO_BYTES_MAX.min(end - offset);
+            // A batch takes 16 of the longest.
+            self.push(Change::Zero { offset, length }, length / (16 << 10))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn reached(&mut self, offset: u64) -> Result<(), VolumeError> {
+        if self.noted_at.elapsed() < NOTE_PERIOD {
+            return Ok(());
+        }
+        self.flush().await?;
+        let Route {
+            own,
+            worker,
+            volume,
+        } = &self.route;
+        let volume = *volume;
+        commit_step(own, *worker, IntakeStep::Reached { volume, offset }).await?;
+        self.noted_at = Instant::now();
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), VolumeError> {
+        self.send_batch().await?;
+        self.wait_until_at_most(0).await?;
+        self.batch.push(Change::Flush);
+        self.send_batch().await?;
+        self.wait_until_at_most(0).await
+    }
+}
+
+impl Route {
+    async fn deliver(self, changes: Vec<Change>) -> Result<(), VolumeError> {
+        let (volume, worker) = (self.volume, self.worker);
+        let question = Question::Change {
+            volume,
+            worker,
+            changes,
+        };
+        let mut last = "its primary does not answer".to_owned();
+        let tried = timeout(PATIENCE, async {
+            loop {
+                let mut news = self.own.kvdb.watch();
+                let route = self.primary(&news.newest())?;
+                let rerouted = async {
+                    while self.primary(&news.newest()).as_ref() == Ok(&route)
+                        && news.changed().await.is_ok()
+                    {}
+                };
+                let attempt = async {
+                    let result = match route {
+                        Ok(primary) => calls::ask(&self.own, primary, &question).await,
+                        Err(why) => Err(Failure::Unable(why.to_owned())),
+                    };
+                    if let Err(Failure::Unable(why) | Failure::Unreadable(why)) = &result {
+                        last.clone_from(why);
+                        sleep(PAUSE).await;
+                    }
+                    result.is_ok()
+                };
+                tokio::select! {
+                    biased;
+                    is_done = attempt => if is_done { return Ok(()) },
+                    // Once kvdb has stopped, this is ready at once.
+                    () = rerouted => sleep(Duration::from_millis(1)).await,
+                }
+            }
+        });
+        let tried = tried.await;
+        tried.unwrap_or_else(|_| {
+            let catalog = self.own.kvdb.catalog();
+            let name = catalog.volumes.get(&volume).map_or("?", |it| &it.name);
+            Err(VolumeError::Unavailable(format!(
+                "volume {name} has taken no write for {} s: {last}",
+                PATIENCE.as_secs()
+            )))
+        })
+    }
+
+    /// Where changes go now, or why they wait. Fails once the worker has lost its right.
+    fn primary(&self, catalog: &Catalog) -> Result<Result<NodeId, &'static str>, VolumeError> {
+        let (job, fence) = self.worker;
+        let Some(record) = catalog.jobs.get(job).filter(|it| it.fence >= fence) else {
+            return Ok(Err("this node has not heard of the job"));
+        };
+        if let Err(refusal) = catalog.fenced_job(job, fence) {
+            let failure = record.intake().and_then(|it| it.failure.clone());
+            return Err(VolumeError::Failed(
+                failure.unwrap_or_else(|| refusal.to_string()),
+            ));
+        }
+        if record.stage == JobStage::Snapshotting {
+            return Ok(Err("the snapshot of its earlier content is not ready"));
+        }
+        let primary = catalog.volumes.get(&self.volume).and_then(|it| it.primary);
+        Ok(primary.map(|it| it.node).ok_or("it has no primary"))
+    }
+}
+
+/// Commits a step of the worker with this job and fencing number.
+///
+/// # Errors
+/// `Failed` if kvdb refuses it, `Unavailable` without a majority.
+pub async fn commit_step(
+    own: &OwnState,
+    (job, fence): (JobId, u64),
+    step: IntakeStep,
+) -> Result<(), VolumeError> {
+    let request = Request {
+        id: own.kvdb.next_request(),
+        cause: Cause {
+            who: own.name.clone(),
+            why: format!("job {job}"),
+            at_ms: now_ms(),
+        },
+        command: Command::Job(JobCommand::Received { job, fence, step }),
+    };
+    match own.kvdb.propose_request(request, PATIENCE).await {
+        Ok(Answer::Refused(refusal)) => Err(VolumeError::Failed(refusal.to_string())),
+        Ok(_) => Ok(()),
+        Err(error) => Err(VolumeError::Unavailable(error.to_string())),
+    }
+}
