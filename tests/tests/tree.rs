@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 31] = [
+const ARROWS: [(&str, &[&str]); 32] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -42,7 +42,11 @@ const ARROWS: [(&str, &[&str]); 31] = [
     ("isthmus-transport", &["isthmus-engine"]),
     ("isthmus-nbd", &[]),
     ("isthmus-transfer", &[]),
-    ("isthmus-repository", &["isthmus-transfer"]),
+    (
+        "isthmus-repository",
+        &["isthmus-transfer", "isthmus-repository-key"],
+    ),
+    ("isthmus-repository-key", &[]),
     ("test-s3", &[]),
     (
         "isthmus-host",

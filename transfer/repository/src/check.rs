@@ -4,7 +4,7 @@ mod packs;
 
 use crate::chunks::{Grid, IdList, add_range};
 use crate::error::Error;
-use crate::id::{Id, random};
+use crate::id::Id;
 use crate::index::{self, DAMAGED, Index, Place};
 use crate::lock::Lock;
 use crate::meter::Meter;
@@ -15,6 +15,7 @@ use crate::task::blocking;
 use crate::tree::{self, Tree};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use isthmus_repository_key::random;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;

@@ -3,14 +3,14 @@
 use crate::access::Access;
 use crate::cache::Cache;
 use crate::error::Error;
-use crate::id::{Id, random};
-use crate::key::Key;
+use crate::id::Id;
 use crate::probe::PROBES;
 use crate::repository::Repository;
 use crate::store::Store;
 use crate::store::object::within;
 use crate::task::blocking;
 use bytes::Bytes;
+use isthmus_repository_key::{Key, random};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;
@@ -44,7 +44,9 @@ impl Repository {
         let store = Store::connect(access).await?;
         if let Some(config) = read_config(&store).await? {
             let repository = unlock(&store, config, access, cache_dir).await?;
-            return match probe_conditions(&store).await {
+            // A creator that crashed may have left its draft, with a copy of the key file.
+            let tidied = store.delete(DRAFT).await;
+            return match tidied.and(probe_conditions(&store).await) {
                 Err(error) if !error.forbids_writing() => Err(error),
                 _ => Ok((repository, false)),
             };

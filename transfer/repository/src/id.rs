@@ -1,7 +1,7 @@
 //! SHA-256 hashes, which name blobs and files.
 
+use isthmus_repository_key::random;
 use ring::digest::{Context, SHA256};
-use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 
@@ -10,13 +10,6 @@ pub(crate) struct Id(pub [u8; 32]);
 
 /// Hashes data that comes in pieces.
 pub(crate) struct Hasher(Context);
-
-pub(crate) fn random<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled.expect("the kernel provides random numbers");
-    bytes
-}
 
 /// The value of each lower-case hex digit; 255 for other bytes.
 const DIGIT_VALUES: [u8; 256] = {

@@ -126,7 +126,7 @@ impl Index {
         let (mut reads, mut waiting, mut reading_bytes) = (FuturesOrdered::new(), listed.iter(), 0);
         loop {
             // Many small files are read at once, large ones alone.
-            while reads.len() < 8 && reading_bytes < 2 << 20 {
+            while reads.len() < 4 && reading_bytes < 2 << 20 {
                 let Some(&(id, bytes)) = waiting.next() else {
                     break;
                 };

@@ -7,7 +7,7 @@
 //! * No byte is restored before its blob's MAC and hash have been verified.
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
-//! Reading order: `access`, `store`, `key`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
+//! Reading order: `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
 //! `lock`, `heads`; the operations (`backup`, `restore`, `check`, `prune`).
 
 mod access;
@@ -20,7 +20,6 @@ mod error;
 mod heads;
 mod id;
 mod index;
-mod key;
 mod lock;
 mod meter;
 mod pack;

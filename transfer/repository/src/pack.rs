@@ -1,7 +1,7 @@
 //! Blobs, and the packs that hold them: encrypted blobs, an encrypted header, and the header's length.
 
 use crate::id::Id;
-use crate::key::{Key, OVERHEAD_BYTES};
+use isthmus_repository_key::{Key, OVERHEAD_BYTES};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::io::{self, BufRead};

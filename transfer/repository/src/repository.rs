@@ -3,11 +3,11 @@
 use crate::cache::Cache;
 use crate::error::Error;
 use crate::id::Id;
-use crate::key::Key;
 use crate::pack::{compress, decompressor};
 use crate::store::Store;
 use crate::task::blocking;
 use bytes::Bytes;
+use isthmus_repository_key::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;

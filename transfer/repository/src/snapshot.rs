@@ -113,6 +113,16 @@ impl Repository {
         let outcome = async {
             let mut doomed = self.list().await?.backups;
             doomed.retain(|it| ids.contains(&it.id));
+            let present = self.store.list_ids(FOLDER).await?;
+            let is_other = |id: &&String| {
+                doomed.iter().all(|it| it.id != **id)
+                    && Id::parse(id).is_some_and(|id| present.contains(&id))
+            };
+            if let Some(id) = ids.iter().find(is_other) {
+                return Err(Error::Invalid(format!(
+                    "snapshot {id:.8} is unreadable, or is not a backup of volumes. Remove it with `restic forget`"
+                )));
+            }
             let sets: BTreeSet<String> = doomed.iter().filter_map(|it| it.set.clone()).collect();
             for set in &sets {
                 self.claim(set, writer).await?;
@@ -147,10 +157,10 @@ impl Repository {
         &self,
         id_prefix: &str,
     ) -> Result<(Vec<Stored>, Listing), Error> {
-        let (cache, mut ids) = (self.cache.clone(), self.store.list_ids(FOLDER).await?);
+        let (cache, ids) = (self.cache.clone(), self.store.list_ids(FOLDER).await?);
         let ids = blocking(move || {
             cache.retain(FOLDER, &ids);
-            Ok(std::mem::take(&mut ids))
+            Ok(ids)
         });
         let mut ids = ids.await?;
         ids.retain(|id| id.hex().starts_with(id_prefix.as_bytes()));

@@ -8,11 +8,12 @@ pub(crate) use folder::UNFINISHED;
 
 use crate::access::{Access, Location};
 use crate::error::Error;
-use crate::id::{Id, random};
+use crate::id::Id;
 use crate::task::blocking;
 use bucket::Bucket;
 use bytes::Bytes;
 use folder::Folder;
+use isthmus_repository_key::random;
 use object::{Object, Part, time_for, within};
 use std::fs::File;
 use std::io::Seek;

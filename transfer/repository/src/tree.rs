@@ -5,3 +5,6 @@ pub(crate) mod reader;
 pub(crate) mod writer;
 
 pub(crate) use parser::Tree;
+
+#[cfg(test)]
+mod tests;

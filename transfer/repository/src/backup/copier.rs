@@ -49,9 +49,17 @@ impl Copier<'_> {
                 let Some(run) = runs.next() else { break };
                 reads.push_back(self.read_run(image, grid, run?));
             }
-            let Some(read) = reads.next().await else {
-                return Ok(());
+            let read = tokio::select! {
+                biased;
+                read = reads.next() => read,
+                // Progress is recorded even while the volume is slow.
+                uploaded = uploader.next_upload() => {
+                    uploaded?;
+                    uploader.checkpoint_if_due().await?;
+                    continue;
+                }
             };
+            let Some(read) = read else { return Ok(()) };
             let (run, prepared) = read?;
             for (chunk, (id, sealed)) in run.zip(prepared) {
                 if let Some(sealed) = sealed {

@@ -91,6 +91,15 @@ impl<'a> Uploader<'a> {
         Ok(())
     }
 
+    /// Waits for an upload to end; forever if none runs. It may be cancelled.
+    pub async fn next_upload(&mut self) -> Result<(), Error> {
+        match self.uploads.join_next().await {
+            Some(upload) => self.uploaded(joined(upload)?),
+            None => std::future::pending().await,
+        }
+        Ok(())
+    }
+
     pub async fn checkpoint_if_due(&mut self) -> Result<(), Error> {
         while let Some(upload) = self.uploads.try_join_next() {
             self.uploaded(joined(upload)?);

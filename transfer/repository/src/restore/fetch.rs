@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::{Index, Place};
-use crate::pack::{self, BLOB_BYTES_MAX, Kind};
+use crate::pack::{self, Kind};
 use crate::repository::Repository;
 use crate::task::blocking;
 use bytes::Bytes;
@@ -89,7 +89,7 @@ async fn read(
 ) -> Result<Vec<(Place, Option<Bytes>)>, Error> {
     let is_plausible = move |it: &Place| {
         it.exists()
-            && it.blob.length <= BLOB_BYTES_MAX
+            && u64::from(it.blob.length) <= 2 * bytes_max
             && u64::from(it.blob.uncompressed_length) <= bytes_max
     };
     let start = places[0].blob.range().start;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 const NAMED_NODES_MAX: usize = 1024;
 const SUBTREES_MAX: usize = 1 << 20;
 /// The most JSON between two ids or nodes. It bounds the parser's buffers.
-const GAP_BYTES_MAX: usize = 16 << 20;
+const GAP_BYTES_MAX: usize = if cfg!(test) { 1 << 20 } else { 16 << 20 };
 
 pub(crate) struct Tree {
     nodes: Vec<Node>,

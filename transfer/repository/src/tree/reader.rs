@@ -4,11 +4,11 @@ use super::parser::Tree;
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::{Index, Place};
-use crate::key::{IV_BYTES, OVERHEAD_BYTES};
 use crate::meter::Meter;
 use crate::pack::{self, Kind, decompressor};
 use crate::repository::Repository;
 use crate::task::blocking;
+use isthmus_repository_key::{IV_BYTES, OVERHEAD_BYTES};
 use std::collections::HashSet;
 use std::io::{BufReader, Read, Seek, Write};
 

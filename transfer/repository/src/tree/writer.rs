@@ -2,10 +2,10 @@
 
 use crate::chunks::IdList;
 use crate::error::Error;
-use crate::id::{Hasher, Id, random};
-use crate::key::OVERHEAD_BYTES;
+use crate::id::{Hasher, Id};
 use crate::pack::{self, Blob, COMPRESSION_LEVEL, Kind, Pack};
 use crate::repository::Repository;
+use isthmus_repository_key::{OVERHEAD_BYTES, random};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;

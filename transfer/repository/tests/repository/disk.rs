@@ -151,3 +151,11 @@ impl Target for Disk {
         Ok(())
     }
 }
+
+/// Fails all requests from an offset on.
+pub fn unavailable_at(first: u64) -> Hook {
+    Arc::new(move |offset| match offset < first {
+        true => Ok(()),
+        false => Err(VolumeError::Unavailable("failover".into())),
+    })
+}

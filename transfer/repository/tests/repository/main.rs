@@ -6,6 +6,11 @@
 )]
 
 mod backups;
+mod damage;
 mod disk;
-#[allow(dead_code, reason = "for the tests of faults")]
+mod interruptions;
+mod locks;
+mod opening;
+mod restores;
+mod sets;
 mod site;

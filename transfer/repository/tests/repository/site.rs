@@ -1,6 +1,7 @@
 //! A repository in a temporary folder, with or without an S3 server in front, and stock restic to judge it.
 
 use crate::disk::Disk;
+use futures_util::future::BoxFuture;
 use isthmus_repository::*;
 use isthmus_transfer::{Image, SnapshotIdentity, VolumeDescription};
 use std::fs;
@@ -197,12 +198,14 @@ pub fn restoring<'a>(backup: &Backup) -> RestoreRequest<'a, Disk> {
     }
 }
 
-pub fn restore(
+pub async fn restore(
     repository: &Repository,
     request: RestoreRequest<'_, Disk>,
     target: &mut Disk,
-) -> impl Future<Output = Result<Vec<Range<u64>>, Error>> + Send {
-    async move { repository.restore(request, target, &Meter::default()).await }
+) -> Result<Vec<Range<u64>>, Error> {
+    let meter = Meter::default();
+    let sendable: BoxFuture<'_, _> = Box::pin(repository.restore(request, target, &meter));
+    sendable.await
 }
 
 pub async fn assert_restores(repository: &Repository, backup: &Backup, expected: &[u8]) {
@@ -235,4 +238,16 @@ pub async fn forget(repository: &Repository, backup: &Backup) {
         .await
         .unwrap()
         .unwrap();
+}
+
+/// Waits for a condition, for at most a minute.
+pub async fn until(mut condition: impl FnMut() -> bool) {
+    let mut ticks = tokio::time::interval(std::time::Duration::from_millis(10));
+    for _ in 0..6000 {
+        if condition() {
+            return;
+        }
+        ticks.tick().await;
+    }
+    panic!("the condition never held");
 }

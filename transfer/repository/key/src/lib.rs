@@ -1,34 +1,47 @@
 //! restic's encryption: `IV ‖ AES-256-CTR ‖ Poly1305-AES`, and the key files that a password opens.
+//!
+//! This is a crate of its own, so that test builds can optimize the ciphers and nothing else.
 
-use crate::id::random;
 use aes::cipher::{BlockCipherEncrypt, KeyInit, KeyIvInit, StreamCipher};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use poly1305::Poly1305;
 use poly1305::universal_hash::UniversalHash;
+use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 
-pub(crate) const IV_BYTES: usize = 16;
+/// The size of the IV.
+pub const IV_BYTES: usize = 16;
 /// The IV and the MAC.
-pub(crate) const OVERHEAD_BYTES: usize = 32;
+pub const OVERHEAD_BYTES: usize = 32;
 
 /// The AES key, then the MAC's `k` and `r`.
 #[derive(Clone)]
-pub(crate) struct Key([u8; 64]);
+pub struct Key([u8; 64]);
 
 /// Encrypts or decrypts one message in pieces. All pieces but the last are multiples of 16 bytes.
-pub(crate) struct Cipher {
+pub struct Cipher {
     stream: ctr::Ctr128BE<aes::Aes256>,
     mac: Poly1305,
     /// The end of the ciphertext that fills no block.
     rest: Vec<u8>,
 }
 
+/// Bytes from the kernel's generator.
+pub fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.expect("the kernel provides random numbers");
+    bytes
+}
+
 impl Key {
+    /// A new key.
     pub fn random() -> Self {
         Self(random())
     }
 
+    /// For the message with that IV.
     pub fn cipher(&self, iv: [u8; IV_BYTES]) -> Cipher {
         let mut pad = aes::Block::from(iv);
         aes::Aes128::new(&self.part::<16>(32).into()).encrypt_block(&mut pad);
@@ -42,6 +55,7 @@ impl Key {
         }
     }
 
+    /// Encrypts a message under a random IV.
     pub fn seal(&self, plain: &[u8]) -> Vec<u8> {
         let iv = random();
         let mut sealed = Vec::with_capacity(plain.len() + OVERHEAD_BYTES);
@@ -133,6 +147,7 @@ impl Key {
 }
 
 impl Cipher {
+    /// Encrypts the next piece in place.
     pub fn encrypt(&mut self, piece: &mut [u8]) {
         self.stream.apply_keystream(piece);
         self.authenticate(piece);
@@ -144,6 +159,7 @@ impl Cipher {
         self.stream.apply_keystream(piece);
     }
 
+    /// The MAC of all pieces.
     pub fn mac(self) -> [u8; 16] {
         self.mac.compute_unpadded(&self.rest).into()
     }
