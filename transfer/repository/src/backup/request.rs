@@ -9,7 +9,7 @@ use bytes::Bytes;
 use isthmus_transfer::{Image, SnapshotIdentity, VolumeDescription};
 use std::collections::BTreeSet;
 
-const VOLUMES_MAX: usize = 64;
+const VOLUMES_MAX: usize = 256;
 const FILES_MAX: usize = 256;
 
 /// A backup to make.
@@ -24,7 +24,7 @@ pub struct BackupRequest<I> {
     pub snapshot: SnapshotIdentity,
     /// None for a manual backup.
     pub set: Option<Set>,
-    /// From 1 to 64.
+    /// From 1 to 256.
     pub volumes: Vec<BackupVolume<I>>,
     /// Kept in the manifest.
     pub schedules: serde_json::Value,
@@ -56,7 +56,7 @@ impl<I: Image> BackupRequest<I> {
         require(!self.token.is_empty(), "a backup needs a token")?;
         require(
             (1..=VOLUMES_MAX).contains(&self.volumes.len()),
-            "a backup has from 1 to 64 volumes",
+            "a backup has from 1 to 256 volumes",
         )?;
         let volumes = self.volumes.iter().map(|it| it.description.name.as_str());
         require(
