@@ -1,6 +1,7 @@
 //! The seam between the admin API (and the controllers' loop) and the cluster.
 
 use crate::certificates::call::{Call, Reply};
+use crate::repository_call::{RepositoryCall, RepositoryReply};
 use crate::visitors::errand::{Errand, Outcome};
 use isthmus_advice::observation::Observations;
 use isthmus_advice::rejection::Unavailable;
@@ -68,6 +69,15 @@ pub trait ClusterAccess: Send + Sync + 'static {
         node: NodeId,
         question: ImageQuestion,
     ) -> impl Future<Output = Option<ImageAnswer>> + Send;
+
+    /// Has a data node open or list a repository; none if it does not answer.
+    fn about_repository(
+        &self,
+        _node: NodeId,
+        _call: RepositoryCall,
+    ) -> impl Future<Output = Option<RepositoryReply>> + Send {
+        async { None }
+    }
 
     /// Has a node do something about certificates.
     fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;

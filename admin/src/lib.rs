@@ -11,6 +11,7 @@
 
 pub mod access;
 mod attachments;
+mod backups;
 pub mod certificates;
 mod changes;
 mod clients;
@@ -34,6 +35,7 @@ mod modify;
 mod places;
 pub mod reads;
 mod recovery;
+pub mod repository_call;
 mod room;
 mod rotation;
 pub mod routes;

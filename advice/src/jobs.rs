@@ -1,11 +1,11 @@
 //! Jobs in words: their state, their progress, and what a blocked one waits for.
 
-use crate::evacuation;
 use crate::facts::Facts;
 use crate::observation::reports;
 use crate::rejection::{Rejection, Unavailable};
 use crate::snapshots::flattening;
 use crate::snapshots::names::volume_name;
+use crate::{backups, evacuation};
 use isthmus_api::{
     ApiError, Finding, Job, JobKind, JobList, JobState, MoveState, ObservedJob, Progress,
     VerdictLevel,
@@ -16,7 +16,7 @@ use isthmus_catalog::{
 };
 use isthmus_control::Reports;
 use isthmus_control::jobs::evacuation::moves_left;
-use isthmus_control::jobs::{Runner, intake, restore};
+use isthmus_control::jobs::{Runner, restore, survey::transfer};
 use isthmus_engine::VolumeId;
 
 /// Volumes that a reason names.
@@ -91,9 +91,10 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
 
 /// The job's kind, and its state as the catalog records it.
 pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
-    let kind = match job.kind {
+    let kind = match &job.kind {
         Kind::Evacuation(_) => JobKind::Evacuation,
         Kind::Flatten { .. } => JobKind::Flatten,
+        Kind::Repository(it) => backups::jobs::kind(it),
         Kind::Restore { .. } => JobKind::Restore,
     };
     let state = match job.end.as_ref().map(|it| &it.outcome) {
@@ -107,7 +108,11 @@ pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
     (kind, state)
 }
 
-fn check_level(catalog: &Catalog) -> Result<(), Rejection> {
+/// Refuses a cluster that can have no jobs.
+///
+/// # Errors
+/// Below level 3.
+pub fn check_level(catalog: &Catalog) -> Result<(), Rejection> {
     if catalog.level >= Level::THIRD {
         return Ok(());
     }
@@ -138,10 +143,13 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
         progress: None,
         reason: String::new(),
         next: String::new(),
+        summary: String::new(),
+        backup: None,
         moves: Vec::new(),
     };
     match &record.kind {
         Kind::Evacuation(it) => add_evacuation(facts, reports, record, it, &mut job),
+        Kind::Repository(it) => backups::jobs::add(facts, reports, (id, record), it, &mut job),
         Kind::Flatten { volume } => add_flatten(facts, reports, *volume, &mut job),
         Kind::Restore { volumes, .. } => add_restore(facts, reports, record, volumes, &mut job),
     }
@@ -281,7 +289,7 @@ fn add_restore(
 
 /// Adds what only the worker knows to the words of [`add_restore`].
 fn add_intake(reports: &Reports, (id, record): (JobId, &JobRecord), it: &Intake, job: &mut Job) {
-    let said = intake::report(reports, id, record);
+    let said = transfer(reports, id, record);
     let cancel = format!("remove the cause, or undo the job with domain-ctl cancel job {id}");
     if record.end.is_some() {
         job.reason.clone_from(&it.note);

@@ -8,6 +8,7 @@
 //! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`].
 //!   A planner refuses with a [`rejection`].
 
+pub mod backups;
 pub mod causes;
 pub mod deleted;
 pub mod descriptions;

@@ -72,6 +72,7 @@ impl From<Refusal> for Rejection {
             | Refusal::UnknownDomain(_)
             | Refusal::UnknownVolume(_)
             | Refusal::UnknownJob(_)
+            | Refusal::UnknownRepository(_)
             | Refusal::UnknownSnapshot(_) => RejectionKind::NotFound,
             Refusal::Invalid(_) => RejectionKind::Invalid,
             Refusal::NotFormed => RejectionKind::Unavailable,

@@ -54,6 +54,13 @@ pub fn status(facts: &Facts) -> Status {
         resyncs: volumes.iter().flat_map(resyncs).take(LINES_MAX).collect(),
         disks: rollbacks::notices(facts),
         losses: crate::losses::recent(facts),
+        backups: crate::backups::view::oldest_first(&volumes, LINES_MAX),
+        volumes_backed_up: count(
+            volumes
+                .iter()
+                .filter(|it| it.newest_backup.is_some())
+                .count(),
+        ),
         node_problems: causes::all(facts),
         nodes_silent: facts
             .catalog

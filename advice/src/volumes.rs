@@ -88,6 +88,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
         origin: of_volume::origin(facts, record),
         restore,
         half_restored: record.is_half_restored(),
+        newest_backup: crate::backups::view::newest(&facts.catalog, id),
         last_restore: of_volume::last_restore(record),
         reclaiming: of_volume::reclaiming(facts, id, record),
         epoch: record.epoch.to_string(),

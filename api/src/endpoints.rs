@@ -15,12 +15,14 @@ use crate::endpoint::{Endpoint, Operation, Parser, Request, endpoints};
 use crate::kubectl::*;
 use crate::*;
 
+const BACKUP: &str = "The backup's ID, or a unique prefix of it";
 const CREDENTIAL: &str = "The holder's name";
 const DELETED: &str = "The deleted volume's ID";
 const DOMAIN: &str = "The cluster domain's name";
 const JOB: &str = "The job's ID";
 const NODE: &str = "The node's name";
 const OBJECT: &str = "The object's name";
+const REPOSITORY: &str = "The repository's name";
 const SCHEDULE: &str = "The schedule's name";
 const SNAPSHOT: &str = "The snapshot's name";
 const VOLUME: &str = "The volume's name";
@@ -141,7 +143,7 @@ endpoints! {
 
     /// The schedules, with their due, finished, failed and missed runs
     list_schedules: Viewer GET "/v1/schedules" => ScheduleList [200 "OK"];
-    /// Creates a schedule of snapshots
+    /// Creates a schedule of snapshots or backups
     create_schedule: Operator POST "/v1/schedules" body(CreateSchedule) => ObservedSchedule [201 "Created"] or [404 "No such volume"];
     /// One schedule
     get_schedule: Viewer GET "/v1/schedules/{name}" (name: SCHEDULE) => ObservedSchedule [200 "OK"];
@@ -153,6 +155,34 @@ endpoints! {
     suspend_schedule: Operator POST "/v1/schedules/{name}/suspend" (name: SCHEDULE) body(SwitchSchedule) => ObservedSchedule [200 "Done"];
     /// Lets a suspended schedule run again
     resume_schedule: Operator POST "/v1/schedules/{name}/resume" (name: SCHEDULE) body(SwitchSchedule) => ObservedSchedule [200 "Done"];
+
+    /// The repositories that backups are kept in
+    list_repositories: Viewer GET "/v1/repositories" => RepositoryList [200 "OK"];
+    /// Adds a repository, and initializes it if there is none at its URL
+    create_repository: Admin POST "/v1/repositories" body(CreateRepository)
+        => RepositoryOpened [201 "Created"] or [409 "It can't be opened, or the cluster is below level 3"];
+    /// Changes the given settings of a repository, such as its credentials
+    change_repository: Admin POST "/v1/repositories/{name}/settings" (name: REPOSITORY) body(ChangeRepository) => RepositoryOpened [200 "Done"];
+    /// Removes a repository from the cluster; its backups stay where they are
+    delete_repository: Admin DELETE "/v1/repositories/{name}" (name: REPOSITORY) query(ReasonQuery) => RepositoryDeleted [200 "Done"];
+    /// Verifies a repository
+    check_repository: Operator POST "/v1/repositories/{name}/check" (name: REPOSITORY) body(CheckRepository) => ObservedJob [202 "The job"];
+    /// Deletes the packs that no backup uses
+    prune_repository: Operator POST "/v1/repositories/{name}/prune" (name: REPOSITORY) body(PruneRepository) => ObservedJob [202 "The job"];
+    /// Makes this cluster the writer of a backup set; its earlier writer stops
+    take_over_set: Admin POST "/v1/repositories/{name}/take-over" (name: REPOSITORY) body(TakeOverSet) => ObservedJob [202 "The job"];
+    /// Restores volumes from a backup
+    restore_backup: Admin POST "/v1/repositories/{name}/restore" (name: REPOSITORY) body(RestoreBackup)
+        => BackupRestoreBegun [202 "Started; the job shows the progress"] or [404 "No such repository, or no backup is eligible"];
+    /// The backups in the repositories, oldest first
+    list_backups: Viewer GET "/v1/backups" query(BackupsQuery)
+        => BackupList [200 "OK"] or [404 "No such repository", 409 "The named repository can't be listed"];
+    /// Backs up one volume, or several at one point in time
+    create_backup: Operator POST "/v1/backups" body(CreateBackup) => ObservedJob [202 "The job"] or [404 "No such volume or repository"];
+    /// One backup
+    get_backup: Viewer GET "/v1/backups/{id}" (id: BACKUP) query(BackupQuery) => Backup [200 "OK"] or [409 "A repository can't be listed"];
+    /// Deletes a backup; a prune frees its space
+    delete_backup: Admin DELETE "/v1/backups/{id}" (id: BACKUP) query(BackupQuery) => ObservedJob [202 "The job"];
 
     /// The running jobs, and the last ones that ended
     list_jobs: Viewer GET "/v1/jobs" => JobList [200 "OK"] or [409 "The cluster is below level 3"];

@@ -16,6 +16,16 @@ pub enum JobKind {
     Restore,
     /// Makes a clone independent of its origin.
     Flatten,
+    /// Backs up volumes to a repository.
+    Backup,
+    /// Verifies a repository.
+    Check,
+    /// Frees space in a repository.
+    Prune,
+    /// Deletes a backup.
+    Forget,
+    /// Makes this cluster the writer of a backup set.
+    Takeover,
 }
 
 /// The state of a job.
@@ -68,6 +78,12 @@ pub struct Job {
     pub reason: String,
     /// What to do about it; empty if no action is needed.
     pub next: String,
+    /// What a job in a repository has done, once it has succeeded.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub summary: String,
+    /// The ID of the backup that the job has written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
     /// An evacuation's finished moves, then the remaining ones. Left out in the list of jobs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<ReplicaMove>,
@@ -112,7 +128,16 @@ pub struct FlattenVolume {
 
 impl JobKind {
     /// All kinds.
-    pub const ALL: [JobKind; 3] = [JobKind::Evacuation, JobKind::Restore, JobKind::Flatten];
+    pub const ALL: [JobKind; 8] = [
+        JobKind::Evacuation,
+        JobKind::Restore,
+        JobKind::Flatten,
+        JobKind::Backup,
+        JobKind::Check,
+        JobKind::Prune,
+        JobKind::Forget,
+        JobKind::Takeover,
+    ];
 }
 
 impl JobState {

@@ -10,6 +10,7 @@
 
 mod attachments;
 pub mod authority;
+mod backups;
 pub mod caller;
 mod changed_blocks;
 pub mod client;
@@ -40,6 +41,7 @@ mod problems;
 mod progress;
 mod queries;
 pub mod recovery;
+mod repositories;
 mod restores;
 pub mod schedules;
 pub mod size;
@@ -52,6 +54,7 @@ pub mod verdict;
 pub mod volumes;
 
 pub use attachments::*;
+pub use backups::*;
 pub use caller::CALLER_HEADER;
 pub use changed_blocks::*;
 pub use client::REQUEST_ID_HEADER;
@@ -78,6 +81,7 @@ pub use problems::*;
 pub use progress::*;
 pub use queries::*;
 pub use recovery::*;
+pub use repositories::*;
 pub use restores::*;
 pub use schedules::*;
 pub use snapshots::*;

@@ -40,6 +40,9 @@ pub struct Schedule {
 pub struct SchedulePlan {
     /// What a run does.
     pub action: ScheduleAction,
+    /// The repository that a run backs up to. With this, the action is `backup`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repository: Option<String>,
     /// A run is due at each multiple of this time since 1970. Give either this or `cron`.
     pub every_seconds: Option<u64>,
     /// A run is due when the zone's wall clock matches this minute, hour, day, month and weekday.
@@ -64,6 +67,8 @@ pub enum ScheduleAction {
     /// One snapshot over all its volumes.
     #[default]
     Snapshot,
+    /// One backup of all its volumes, to `repository`.
+    Backup,
 }
 
 /// Retention rules. A snapshot is kept if any rule selects it. Without rules, the last 24 are kept.

@@ -200,6 +200,12 @@ pub struct Status {
     /// The names of the reachable nodes, by the version that they run.
     #[serde(default)]
     pub versions: BTreeMap<String, Vec<String>>,
+    /// The newest backup of each volume that has one, the oldest first; at most 100.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<crate::NewestBackup>,
+    /// The number of volumes that have a backup.
+    #[serde(default, skip_serializing_if = "crate::volumes::is_zero")]
+    pub volumes_backed_up: u32,
     /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

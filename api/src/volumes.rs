@@ -147,6 +147,9 @@ pub struct Volume {
     /// Only while the space of deleted snapshots is being freed: the progress of the slowest replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaiming: Option<Progress>,
+    /// Its newest backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_backup: Option<crate::NewestBackup>,
     /// Its configuration number.
     pub epoch: String,
     /// Whether its clients are answered.
@@ -405,6 +408,6 @@ pub struct VolumeDeleted {
     pub held_snapshots: Vec<String>,
 }
 
-const fn is_zero(count: &u32) -> bool {
+pub(crate) const fn is_zero(count: &u32) -> bool {
     *count == 0
 }

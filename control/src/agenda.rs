@@ -8,6 +8,7 @@
 //! The caller does what is in brackets. A controller has one turn at a time, and the turns of different ones overlap: one that waits for
 //! nodes or for kvdb delays no other. A turn with [`Detail::Roster`] goes from `begin` straight to `look`.
 
+use crate::bases::Bases;
 use crate::clones::Flattener;
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::cuts::Cuts;
@@ -77,11 +78,13 @@ pub enum Topic {
     Returns,
     /// [`Flattener`].
     Clones,
+    /// [`Bases`].
+    Bases,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 15] = [
+    pub const ALL: [Topic; 16] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -97,6 +100,7 @@ impl Topic {
         Topic::Switches,
         Topic::Returns,
         Topic::Clones,
+        Topic::Bases,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -116,6 +120,7 @@ impl Topic {
             Topic::Returns => Box::new(Returns::default()),
             Topic::Switches => Box::new(Switches),
             Topic::Clones => Box::new(Flattener::default()),
+            Topic::Bases => Box::new(Bases),
         }
     }
 }

@@ -3,11 +3,12 @@
 //! The leader's [`Runner`] proposes what the surveys ask for. Any node can make the same survey to show a job, so progress needs no
 //! commit. To add a kind, add its survey to [`Runner::survey`].
 //!
-//! Reading order: [`survey`], [`runner`], then the kinds: [`restore`], [`intake`], [`evacuation`], [`flatten`].
+//! Reading order: [`survey`], [`runner`], then the kinds: [`restore`], [`intake`], [`evacuation`], [`flatten`], [`repository`].
 
 pub mod evacuation;
 pub mod flatten;
 pub mod intake;
+pub mod repository;
 pub mod restore;
 pub mod runner;
 pub mod survey;

@@ -9,6 +9,7 @@
 
 pub mod agenda;
 pub mod bare;
+pub mod bases;
 pub mod clones;
 pub mod controller;
 pub mod cuts;

@@ -234,6 +234,40 @@ groups:
           description: "Its newest snapshot is older than planned. The older ones stay."
           runbook: docs/runbook.md#isthmusschedulefailing
 
+  - name: isthmus-backups
+    rules:
+      - alert: IsthmusBackupOld
+        expr: min by (volume) (isthmus_backup_age_seconds) > 2 * 24 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest backup of volume {{ $labels.volume }} is more than two days old"
+          description: "If the cluster were lost, so would everything written since."
+          runbook: docs/runbook.md#isthmusbackupold
+      - alert: IsthmusBackupFailed
+        expr: max by (repository) (isthmus_backup_failed_volumes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup to repository {{ $labels.repository }} failed"
+          description: "It was retried, and gave up. The older backups stay."
+          runbook: docs/runbook.md#isthmusbackupfailed
+      - alert: IsthmusRepositoryDamaged
+        expr: max by (repository) (isthmus_repository_damaged) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Repository {{ $labels.repository }} is damaged"
+          description: "Its last check found files that are missing or wrong. Some backups may not restore completely."
+          runbook: docs/runbook.md#isthmusrepositorydamaged
+      - alert: IsthmusRepositoryUnchecked
+        expr: min by (repository) (isthmus_repository_unchecked_seconds) > 35 * 24 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Repository {{ $labels.repository }} has not been checked for 35 days"
+          description: "Damage there would be found only by a restore."
+          runbook: docs/runbook.md#isthmusrepositoryunchecked
+
   - name: isthmus-jobs
     rules:
       - alert: IsthmusJobBlocked

@@ -2,6 +2,7 @@
 
 mod access;
 pub mod applications;
+pub mod backups;
 mod drill;
 mod flatten;
 mod jobs;

@@ -1,6 +1,7 @@
 //! The tree of commands, and the function that runs each one. The functions have a file for each kind of thing.
 
 mod applications;
+mod backups;
 mod changed_blocks;
 mod client_certificate;
 mod clients;
@@ -26,6 +27,7 @@ mod members;
 mod nodes;
 mod places;
 mod recovery;
+mod repositories;
 mod restores;
 mod rotation;
 mod schedules;
@@ -40,6 +42,10 @@ mod waiting;
 #[cfg(test)]
 mod tests;
 
+use crate::arguments::backups::{
+    BackUp, Backups, Check, CreateRepository, JobManner, NamedBackup, NamedRepository, Prune,
+    TakeOver,
+};
 use crate::arguments::{self, *};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -182,11 +188,35 @@ pub enum Command {
         #[command(subcommand)]
         what: holds::Release,
     },
-    /// Put a volume, or all volumes of a snapshot, back to that snapshot
+    /// Put volumes back to a snapshot, or restore them from a backup
     Restore {
         /// What to restore.
         #[command(subcommand)]
         what: Restore,
+    },
+    /// Back up volumes to a repository
+    Backup {
+        /// What to back up.
+        #[command(subcommand)]
+        what: BackUp,
+    },
+    /// Verify a repository of backups
+    Check {
+        /// What to check.
+        #[command(subcommand)]
+        what: Check,
+    },
+    /// Free the space of deleted backups
+    Prune {
+        /// What to prune.
+        #[command(subcommand)]
+        what: Prune,
+    },
+    /// Continue the backups that another cluster has written so far
+    TakeOver {
+        /// What to take over.
+        #[command(subcommand)]
+        what: TakeOver,
     },
     /// Make a clone independent of its origin
     Flatten {
@@ -218,7 +248,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Mend,
     },
-    /// Change a volume's settings
+    /// Change the settings of a volume or a repository
     Set {
         /// What to change.
         #[command(subcommand)]
@@ -404,18 +434,27 @@ pub enum Get {
         #[arg(long, value_name = "NAME")]
         volume: Option<String>,
     },
-    /// Schedules of snapshots: what is due, ran, failed or was missed
+    /// Schedules of snapshots and backups: what is due, ran, failed or was missed
     #[command(
         alias = "schedule",
         after_help = "Examples:\n  domain-ctl get schedules\n  domain-ctl get schedules nightly -o json"
     )]
     Schedules(Wanted),
-    /// Evacuations and restores: those that run, and the last ones that ended
+    /// Evacuations, restores and backups: those that run, and the last ones that ended
     #[command(
         alias = "job",
         after_help = "Examples:\n  domain-ctl get jobs\n  domain-ctl get jobs 7 -o json"
     )]
     Jobs(Wanted),
+    /// Repositories of backups
+    #[command(aliases = ["repository", "repos", "repo"], after_help = "Example:\n  domain-ctl get repositories")]
+    Repositories(Selection),
+    /// Backups, the oldest first
+    #[command(
+        alias = "backup",
+        after_help = "Examples:\n  domain-ctl get backups\n  domain-ctl get backups --repository offsite --volume db -o json"
+    )]
+    Backups(Backups),
     /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,
@@ -467,8 +506,11 @@ pub enum Create {
     Token(CreateToken),
     /// A client certificate, for NBD over TLS or the admin API
     Certificate(CreateCertificate),
-    /// A schedule that takes snapshots at set times, and deletes the old ones
+    /// A schedule that takes snapshots or backups at set times, and deletes the old ones
     Schedule(CreateSchedule),
+    /// A repository for backups, in restic's format: a new one, or one that exists at the URL
+    #[command(alias = "repo")]
+    Repository(Box<CreateRepository>),
     /// What Kubernetes holds.
     #[command(flatten)]
     Applications(Box<arguments::applications::Create>),
@@ -511,6 +553,12 @@ pub enum Describe {
         after_help = "Examples:\n  domain-ctl describe job 7\n  domain-ctl describe job 7 --wait"
     )]
     Job(NamedJob),
+    /// A backup: its time, its source, and its volumes with their settings
+    #[command(
+        alias = "backups",
+        after_help = "Example:\n  domain-ctl describe backup 3f9c01ab"
+    )]
+    Backup(NamedBackup),
 }
 
 /// What to cancel.
@@ -553,6 +601,25 @@ pub enum Delete {
         after_help = "Example:\n  domain-ctl delete schedule nightly"
     )]
     Schedule(NamedSchedule),
+    /// A backup, for good; `prune repository` frees its space
+    #[command(
+        alias = "backups",
+        after_help = "Example:\n  domain-ctl delete backup 3f9c01ab"
+    )]
+    Backup {
+        /// Which backup.
+        #[command(flatten)]
+        backup: NamedBackup,
+        /// How.
+        #[command(flatten)]
+        manner: JobManner,
+    },
+    /// A repository, from this cluster; its backups stay where they are
+    #[command(
+        alias = "repo",
+        after_help = "Example:\n  domain-ctl delete repository offsite"
+    )]
+    Repository(NamedRepository),
 }
 
 /// Does what the command line says.
@@ -595,6 +662,8 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Clients { volume } => clients::get(&client, volume.as_deref()),
             Get::Schedules(wanted) => schedules::get(&client, &wanted),
             Get::Jobs(wanted) => jobs::get(&client, &wanted),
+            Get::Repositories(wanted) => repositories::get(&client, &wanted),
+            Get::Backups(wanted) => backups::get(&client, wanted),
             Get::Links => links::get(&client),
             Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
             Get::Events { follow } => events::get(&client, follow),
@@ -656,6 +725,22 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Hold { what } => holds::hold(&client, what),
         Command::Release { what } => holds::release(&client, what),
         Command::Restore { what } => restores::run(&client, what),
+        Command::Backup { what } => backups::create(&client, what),
+        Command::Check { what } => repositories::check(&client, what),
+        Command::Prune { what } => repositories::prune(&client, what),
+        Command::TakeOver { what } => repositories::take_over(&client, what),
+        Command::Create {
+            what: Create::Repository(wanted),
+        } => repositories::create(&client, *wanted),
+        Command::Delete {
+            what: Delete::Repository(wanted),
+        } => repositories::delete(&client, &wanted),
+        Command::Describe {
+            what: Describe::Backup(wanted),
+        } => backups::describe(&client, wanted),
+        Command::Delete {
+            what: Delete::Backup { backup, manner },
+        } => backups::delete(&client, backup, &manner),
         Command::Flatten { what } => flatten::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),

@@ -9,7 +9,7 @@ use crate::certificates::signing;
 use crate::diagnostics::Collector;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
-use crate::{diagnosis, sampling};
+use crate::{diagnosis, repositories, sampling};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::telemetry::NodeTelemetry;
@@ -20,6 +20,7 @@ use isthmusd_admin::access::{
     Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question,
 };
 use isthmusd_admin::certificates::call::{Call, Reply};
+use isthmusd_admin::repository_call::{RepositoryCall, RepositoryReply};
 use isthmusd_admin::visitors::errand::{Errand, Outcome};
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
@@ -240,6 +241,14 @@ impl ClusterAccess for Cluster {
 
     async fn about_images(&self, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
         images::ask(&self.own, node, question).await
+    }
+
+    async fn about_repository(
+        &self,
+        node: NodeId,
+        call: RepositoryCall,
+    ) -> Option<RepositoryReply> {
+        repositories::calls::ask(&self.own, node, call).await
     }
 
     async fn errand(&self, nodes: Vec<NodeId>, errand: Errand) -> BTreeMap<NodeId, Outcome> {

@@ -8,6 +8,7 @@
 
 mod admission;
 mod attach;
+mod backups;
 mod boot;
 mod certificates;
 mod cluster;
@@ -36,10 +37,12 @@ mod parts;
 mod prerequisites;
 mod quickstart;
 mod renewal;
+mod repositories;
 mod rollback;
 mod run;
 mod salvage;
 mod sampling;
+pub mod secrets;
 mod series;
 mod setup;
 mod standard_output;

@@ -11,6 +11,7 @@ use crate::latencies::Ledger;
 use crate::limits::needs::Needs;
 use crate::links::Links;
 use crate::neighbours::Neighbours;
+use crate::secrets::SecretKeys;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
 use crate::transfers::registry::Transfers;
@@ -66,6 +67,8 @@ pub struct OwnState {
     pub job_progress: JobProgress,
     /// The jobs whose data it moves.
     pub transfers: Transfers,
+    /// Its keys for the secrets in the catalog.
+    pub secret_keys: SecretKeys,
     /// What it needs of its machine.
     pub needs: Needs,
     /// Its data directory.
@@ -110,7 +113,7 @@ impl OwnState {
             freezes: state.freezes,
             snapshots_read: state.snapshots_read.iter().map(|it| it.0).collect(),
             transfers: self.transfers.list(),
-            secret_keys: Vec::new(),
+            secret_keys: self.secret_keys.ids(),
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),

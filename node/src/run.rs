@@ -27,6 +27,7 @@ use crate::own_state::OwnState;
 use crate::parts::{self, Parts, revival};
 use crate::rollback::{Lookout, Sequel};
 use crate::sampling;
+use crate::secrets::SecretKeys;
 use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
@@ -190,6 +191,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         waiting: waiting.clone(),
         job_progress: job_progress.clone(),
         transfers: Transfers::default(),
+        secret_keys: SecretKeys::load(&config.data_dir),
         space: StoreSpace::follow(&config.data_dir),
         links: Links::new(
             &config.node,
@@ -236,6 +238,10 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     parts.run(
         "the upkeep of certificates",
         upkeep::run(Arc::clone(&own.keeper)),
+    );
+    parts.run(
+        "the worker of backups",
+        crate::backups::supervisor::run(Arc::clone(&own)),
     );
     let refusing = Arc::clone(&own.removals).follow(Arc::clone(&transport));
     parts.run("the refusal of removed nodes", refusing);

@@ -145,6 +145,11 @@ series! {
     SCHEDULE_FAILING = Gauge "isthmus_schedule_failing" ["node", "schedule"], "1 while the last run of a schedule has failed, unless it is suspended.";
     SCHEDULE_RUNS = Counter "isthmus_schedule_runs_total" ["node", "schedule", "result"], "Times that were due since the schedule was created, by result: succeeded, failed or missed. All nodes report the same.";
 
+    BACKUP_AGE = Gauge "isthmus_backup_age_seconds" ["node", "volume", "repository"], "The age of a volume's newest backup in a repository. Beyond `metrics.volumes`, the youngest are left out. All nodes report the same.";
+    BACKUPS_FAILED = Gauge "isthmus_backup_failed_volumes" ["node", "repository"], "Volumes whose last backup that was begun by hand has failed.";
+    REPOSITORY_UNCHECKED = Gauge "isthmus_repository_unchecked_seconds" ["node", "repository"], "The time since a repository's last check, or else since it was added.";
+    REPOSITORY_DAMAGED = Gauge "isthmus_repository_damaged" ["node", "repository"], "1 if a repository's last check has found damage.";
+
     JOBS = Gauge "isthmus_jobs" ["node", "kind", "state"], "Jobs that run or are among the last that ended, by state: running, blocked, cancelling, succeeded, cancelled or failed. All nodes report the same.";
     JOB_DONE = Gauge "isthmus_job_done_bytes" ["node", "id", "kind"], "Bytes that a running job has done. Only kvdb's leader reports it.";
     JOB_TOTAL = Gauge "isthmus_job_size_bytes" ["node", "id", "kind"], "Bytes that a running job has to do in all. Only kvdb's leader reports it.";

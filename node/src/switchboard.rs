@@ -6,6 +6,7 @@ use crate::cluster::{errands, images, placing};
 use crate::diagnostics::Collector;
 use crate::links;
 use crate::own_state::OwnState;
+use crate::repositories;
 use crate::sampling;
 use bytes::Bytes;
 use isthmus_engine::NodeId;
@@ -21,6 +22,7 @@ use isthmusd_data_path::peers::{
     SERVICE_FOUNDING, SERVICE_IMAGES, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE,
     SERVICE_RUNTIME, SERVICE_VISITORS,
 };
+use isthmusd_data_path::peers::{SERVICE_DATA_NODES, SERVICE_REPOSITORIES};
 use isthmusd_data_path::serve::DataPath;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -120,6 +122,12 @@ impl Handler for Switchboard {
                 SERVICE_CERTIFICATES => signing::answer(&own.keeper, peer, &request).await,
                 SERVICE_IMAGES => images::answer(&own, &request).await.unwrap_or_default(),
                 SERVICE_TRANSFERS => crate::transfers::calls::answer(&own, peer, request).await,
+                SERVICE_REPOSITORIES => repositories::calls::answer(own, &request)
+                    .await
+                    .unwrap_or_default(),
+                SERVICE_DATA_NODES => repositories::peers::answer(own, peer, &request)
+                    .await
+                    .unwrap_or_default(),
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
                 _ => Bytes::new(),
             }

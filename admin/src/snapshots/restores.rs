@@ -150,7 +150,8 @@ async fn check_space<A: ClusterAccess>(
     Err(HttpError::conflict(error.because(reason).next(next)))
 }
 
-async fn check_unused(
+/// Refuses to overwrite a volume that has clients.
+pub async fn check_unused(
     cluster: &impl ClusterAccess,
     name: &str,
     error: ApiError,

@@ -77,8 +77,20 @@ pub fn checked(
         pace,
         time_zone: calendar.zone_name().to_owned(),
         subjects,
-        action: match wanted.action {
-            api::ScheduleAction::Snapshot => ScheduleAction::Snapshot(keep),
+        action: match (wanted.action, wanted.repository) {
+            (api::ScheduleAction::Snapshot, None) => ScheduleAction::Snapshot(keep),
+            (api::ScheduleAction::Backup, None) => {
+                return Err(wrong("a backup needs a repository".to_owned()));
+            }
+            (_, Some(_)) if wanted.space_bytes_max.is_some() => {
+                return Err(wrong(
+                    "a space budget is for snapshots: leave it out".to_owned(),
+                ));
+            }
+            (_, Some(repository)) => {
+                catalog.repository(&repository)?;
+                ScheduleAction::Backup { repository, keep }
+            }
         },
     })
 }

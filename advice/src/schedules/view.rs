@@ -90,7 +90,8 @@ pub fn schedule(
     }
 }
 
-fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
+/// A schedule's settings.
+pub fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
     let plan = &record.plan;
     let (every_seconds, cron) = match &plan.pace {
         Pace::Every { seconds } => (Some(u64::from(*seconds)), None),
@@ -100,15 +101,19 @@ fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
         Subjects::Named(names) => (names.iter().cloned().collect(), None),
         Subjects::Selected(selector) => (Vec::new(), Some(selector.clone())),
     };
-    let ScheduleAction::Snapshot(Keep {
+    let Keep {
         last,
         hourly,
         daily,
         weekly,
         monthly,
-    }) = plan.action;
+    } = plan.keep();
     api::SchedulePlan {
-        action: api::ScheduleAction::Snapshot,
+        action: match plan.action {
+            ScheduleAction::Snapshot(_) => api::ScheduleAction::Snapshot,
+            ScheduleAction::Backup { .. } => api::ScheduleAction::Backup,
+        },
+        repository: plan.repository().map(str::to_owned),
         every_seconds,
         cron,
         time_zone: plan.time_zone.clone(),

@@ -61,6 +61,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     }
     findings.extend(full_disks(facts, status));
     findings.extend(jobs::findings(facts));
+    findings.extend(crate::backups::view::findings(facts));
     findings.extend(schedules::view::findings(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));
     Verdict::of(findings)

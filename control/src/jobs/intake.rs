@@ -1,16 +1,9 @@
 //! A restore whose content comes from outside. Its worker moves the bytes and commits the steps; here it is chosen and observed.
 
-use super::restore;
-use super::survey::Survey;
-use crate::report::{Progress, Reports, TransferReport};
+use super::survey::{Survey, transfer};
+use super::{repository, restore};
+use crate::report::{Progress, Reports};
 use isthmus_catalog::{Catalog, Intake, IntakeSource, JobCommand, JobId, JobRecord};
-use isthmus_engine::NodeId;
-
-/// What the job's present worker says about it.
-pub fn report<'a>(reports: &'a Reports, id: JobId, job: &JobRecord) -> Option<&'a TransferReport> {
-    let said = reports.get(&job.worker?)?.transfers.get(&id)?;
-    (said.fence == job.fence).then_some(said)
-}
 
 /// The survey of an intake that is not being undone.
 pub(super) fn survey(
@@ -20,7 +13,7 @@ pub(super) fn survey(
     intake: &Intake,
 ) -> Survey {
     let mut survey = Survey::unchanged(job);
-    let said = report(reports, id, job);
+    let said = transfer(reports, id, job);
     let mut noted = Progress::default();
     for part in intake.volumes.values() {
         noted.total_bytes += part.bytes;
@@ -38,9 +31,20 @@ pub(super) fn survey(
     }
     survey.is_obstructed |= said.is_some_and(|it| it.obstacle.is_some());
     match intake.source {
-        IntakeSource::Backup { .. } => {
-            survey.worker = backup_worker(catalog, reports, job, intake);
-            survey.is_obstructed |= survey.worker.is_none();
+        IntakeSource::Backup { ref repository, .. } => {
+            // At a primary, the writes cross the link once.
+            let elsewhere = |node| {
+                let primaries = intake
+                    .volumes
+                    .keys()
+                    .map(|id| catalog.volumes.get(id)?.primary);
+                primaries
+                    .filter(|it| it.is_none_or(|it| it.node != node))
+                    .count()
+            };
+            let chosen = repository::choose_worker(catalog, reports, (job, repository), elsewhere);
+            survey.is_obstructed |= chosen.is_err();
+            survey.worker = chosen.map_or_else(|it| it.awaited_worker(), Some);
         }
         // The stream is gone with its request. A job is recorded as blocked only after some seconds.
         IntakeSource::Stream { node } if said.is_none() => {
@@ -59,19 +63,4 @@ pub(super) fn survey(
         IntakeSource::Stream { .. } => {}
     }
     survey
-}
-
-/// The present worker while it can go on, else the primary of a volume that is not done.
-fn backup_worker(
-    catalog: &Catalog,
-    reports: &Reports,
-    job: &JobRecord,
-    intake: &Intake,
-) -> Option<NodeId> {
-    let mut parts = Vec::from_iter(&intake.volumes);
-    parts.sort_by_key(|(_, it)| it.is_done);
-    let primaries =
-        (parts.into_iter()).filter_map(|(id, _)| Some(catalog.volumes.get(id)?.primary?.node));
-    (job.worker.into_iter().chain(primaries))
-        .find(|it| reports.contains_key(it) && catalog.in_active_domain(*it))
 }

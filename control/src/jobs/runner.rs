@@ -1,7 +1,7 @@
 //! The controller of all jobs: proposes their steps, ends them, and records when one is blocked.
 
 use super::survey::Survey;
-use super::{evacuation, flatten, intake, restore};
+use super::{evacuation, flatten, intake, repository, restore};
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::Reports;
 use isthmus_catalog::{Catalog, Command, JobCommand, JobId, JobKind, JobRecord};
@@ -43,6 +43,7 @@ impl Runner {
             JobKind::Restore {
                 intake: Some(it), ..
             } if it.failure.is_none() => intake::survey(catalog, reports, (id, job), it),
+            JobKind::Repository(it) => repository::survey(catalog, reports, (id, job), it),
             JobKind::Restore { volumes, .. } => restore::survey(catalog, reports, job, volumes),
         }
     }

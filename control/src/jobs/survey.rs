@@ -1,7 +1,7 @@
 //! The one shape in which every kind of job reports.
 
-use crate::report::Progress;
-use isthmus_catalog::{JobCommand, JobRecord, JobStage};
+use crate::report::{Progress, Reports, TransferReport};
+use isthmus_catalog::{JobCommand, JobId, JobRecord, JobStage};
 use isthmus_engine::NodeId;
 
 /// How a running job stands, and what to commit for it now.
@@ -21,6 +21,16 @@ pub struct Survey {
     pub steps: Vec<JobCommand>,
     /// Whether it has no work left.
     pub is_finished: bool,
+}
+
+/// What the job's worker says under the present fencing number.
+pub fn transfer<'a>(
+    reports: &'a Reports,
+    id: JobId,
+    job: &JobRecord,
+) -> Option<&'a TransferReport> {
+    let report = reports.get(&job.worker?)?.transfers.get(&id);
+    report.filter(|it| it.fence == job.fence)
 }
 
 impl Survey {

@@ -43,6 +43,33 @@ pub fn surplus_for_all(
     going
 }
 
+/// The backups that no rule names for any of their volumes, by their places in `backups`. That lists the times and the volumes' names,
+/// oldest first. A volume that later backups lack so keeps its last ones.
+#[must_use]
+pub fn surplus_backups(
+    keep: Keep,
+    calendar: &Calendar,
+    backups: &[(u64, Vec<&str>)],
+) -> Vec<usize> {
+    let mut series: BTreeMap<&str, Vec<(SnapshotId, u64)>> = BTreeMap::new();
+    for ((at_ms, volumes), place) in backups.iter().zip(0..) {
+        for volume in volumes {
+            series
+                .entry(volume)
+                .or_default()
+                .push((SnapshotId(place), *at_ms));
+        }
+    }
+    let mut going = BTreeSet::from_iter((0..backups.len() as u64).map(SnapshotId));
+    for own in BTreeSet::from_iter(series.values()) {
+        let unnamed = surplus(keep, calendar, own);
+        for (id, _) in own.iter().filter(|(id, _)| !unnamed.contains(id)) {
+            going.remove(id);
+        }
+    }
+    going.into_iter().map(|it| it.0 as usize).collect()
+}
+
 /// Those that no rule names. `taken` has the ready ones with their times, oldest first. The newest always stays.
 #[must_use]
 pub fn surplus(

@@ -70,12 +70,14 @@ impl Controller for Scheduler {
             let why = |text: &str| format!("{text} schedule {name}");
             (findings.commands)
                 .extend(command.map(|it| (Command::Schedule(it), why("by the times of"))));
-            let Some(taken) = taken.get(name.as_str()) else {
+            // A backup's worker applies the keep rules to the repository.
+            let (Some(taken), ScheduleAction::Snapshot(keep)) =
+                (taken.get(name.as_str()), &record.plan.action)
+            else {
                 continue;
             };
-            let ScheduleAction::Snapshot(keep) = record.plan.action;
             let (mut going, mut reason) = (
-                schedule.surplus(catalog, keep, taken),
+                schedule.surplus(catalog, *keep, taken),
                 "by the keep rules of",
             );
             // Readers leave and snapshots grow without a commit.

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 mod agenda;
+mod backups;
 mod calendar;
 mod clones;
 mod cluster;

@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args, value_parser};
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("when").required(true)), group(ArgGroup::new("which").required(true)))]
 #[command(
-    after_help = "Examples:\n  domain-ctl create schedule often --every 15m --keep 24 --keep-daily 7 --volume db --volume wal\n  domain-ctl create schedule nightly --cron @daily --time-zone Europe/Berlin --selector app=shop\nEach run is one snapshot over all its volumes. A snapshot stays if any --keep flag names it; without any, the last 24 stay."
+    after_help = "Examples:\n  domain-ctl create schedule often --every 15m --keep 24 --keep-daily 7 --volume db --volume wal\n  domain-ctl create schedule nightly --cron @daily --time-zone Europe/Berlin --selector app=shop\n  domain-ctl create schedule offsite --repository offsite --selector app=shop --cron '0 */2 * * *' --keep-daily 7\nEach run is one snapshot or backup over all its volumes. A snapshot stays if any --keep flag names it; without any, the last 24 stay."
 )]
 pub struct CreateSchedule {
     /// 1 to 46 characters from a-z 0-9 . _ -; its snapshots are called NAME-DATE-TIME
@@ -32,6 +32,9 @@ pub struct CreateSchedule {
     /// Cover the volumes that have these labels at each run: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
     #[arg(short = 'l', long, value_name = "LABELS", group = "which")]
     pub selector: Vec<String>,
+    /// Back up to this repository instead of keeping snapshots; the --keep flags then apply to the backups
+    #[arg(long, value_name = "NAME", conflicts_with = "max_space")]
+    pub repository: Option<String>,
     /// Keep the last N snapshots
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
     pub keep: Option<u16>,

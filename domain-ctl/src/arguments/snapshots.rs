@@ -1,5 +1,6 @@
 //! What may be done with snapshots.
 
+use super::backups::FromBackup;
 use super::{Wanted, duration};
 use clap::{Args, Subcommand};
 use isthmus_notation::Selector;
@@ -59,15 +60,17 @@ pub struct DeleteSnapshot {
 /// What to restore.
 #[derive(Debug, Subcommand)]
 pub enum Restore {
-    /// A volume, in place; what it holds now is kept as a new snapshot
+    /// A volume: in place to one of its snapshots, or from a backup
     #[command(
-        after_help = "Examples:\n  domain-ctl restore volume db --snapshot monday\n  domain-ctl restore volume db --snapshot monday --force\nThe volume takes no clients until it is done. If you interrupt the command, the restore goes on."
+        alias = "volumes",
+        after_help = "Examples:\n  domain-ctl restore volume db --snapshot monday\n  domain-ctl restore volume db --snapshot monday --force\n  domain-ctl restore volume db-copy --repository offsite --backup latest --volume db\n  domain-ctl restore volumes --all --repository offsite\nWhat an existing volume holds is kept as a new snapshot. It takes no clients until it is done. If you interrupt the command, the restore goes on."
     )]
     Volume {
         /// The volume's name
-        name: String,
+        #[arg(required_unless_present = "all", conflicts_with = "all")]
+        name: Option<String>,
         /// The snapshot to go back to
-        #[arg(long, value_name = "NAME", required_unless_present = "keep_as_is")]
+        #[arg(long, value_name = "NAME", required_unless_present_any = ["keep_as_is", "repository"])]
         snapshot: Option<String>,
         /// Let clients use a volume that may be half restored, and change no data
         #[arg(long, conflicts_with_all = ["snapshot", "force", "no_wait"])]
@@ -75,6 +78,9 @@ pub enum Restore {
         /// How.
         #[command(flatten)]
         manner: RestoreManner,
+        /// From which backup.
+        #[command(flatten)]
+        from: Box<FromBackup>,
     },
     /// All volumes of a snapshot together; what they hold now is kept as a new snapshot
     #[command(

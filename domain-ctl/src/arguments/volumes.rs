@@ -210,6 +210,19 @@ pub enum Expand {
 /// What to change.
 #[derive(Debug, Subcommand)]
 pub enum Set {
+    /// A repository's credentials, password, place or rate limit; they must open the same repository
+    #[command(
+        alias = "repo",
+        display_order = 9,
+        after_help = "Examples:\n  domain-ctl set repository offsite --credentials s3.env\n  domain-ctl set repository offsite --limit 50MiB/s"
+    )]
+    Repository {
+        /// The repository's name
+        name: String,
+        /// What to change.
+        #[command(flatten)]
+        settings: Box<super::backups::RepositorySettings>,
+    },
     /// A volume's policy
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     #[command(

@@ -109,6 +109,30 @@ pub fn follow(
     last.map_or_else(|| client.call(&request), Ok)
 }
 
+/// Prints a job that was just begun: at once, or after following it to its success. `done` is the message for that.
+pub fn conclude(
+    client: &Client,
+    mut shown: ObservedJob,
+    patience: Option<Duration>,
+    done: impl Fn(&Job) -> String,
+) -> Result<(), Failure> {
+    if let (Some(patience), None) = (patience, shown.job.ended_ms) {
+        shown = follow(client, &shown.job.id, None, patience)?;
+    }
+    if patience.is_some() || shown.job.ended_ms.is_some() {
+        check_end(&shown.job, JobState::Succeeded)?;
+    }
+    output::print(&shown, |ObservedJob { job, .. }| match job.ended_ms {
+        Some(_) => format!("{}: {}\n", done(job), job.summary),
+        None => format!(
+            "Job {} ({}) has begun\n{}\n",
+            job.id,
+            job.title,
+            going_on(&job.id)
+        ),
+    })
+}
+
 /// Makes Ctrl-C say that the job goes on.
 pub fn announce(id: &str) {
     waiting::say_when_interrupted(going_on(id));
@@ -209,6 +233,8 @@ fn description(ObservedJob { job, .. }: &ObservedJob) -> String {
         ),
         ("Blocked", time(job.blocked_since_ms)),
         ("Ended", time(job.ended_ms)),
+        ("Backup", job.backup.clone().unwrap_or_default()),
+        ("Result", job.summary.clone()),
         ("Reason", job.reason.clone()),
         ("Next", job.next.clone()),
     ];

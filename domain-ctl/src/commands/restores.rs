@@ -1,7 +1,7 @@
 //! `restore volume` and `restore snapshot`: begins a restore, and follows it to its end.
 
 use super::waiting::{self, Look};
-use super::{jobs, some_of};
+use super::{backups, jobs, some_of};
 use crate::arguments::{Restore, RestoreManner};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -15,13 +15,17 @@ use std::time::Duration;
 pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
     match what {
         Restore::Volume {
-            name,
+            name, manner, from, ..
+        } if from.repository.is_some() => backups::restore(client, name, &from, &manner),
+        Restore::Volume { name: None, .. } => Err(Failure::Usage("name a volume".to_owned())),
+        Restore::Volume {
+            name: Some(name),
             snapshot: Some(snapshot),
             manner,
             ..
         } => restore_volume(client, &name, snapshot, manner),
         Restore::Volume {
-            name,
+            name: Some(name),
             manner: RestoreManner { reason, .. },
             ..
         } => {

@@ -46,7 +46,9 @@ const SCHEDULES: Kind<Schedule> = Kind {
             schedule.succeeded.to_string(),
             schedule.failed.to_string(),
             schedule.missed.to_string(),
-            schedule.snapshots.to_string(),
+            plan.repository
+                .as_ref()
+                .map_or_else(|| schedule.snapshots.to_string(), |it| format!("in {it}")),
         ]
     },
     missing: |name| {
@@ -86,7 +88,11 @@ pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
 pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), Failure> {
     let (name, reason) = (wanted.name, wanted.reason);
     let plan = SchedulePlan {
-        action: ScheduleAction::Snapshot,
+        action: wanted
+            .repository
+            .as_ref()
+            .map_or(ScheduleAction::Snapshot, |_| ScheduleAction::Backup),
+        repository: wanted.repository,
         every_seconds: wanted.every,
         cron: wanted.cron,
         time_zone: wanted.time_zone,
@@ -171,7 +177,10 @@ fn description(schedule: &Schedule) -> String {
         ("Time zone", plan.time_zone.clone()),
         ("Volumes", volumes),
         ("Keeps", keep(plan)),
-        ("Snapshots", schedule.snapshots.to_string()),
+        match &plan.repository {
+            Some(repository) => ("Repository", repository.clone()),
+            None => ("Snapshots", schedule.snapshots.to_string()),
+        },
         (
             "Space",
             schedule

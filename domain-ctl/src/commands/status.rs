@@ -169,6 +169,7 @@ fn details(status: &Status) -> String {
     text.push_str(&first_of(lines, more));
     let lines = status.resyncs.iter().map(resync);
     text.push_str(&first_of(lines, "resyncs: domain-ctl get volumes"));
+    text.push_str(&backups(status));
     text.push_str(&versions(status));
     if !status.nodes_silent.is_empty() {
         text.push_str(&format!(
@@ -177,6 +178,32 @@ fn details(status: &Status) -> String {
         ));
     }
     text
+}
+
+/// The ages of the volumes' newest backups, the oldest first.
+fn backups(status: &Status) -> String {
+    if status.backups.is_empty() {
+        return String::new();
+    }
+    let ages = status.backups.iter().take(LINES_MAX);
+    let ages = ages.map(|it| {
+        format!(
+            "{} {} ago",
+            it.volume,
+            timestamp::age(status.observed.at_ms, it.time_ms)
+        )
+    });
+    let more = if status.backups.len() > LINES_MAX {
+        ", the others later"
+    } else {
+        ""
+    };
+    format!(
+        "Backed up: {} of {} volumes; {}{more}\n",
+        status.volumes_backed_up,
+        status.volumes,
+        Vec::from_iter(ages).join(", ")
+    )
 }
 
 /// Which versions run, while that is not the same everywhere or not all that is new may be used.

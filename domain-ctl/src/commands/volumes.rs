@@ -140,23 +140,33 @@ pub fn mend(client: &Client, what: Mend) -> Result<(), Failure> {
 
 /// `set volume NAME …`.
 pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
-    let Set::Volume {
-        name,
-        on_peer_loss,
-        durability,
-        preferred_domain,
-        reason,
-    } = what;
-    let wanted = ChangePolicy {
-        on_peer_loss: on_peer_loss.map(OnPeerLoss::wire),
-        durability: durability.map(Durability::wire),
-        preferred_domain: preferred_domain.map(|name| Some(name).filter(|name| name != "none")),
-        reason,
+    let (name, wanted) = match what {
+        Set::Repository { name, settings } => {
+            return super::repositories::change(client, &name, *settings);
+        }
+        Set::Volume {
+            name,
+            on_peer_loss,
+            durability,
+            preferred_domain,
+            reason,
+        } => {
+            let wanted = ChangePolicy {
+                on_peer_loss: on_peer_loss.map(OnPeerLoss::wire),
+                durability: durability.map(Durability::wire),
+                preferred_domain: preferred_domain
+                    .map(|name| Some(name).filter(|name| name != "none")),
+                reason,
+            };
+            (name, wanted)
+        }
     };
     let volume = client.call(&endpoints::change_policy(&name, &wanted))?;
     output::print(&volume, |volume| {
         let has_device = !volume.attachments.is_empty() || !volume.published.is_empty();
-        let hint = match has_device && matches!(durability, Some(Durability::Flush)) {
+        let hint = match has_device
+            && matches!(wanted.durability, Some(isthmus_api::Durability::Flush))
+        {
             true => {
                 "A device that was attached without a write cache gets one when it is attached again.\n"
             }
@@ -244,6 +254,13 @@ fn text(volume: &Volume, now_ms: u64) -> String {
         ),
     ];
     lines.extend(snapshots::volume_lines(volume, now_ms));
+    if let Some(it) = &volume.newest_backup {
+        let age = timestamp::age(now_ms, it.time_ms);
+        lines.push((
+            "Newest backup",
+            format!("{:.8} in {}, {age} old", it.id, it.repository),
+        ));
+    }
     if !volume.labels.is_empty() {
         lines.push(("Labels", labels::text(&volume.labels)));
     }

@@ -26,6 +26,8 @@ pub enum Answer {
     Update(String),
     /// Refused; nothing has changed.
     Refused(Refusal),
+    /// The job that was begun, or was running already. Level 3.
+    Job(JobId),
 }
 
 /// Why a command was refused. Its text says what, why and what to do next.
@@ -235,6 +237,12 @@ pub enum Refusal {
         /// The request's.
         theirs: u64,
     },
+    /// No such repository.
+    #[error("repository {0} does not exist: see domain-ctl get repositories")]
+    UnknownRepository(String),
+    /// The request is well-formed, but the cluster's state is against it. Level 3.
+    #[error("{0}")]
+    Conflict(String),
 }
 
 impl Refusal {

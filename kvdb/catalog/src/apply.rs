@@ -5,7 +5,7 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `losses` (members that lost their caches), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `jobs`, `access` (credentials, the authority), and `audit`.
+//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `jobs`, `access` (credentials, the authority), and `audit`.
 
 mod access;
 mod adoption;
@@ -31,6 +31,7 @@ mod marks;
 mod nodes;
 mod places;
 mod replicas;
+mod repositories;
 mod restores;
 mod returns;
 mod saved;
@@ -127,6 +128,7 @@ impl Catalog {
             Command::Schedule(command) => self.on_schedule(command, at_ms),
             Command::Access(command) => self.on_access(command, &request.cause),
             Command::Job(command) => self.on_job(command, &request.cause),
+            Command::Repository(command) => self.on_repository(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

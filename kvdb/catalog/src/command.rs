@@ -6,6 +6,7 @@ mod domain;
 mod job;
 mod node;
 mod replica;
+mod repository;
 mod schedule;
 mod snapshot;
 mod volume;
@@ -16,6 +17,7 @@ pub use domain::{DomainCommand, Newest, UpdateEnd};
 pub use job::{IntakeStep, JobCommand, MoveStep};
 pub use node::{NodeCommand, Start};
 pub use replica::{ReplicaCommand, Sighting};
+pub use repository::{RepositoryCommand, TaskResult};
 pub use schedule::{DueRun, ScheduleCommand};
 pub use snapshot::SnapshotCommand;
 pub use volume::VolumeCommand;
@@ -67,6 +69,8 @@ pub enum Command {
     Access(AccessCommand),
     /// About a job.
     Job(JobCommand),
+    /// About a repository of backups.
+    Repository(Box<RepositoryCommand>),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }

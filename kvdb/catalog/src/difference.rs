@@ -32,6 +32,7 @@ impl Catalog {
             next_snapshot: _,
             unheard_images: _,
             schedules: _,
+            repositories: _,
             jobs,
             cluster_name: _,
             revision: _,

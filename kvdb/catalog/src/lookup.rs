@@ -42,6 +42,14 @@ impl Catalog {
         self.nodes.get(&node).is_some_and(|it| it.is_diskless)
     }
 
+    /// Whether the node may hold replicas: it has a store, and is no witness.
+    #[must_use]
+    pub fn is_data_node(&self, node: NodeId) -> bool {
+        let record = self.nodes.get(&node).filter(|it| !it.is_diskless);
+        let domain = record.and_then(|it| self.domains.get(&it.domain));
+        domain.is_some_and(|it| it.role == crate::DomainRole::Data)
+    }
+
     /// Whether an operator has declared the node off.
     #[must_use]
     pub fn is_declared_off(&self, node: NodeId) -> bool {

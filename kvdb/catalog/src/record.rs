@@ -1,5 +1,5 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `job` (found through `jobs`),
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `repository`, `job` (found through `jobs`),
 //! `access` (who may reach the cluster), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
@@ -14,6 +14,7 @@ mod job;
 mod jobs;
 mod node;
 mod replica;
+mod repository;
 mod restore;
 mod schedule;
 mod snapshot;
@@ -43,6 +44,10 @@ pub use job::{
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
 pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
+pub use repository::{
+    BackupPoint, BackupTask, RepositoryCheck, RepositoryJob, RepositoryRecord, RepositorySettings,
+    RepositoryTask, SealedSecret, VolumeBackups,
+};
 pub use restore::{HalfRestore, Restore, RestoreCourse, RestoreEnd};
 pub use schedule::{
     Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,

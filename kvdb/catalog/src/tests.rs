@@ -2,6 +2,7 @@
 
 mod access;
 mod attachments;
+mod backups;
 mod clones;
 mod codec;
 mod configuration;

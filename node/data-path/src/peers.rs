@@ -19,6 +19,10 @@ pub const SERVICE_LATENCIES: u8 = 21;
 pub const SERVICE_IMAGES: u8 = 22;
 /// Reads a snapshot or writes a volume for a job: see the node's `transfers::calls`. Needs level 3.
 pub const SERVICE_TRANSFERS: u8 = 30;
+/// Opens or lists a repository: JSON of the admin API's `RepositoryCall`. Needs level 3.
+pub const SERVICE_REPOSITORIES: u8 = 31;
+/// Keys and probes between data nodes: see the node's `repositories::peers`. Needs level 3.
+pub const SERVICE_DATA_NODES: u8 = 32;
 /// The applied catalog, if it is newer than the revision asked with (8 bytes, little-endian).
 pub const SERVICE_CATALOG: u8 = 3;
 /// The catalog by a linearizable read.

@@ -27,6 +27,7 @@ pub fn text(sample: &Sample) -> String {
     page.kvdb(sample);
     page.certificates(sample);
     page.schedules(sample);
+    page.backups(sample);
     page.jobs(sample);
     page.finish()
 }
@@ -300,6 +301,26 @@ impl Page {
                 ("missed", it.missed),
             ] {
                 self.counter(series::SCHEDULE_RUNS, &[&sample.node, name, result], count);
+            }
+        }
+    }
+
+    fn backups(&self, sample: &Sample) {
+        for it in &sample.repositories {
+            let labels = [sample.node.as_str(), &it.name];
+            self.gauge(
+                series::REPOSITORY_UNCHECKED,
+                &labels,
+                it.unchecked.as_secs_f64(),
+            );
+            self.bytes(series::REPOSITORY_DAMAGED, &labels, it.is_damaged.into());
+            self.bytes(series::BACKUPS_FAILED, &labels, it.failed);
+            for (age, volume) in &it.ages {
+                self.gauge(
+                    series::BACKUP_AGE,
+                    &[&sample.node, volume, &it.name],
+                    age.as_secs_f64(),
+                );
             }
         }
     }

@@ -1,5 +1,6 @@
 //! What is known now: asked of the host, of kvdb, of the links and of the disk.
 
+use super::backups;
 use crate::certificates::report;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
@@ -48,6 +49,8 @@ pub struct Sample {
     pub certificates: report::Figures,
     /// The cluster's schedules, by name.
     pub schedules: Vec<(String, ScheduleRecord)>,
+    /// The cluster's repositories.
+    pub repositories: Vec<backups::RepositoryFigures>,
     /// The cluster's jobs, with their progress if this node knows it.
     pub jobs: Vec<(JobId, (JobKind, JobState), Option<Progress>)>,
 }
@@ -171,6 +174,7 @@ pub async fn take(
             })
             .collect()
         },
+        repositories: backups::figures(&catalog, volumes_max, now_ms()),
         schedules: catalog.schedules.clone().into_iter().collect(),
         ..Sample::default()
     };

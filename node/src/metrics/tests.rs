@@ -72,6 +72,11 @@ fn sample() -> Sample {
         roles: [("primary", 1)].into(),
         rows: vec![row("demo")],
         links: vec![("b1".to_owned(), link, stats)],
+        repositories: vec![super::backups::RepositoryFigures {
+            name: "offsite".to_owned(),
+            ages: vec![(Duration::from_secs(60), "demo".to_owned())],
+            ..Default::default()
+        }],
         jobs: vec![(
             JobId(1),
             (JobKind::Restore, JobState::Running),

@@ -114,7 +114,7 @@ impl Simulation {
                     }
                     true
                 }
-                JobKind::Restore { .. } => false,
+                JobKind::Restore { .. } | JobKind::Repository(_) => false,
             };
             let is_stuck = job.blocked_since_ms.is_some();
             if may_ask && needs_cancel && is_stuck {

@@ -7,6 +7,7 @@
 
 mod access;
 mod attaching;
+mod backups;
 mod causes;
 mod certificates;
 mod clients;

@@ -5,11 +5,13 @@
 //!              │  ▲ Advance
 //!              └─ Cancel ──▶ undoing ── End ──▶ cancelled or failed
 //! ```
-//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `flattening`, `restores` and `intakes`.
+//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `flattening`, `restores`, `intakes`, `repositories` and `backups`.
 
+mod backups;
 mod evacuations;
 mod flattening;
 mod intakes;
+mod repositories;
 mod restores;
 
 use super::{Outcome, cut};
@@ -102,8 +104,14 @@ impl Catalog {
                 JobKind::Restore {
                     volumes, since_ms, ..
                 } => self.follow_restore(&job, volumes, *since_ms),
+                JobKind::Repository(it) => {
+                    self.follow_repository_job((id, it), is_forced, request.cause.at_ms)
+                }
             };
             news.extend(outcome.map(|it| self.end_job(id, it, request.cause.at_ms)));
+        }
+        if is_forced {
+            self.release_orphaned_bases(&mut String::new());
         }
         let restored = match &request.command {
             Command::Snapshot(SnapshotCommand::Restore { volume, .. })
@@ -203,10 +211,11 @@ impl Catalog {
         let news = match (job.blocked_since_ms.is_some(), is_blocked) {
             (false, true) => Some("is blocked".to_owned()),
             (true, false) => Some(format!("continues: {stage}")),
+            _ if job.repository_job().is_some() => None,
             _ => (job.stage != stage).then(|| format!("is now {stage}")),
         };
         let what = news.map(|news| format!("job {id} ({}) {news}", job.title));
-        let has_new_worker = job.worker != worker;
+        let (has_new_worker, has_new_stage) = (job.worker != worker, job.stage != stage);
         self.jobs.edit(id, |job| {
             (job.stage, job.worker) = (stage, worker);
             job.fence = job.fence.saturating_add(u64::from(has_new_worker));
@@ -214,7 +223,7 @@ impl Catalog {
         });
         Ok(match what {
             Some(what) => Outcome::Audited(Answer::Done, what),
-            None => Outcome::done(has_new_worker),
+            None => Outcome::done(has_new_worker || has_new_stage),
         })
     }
 
@@ -235,6 +244,9 @@ impl Catalog {
             (JobKind::Restore { .. }, _) => {
                 let why = format!("job {id} ends only with its volume's restore");
                 return Err(Refusal::Invalid(why));
+            }
+            (JobKind::Repository(_), _) => {
+                return Err(Refusal::Invalid(format!("job {id} is ended by its worker")));
             }
             (JobKind::Evacuation(_), Some(why)) => JobOutcome::Failed(why.to_owned()),
             (JobKind::Evacuation(it), None) => self.finish_evacuation(it.node, completed(job))?,
@@ -258,10 +270,10 @@ impl Catalog {
         let mut what = format!("cancels job {id} ({})", job.title);
         let undone = match job.kind {
             JobKind::Evacuation(_) => false,
-            JobKind::Flatten { .. } => true,
             JobKind::Restore {
                 intake: Some(_), ..
             } => self.cancel_intake(id, cause.at_ms),
+            JobKind::Flatten { .. } | JobKind::Repository(_) => true,
             JobKind::Restore { .. } => self.cancel_restore(&job.clone()),
         };
         self.jobs.edit(id, |job| {
@@ -293,6 +305,7 @@ impl Catalog {
             job.end = Some(JobEnd { at_ms, outcome });
         });
         self.jobs.retire(id);
+        self.end_backup(&mut what, id);
         what
     }
 }

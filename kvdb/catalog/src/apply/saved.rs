@@ -222,6 +222,12 @@ impl Catalog {
                 differences.lost.push(what);
             }
         }
+        for (name, repository) in &held.repositories {
+            if (self.repositories.get(name)).is_none_or(|it| it.settings != repository.settings) {
+                let what = format!("repository {name}, created or changed since; its backups stay");
+                differences.lost.push(what);
+            }
+        }
         if self.access.credentials != held.access.credentials {
             let what = "credentials that were created or revoked since: revoked ones work again";
             differences.lost.push(what.to_owned());

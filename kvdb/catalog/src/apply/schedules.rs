@@ -3,12 +3,11 @@
 use super::snapshots::Taker;
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
-use crate::command::DueRun;
+use crate::command::{Cause, DueRun};
 use crate::record::{
-    Catalog, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, SnapshotRecord,
-    Subjects,
+    Catalog, Pace, Run, RunState, SchedulePlan, ScheduleRecord, SnapshotRecord, Subjects,
 };
-use isthmus_engine::SnapshotId;
+use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::{BTreeSet, VecDeque};
 
 impl Catalog {
@@ -27,6 +26,9 @@ impl Catalog {
             )));
         }
         plan.check()?;
+        if let Some(repository) = plan.repository() {
+            self.repository(repository)?;
+        }
         let (verb, mut record) = match self.schedules.get(name) {
             Some(_) if !replaces => return Err(Refusal::ScheduleExists(name.to_owned())),
             Some(old) if (&old.plan, old.space_bytes_max) == (plan, space_bytes_max) => {
@@ -44,6 +46,7 @@ impl Catalog {
         if (&record.plan.pace, &record.plan.time_zone) != (&plan.pace, &plan.time_zone) {
             record.settled_ms = None;
         }
+        record.has_adopted_set &= record.plan.repository() == plan.repository();
         (record.plan, record.space_bytes_max) = (plan.clone(), space_bytes_max);
         self.schedules.insert(name.to_owned(), record);
         let mut what = format!("{verb} schedule {name}: {}", plan.words());
@@ -106,11 +109,11 @@ impl Catalog {
         }
         if let Some(due) = due {
             let begun = due.volumes.clone().and_then(|volumes| {
-                let begun = self.begin_snapshot(&due.name, &volumes, Taker::Schedule(name), to_ms);
+                let begun = self.begin_run((name, &record.plan), &due.name, &volumes, to_ms);
                 begun.map_err(|refusal| refusal.to_string())
             });
             let (name, state) = match begun {
-                Ok(_) => (due.name.clone(), RunState::Running),
+                Ok(()) => (due.name.clone(), RunState::Running),
                 Err(why) => (String::new(), RunState::Failed { why: cut(&why) }),
             };
             record.note(Run {
@@ -124,16 +127,40 @@ impl Catalog {
         Outcome::done(true)
     }
 
+    fn begin_run(
+        &mut self,
+        (schedule, plan): (&str, &SchedulePlan),
+        run: &str,
+        volumes: &BTreeSet<VolumeId>,
+        at_ms: u64,
+    ) -> Result<(), Refusal> {
+        let Some(repository) = plan.repository() else {
+            let taker = Taker::Schedule(schedule);
+            return self.begin_snapshot(run, volumes, taker, at_ms).map(drop);
+        };
+        let cause = Cause {
+            who: format!("schedule {schedule}"),
+            why: String::new(),
+            at_ms,
+        };
+        self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)
+            .map(drop)
+    }
+
     /// Notes the end of the run that waits for this snapshot, if one does.
     pub(super) fn end_run(&mut self, id: SnapshotId, state: RunState) {
-        let Some(snapshot) = self.snapshots.get(&id) else {
+        let snapshot = self.snapshots.get(&id);
+        let names = snapshot.and_then(|it| Some((it.schedule.clone()?, it.name.clone())));
+        if let Some((schedule, run)) = names {
+            self.end_named_run(&schedule, &run, state);
+        }
+    }
+
+    pub(super) fn end_named_run(&mut self, schedule: &str, name: &str, state: RunState) {
+        let Some(record) = self.schedules.get_mut(schedule) else {
             return;
         };
-        let schedule = snapshot.schedule.as_ref();
-        let Some(record) = schedule.and_then(|name| self.schedules.get_mut(name)) else {
-            return;
-        };
-        let is_meant = |run: &Run| run.state == RunState::Running && run.name == snapshot.name;
+        let is_meant = |run: &Run| run.state == RunState::Running && run.name == name;
         if let Some(at) = record.runs.iter().position(is_meant) {
             record.count(&state);
             record.runs[at].state = state;
@@ -186,6 +213,7 @@ impl ScheduleRecord {
             missed: 0,
             runs: VecDeque::new(),
             space_bytes_max: None,
+            has_adopted_set: false,
         }
     }
 
@@ -240,7 +268,7 @@ impl SchedulePlan {
                 Catalog::TEXT_BYTES_MAX
             )));
         }
-        let ScheduleAction::Snapshot(keep) = self.action;
+        let keep = self.keep();
         if !(1..=Catalog::KEPT_MAX).contains(&keep.total()) {
             return Err(Refusal::Invalid(format!(
                 "a schedule's keep rules add up to 1 to {} snapshots, not {}",
@@ -260,9 +288,13 @@ impl SchedulePlan {
             Subjects::Named(names) => Vec::from_iter(names.iter().map(String::as_str)).join(", "),
             Subjects::Selected(selector) => format!("the volumes with {selector}"),
         };
-        let ScheduleAction::Snapshot(keep) = self.action;
+        let keep = self.keep();
+        let result = match self.repository() {
+            Some(repository) => format!("a backup to {repository}"),
+            None => "a snapshot".to_owned(),
+        };
         format!(
-            "{pace} ({}), keeping the last {}, {} hourly, {} daily, {} weekly and {} monthly, a snapshot of {subjects}",
+            "{pace} ({}), keeping the last {}, {} hourly, {} daily, {} weekly and {} monthly, {result} of {subjects}",
             self.time_zone, keep.last, keep.hourly, keep.daily, keep.weekly, keep.monthly
         )
     }

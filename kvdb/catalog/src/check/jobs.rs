@@ -27,6 +27,18 @@ impl Catalog {
                         && self.jobs.flatten_of(*volume).map(|it| it.0) == Some(id),
                     "a flatten job is the only one of a clone",
                 ),
+                JobKind::Repository(it) => {
+                    let is_known = self.repositories.contains_key(&it.repository);
+                    rule(is_known, "its repository exists");
+                    let snapshot = it.backup().and_then(|it| Some((it, it.snapshot?)));
+                    rule(
+                        snapshot.is_none_or(|(task, id)| {
+                            let members = self.snapshots.get(&id).map(|it| it.members.keys());
+                            members.is_some_and(|it| it.eq(&task.volumes))
+                        }),
+                        "a backup runs only while its snapshot is whole",
+                    );
+                }
                 JobKind::Restore { .. } => {
                     let mut restores = self
                         .restored_by(job)

@@ -4,8 +4,8 @@ use super::released::column;
 use crate::level::Level;
 use crate::record::{
     Access, Attachment, Catalog, Deletion, HalfRestore, Hold, Holdings, JobId, JobRecord, Jobs,
-    LockId, Loss, Mark, Origin, Restore, RestoreCourse, RestoreEnd, Rollback, ScheduleRecord,
-    SnapshotRecord,
+    LockId, Loss, Mark, Origin, RepositoryRecord, Restore, RestoreCourse, RestoreEnd, Rollback,
+    ScheduleRecord, SnapshotRecord,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,8 @@ struct ThirdLevel {
     holds: BTreeMap<SnapshotId, BTreeMap<String, Hold>>,
     budgets: BTreeMap<String, u64>,
     provenances: BTreeMap<SnapshotId, BTreeMap<VolumeId, crate::Provenance>>,
+    repositories: BTreeMap<String, RepositoryRecord>,
+    adopted_sets: BTreeSet<String>,
 }
 
 impl Additions {
@@ -128,6 +130,11 @@ impl Additions {
                 provenances: column(&catalog.snapshots, |it| {
                     (!it.provenances.is_empty()).then(|| it.provenances.clone())
                 }),
+                repositories: catalog.repositories.clone().into_iter().collect(),
+                adopted_sets: (catalog.schedules.iter())
+                    .filter(|(_, it)| it.has_adopted_set)
+                    .map(|(name, _)| name.clone())
+                    .collect(),
             },
         }
     }
@@ -141,12 +148,14 @@ impl Additions {
         }
         for (name, schedule) in &mut self.schedules {
             schedule.space_bytes_max = self.third.budgets.remove(name);
+            schedule.has_adopted_set = self.third.adopted_sets.contains(name);
         }
         catalog.snapshots = self.snapshots.into_iter().collect();
         catalog.next_snapshot = self.next_snapshot;
         catalog.unheard_images.ids = self.third.unheard_snapshots;
         catalog.unheard_images.heard = self.third.heard_images;
         catalog.jobs = Jobs::of(self.third.jobs, self.third.last_job);
+        catalog.repositories = self.third.repositories.into_iter().collect();
         catalog.schedules = self.schedules.into_iter().collect();
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);

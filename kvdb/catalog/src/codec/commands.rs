@@ -4,7 +4,7 @@
 //! it. So whatever the released version knows is written as it reads it, and the form tells the level that a command needs.
 
 use crate::command::Command::{
-    self, Access, Cluster, Domain, Job, Node, Replica, Schedule, Snapshot, Volume,
+    self, Access, Cluster, Domain, Job, Node, Replica, Repository, Schedule, Snapshot, Volume,
 };
 use crate::command::{
     AccessCommand as A, ClusterCommand as C, DomainCommand as D, DueRun, JobCommand as J, MoveStep,
@@ -24,7 +24,15 @@ impl Command {
     /// The first level at which the command is known.
     #[must_use]
     pub fn level(&self) -> Level {
-        Form::of(self.clone()).level()
+        match self {
+            // A released form, with a value that released versions can't decode.
+            Schedule(Sc::Create { plan, .. } | Sc::Prune { plan, .. })
+                if plan.repository().is_some() =>
+            {
+                Level::THIRD
+            }
+            _ => Form::of(self.clone()).level(),
+        }
     }
 }
 
@@ -282,6 +290,7 @@ forms! {
             = [Job(J::Receive { plan })];
         Received(job: JobId, fence: u64, step: crate::IntakeStep)
             = [Job(J::Received { job, fence, step })];
+        InRepository(command: Box<crate::RepositoryCommand>) = [Repository(command)];
     }
 }
 

@@ -101,6 +101,7 @@ impl Released {
             next_snapshot: 0,
             unheard_images: crate::UnheardImages::default(),
             schedules: imbl::OrdMap::new(),
+            repositories: Default::default(),
             jobs: crate::Jobs::default(),
             generation: self.generation,
             lineage: self.lineage,

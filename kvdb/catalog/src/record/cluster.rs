@@ -50,6 +50,8 @@ pub struct Catalog {
     pub unheard_images: super::UnheardImages,
     /// Schedules by name.
     pub schedules: OrdMap<String, ScheduleRecord>,
+    /// Repositories of backups by name.
+    pub repositories: OrdMap<String, super::RepositoryRecord>,
     /// Running jobs, and the last ones that ended.
     pub jobs: super::Jobs,
     /// Who may reach the cluster.

@@ -1,6 +1,7 @@
 //! A job: an operation of several steps that the cluster finishes by itself (decision 62).
 
 use super::intake::Intake;
+use super::repository::{RepositoryJob, RepositoryTask};
 use crate::job_id::JobId;
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -53,6 +54,8 @@ pub enum JobKind {
         /// The clone.
         volume: VolumeId,
     },
+    /// Writes a backup, or maintains a repository (decision 73).
+    Repository(Box<RepositoryJob>),
 }
 
 /// The state of an evacuation. The moves under way are in [`crate::VolumeRecord::successors`].
@@ -107,6 +110,14 @@ pub enum JobStage {
     Reverting,
     /// Each replica of a clone copies the blocks that it inherits.
     Flattening,
+    /// A job in a repository waits for its snapshot, its turn or a worker.
+    Queued,
+    /// A worker writes a backup.
+    BackingUp,
+    /// A worker checks a repository.
+    Checking,
+    /// A worker changes a repository in another way.
+    Updating,
 }
 
 /// How and when a job ended.
@@ -143,6 +154,11 @@ impl JobRecord {
             ],
             (JobKind::Restore { .. }, true) => &[JobStage::Reverting],
             (JobKind::Flatten { .. }, _) => &[JobStage::Flattening],
+            (JobKind::Repository(job), _) => match job.task {
+                RepositoryTask::Backup(_) => &[JobStage::Queued, JobStage::BackingUp],
+                RepositoryTask::Check { .. } => &[JobStage::Queued, JobStage::Checking],
+                _ => &[JobStage::Queued, JobStage::Updating],
+            },
         }
     }
 
@@ -169,7 +185,25 @@ impl JobRecord {
     pub fn evacuation(&self) -> Option<&EvacuationJob> {
         match &self.kind {
             JobKind::Evacuation(evacuation) => Some(evacuation),
-            JobKind::Restore { .. } | JobKind::Flatten { .. } => None,
+            JobKind::Restore { .. } | JobKind::Flatten { .. } | JobKind::Repository(_) => None,
+        }
+    }
+
+    /// Its state, if it is a job in a repository.
+    #[must_use]
+    pub fn repository_job(&self) -> Option<&RepositoryJob> {
+        match &self.kind {
+            JobKind::Repository(job) => Some(job),
+            _ => None,
+        }
+    }
+
+    /// The name of the repository that it uses.
+    #[must_use]
+    pub fn repository(&self) -> Option<&str> {
+        match self.intake().map(|it| &it.source) {
+            Some(crate::IntakeSource::Backup { repository, .. }) => Some(repository),
+            _ => self.repository_job().map(|it| it.repository.as_str()),
         }
     }
 }
@@ -183,6 +217,10 @@ impl fmt::Display for JobStage {
             JobStage::Writing => "writing",
             JobStage::Reverting => "going back to the content before",
             JobStage::Flattening => "copying inherited data",
+            JobStage::Queued => "waiting to start",
+            JobStage::BackingUp => "backing up",
+            JobStage::Checking => "checking",
+            JobStage::Updating => "updating the repository",
         })
     }
 }

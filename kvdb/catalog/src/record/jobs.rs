@@ -1,6 +1,7 @@
 //! The running jobs, and a bounded history of ended ones.
 
 use super::job::{JobKind, JobRecord};
+use super::repository::{BackupTask, RepositoryJob};
 use crate::job_id::JobId;
 use imbl::{OrdMap, Vector};
 use isthmus_engine::{NodeId, VolumeId};
@@ -67,6 +68,41 @@ impl Jobs {
             JobKind::Flatten { volume } => Some(volume),
             _ => None,
         })
+    }
+
+    /// Whether a job had this number, and runs no more.
+    #[must_use]
+    pub fn has_ended(&self, id: JobId) -> bool {
+        id.0 <= self.last_id && !self.running.contains_key(&id)
+    }
+
+    /// The running jobs in a repository, oldest first.
+    pub fn in_repository<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = (JobId, &'a JobRecord, &'a RepositoryJob)> {
+        let jobs = self
+            .running()
+            .filter_map(|(id, it)| Some((id, it, it.repository_job()?)));
+        jobs.filter(move |(.., job)| job.repository == name)
+    }
+
+    /// The running backups.
+    pub fn backups(&self) -> impl Iterator<Item = &BackupTask> {
+        self.running()
+            .filter_map(|(_, it)| it.repository_job()?.backup())
+    }
+
+    pub(crate) fn edit_in_repository(
+        &mut self,
+        id: JobId,
+        change: impl FnOnce(&mut RepositoryJob),
+    ) {
+        self.edit(id, |job| {
+            if let JobKind::Repository(job) = &mut job.kind {
+                change(job);
+            }
+        });
     }
 
     pub(crate) fn edit(&mut self, id: JobId, change: impl FnOnce(&mut JobRecord)) {

@@ -25,6 +25,10 @@ pub struct ScheduleRecord {
     /// The space that its snapshots may take, on one replica of each volume. None below level 3, and stored apart from the released form.
     #[serde(skip)]
     pub space_bytes_max: Option<u64>,
+    /// Whether an administrator has taken its backup set over. Until then, its keep rules spare the backups that are older than the
+    /// schedule. Stored apart from the released form.
+    #[serde(skip)]
+    pub has_adopted_set: bool,
 }
 
 impl ScheduleRecord {
@@ -89,10 +93,35 @@ pub enum Subjects {
 }
 
 /// What a run does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScheduleAction {
     /// One snapshot over all its volumes.
     Snapshot(Keep),
+    /// One backup of all its volumes. Level 3.
+    Backup {
+        /// The name of the repository.
+        repository: String,
+        /// Which of its backups stay.
+        keep: Keep,
+    },
+}
+
+impl SchedulePlan {
+    /// Its keep rules.
+    #[must_use]
+    pub fn keep(&self) -> Keep {
+        let (ScheduleAction::Snapshot(keep) | ScheduleAction::Backup { keep, .. }) = self.action;
+        keep
+    }
+
+    /// The repository that it backs up to.
+    #[must_use]
+    pub fn repository(&self) -> Option<&str> {
+        match &self.action {
+            ScheduleAction::Snapshot(_) => None,
+            ScheduleAction::Backup { repository, .. } => Some(repository),
+        }
+    }
 }
 
 /// Which of a schedule's snapshots stay: those that any of these rules names.

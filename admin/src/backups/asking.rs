@@ -1,0 +1,127 @@
+//! Finds a data node for a repository, and lists its backups there.
+
+use crate::access::ClusterAccess;
+use crate::errors::HttpError;
+use crate::repository_call::{RepositoryCall, RepositoryReply};
+use isthmus_advice::backups::jobs::words;
+use isthmus_advice::facts::Facts;
+use isthmus_advice::observation::reports;
+use isthmus_api::{ApiError, BackupList};
+use isthmus_control::jobs::repository::able_nodes;
+use isthmus_engine::NodeId;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+/// No further node is asked after this time, because the request's own limit is near.
+const RETRY_WITHIN: Duration = Duration::from_millis(1500);
+
+/// Asks these nodes, this one first, until one succeeds. The error is the first node's.
+pub async fn ask(
+    cluster: &impl ClusterAccess,
+    facts: &Facts,
+    mut nodes: Vec<NodeId>,
+    call: RepositoryCall,
+) -> Result<RepositoryReply, String> {
+    nodes.sort_by_key(|node| *node != facts.this_node);
+    // A second node could initialize a second folder.
+    if matches!(call, RepositoryCall::Open { .. }) {
+        nodes.truncate(1);
+    }
+    let (begun, mut first) = (Instant::now(), None);
+    for node in nodes
+        .into_iter()
+        .take_while(|_| begun.elapsed() < RETRY_WITHIN)
+    {
+        let why = match cluster.about_repository(node, call.clone()).await {
+            Some(RepositoryReply::Failed(why)) => why,
+            Some(reply) => return Ok(reply),
+            None => "the node does not answer".to_owned(),
+        };
+        first.get_or_insert(format!("at {}: {why}", facts.node_name(node)));
+    }
+    Err(first.unwrap_or_else(|| "no data node of an active domain answers".to_owned()))
+}
+
+/// The backups in one repository, or in all. `prefix` as in [`RepositoryCall::List`].
+///
+/// # Errors
+/// If the one repository does not exist, or can't be listed. With all, the list has such problems.
+pub async fn list<A: ClusterAccess>(
+    cluster: &Arc<A>,
+    facts: &Arc<Facts>,
+    repository: Option<&str>,
+    prefix: Option<&str>,
+) -> Result<BackupList, HttpError> {
+    if let Some(name) = repository {
+        facts.catalog.repository(name)?;
+    }
+    let mut asked = JoinSet::new();
+    let names = facts.catalog.repositories.keys();
+    for name in names.filter(|it| repository.is_none_or(|name| name == *it)) {
+        let (cluster, facts, name) = (Arc::clone(cluster), Arc::clone(facts), name.clone());
+        let prefix = prefix.map(str::to_ascii_lowercase);
+        asked.spawn(async move {
+            (
+                list_one(cluster.as_ref(), &facts, &name, prefix).await,
+                name,
+            )
+        });
+    }
+    let mut all = BackupList::default();
+    for (listed, name) in asked.join_all().await {
+        match listed {
+            Ok(list) => {
+                all.items.extend(list.items);
+                all.skipped += list.skipped;
+            }
+            Err(why) if repository.is_some() => return Err(unlisted(&name, &why)),
+            Err(why) => _ = all.problems.insert(name, why),
+        }
+    }
+    all.items.sort_by_key(|it| it.time_ms);
+    Ok(all)
+}
+
+/// The error for a repository that can't be listed.
+pub fn unlisted(name: &str, why: &str) -> HttpError {
+    HttpError::conflict(ApiError::new(format!("repository {name} can't be listed")).because(why))
+}
+
+async fn list_one(
+    cluster: &impl ClusterAccess,
+    facts: &Facts,
+    name: &str,
+    prefix: Option<String>,
+) -> Result<BackupList, String> {
+    let catalog = &facts.whole_catalog;
+    let record = catalog.repository(name).map_err(|it| it.to_string())?;
+    let nodes =
+        able_nodes(catalog, &reports(catalog, &facts.observations), name).map_err(|it| {
+            let (why, next) = words(facts, name, it);
+            format!("{why}; {next}")
+        })?;
+    let mut list = BackupList::default();
+    loop {
+        let call = RepositoryCall::List {
+            name: name.to_owned(),
+            settings: Box::new(record.settings.clone()),
+            prefix: prefix.clone(),
+            after: list.items.last().map(|it| (it.time_ms, it.id.clone())),
+        };
+        let RepositoryReply::Backups {
+            items,
+            has_more,
+            skipped,
+        } = ask(cluster, facts, nodes.clone(), call).await?
+        else {
+            return Err("a node gave an unexpected answer".to_owned());
+        };
+        let is_last = !has_more || items.is_empty();
+        list.items.extend(items);
+        list.skipped = skipped;
+        if is_last {
+            return Ok(list);
+        }
+    }
+}

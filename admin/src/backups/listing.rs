@@ -1,0 +1,59 @@
+//! Showing and deleting backups.
+
+use super::{asking, taking};
+use crate::access::ClusterAccess;
+use crate::context::{Api, earlier};
+use crate::errors::HttpError;
+use crate::gather;
+use crate::handler::{Call, Handler, Reply};
+use isthmus_advice::backups::choice;
+use isthmus_api::{Backup, endpoints};
+use isthmus_catalog::{Answer, RepositoryCommand, RepositoryTask};
+use std::sync::Arc;
+
+impl Handler for endpoints::list_backups {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let facts = Arc::new(gather::facts_of_nodes(api.cluster.as_ref()).await);
+        let mut list =
+            asking::list(&api.cluster, &facts, self.query.repository.as_deref(), None).await?;
+        if let Some(name) = &self.query.volume {
+            list.items.retain(|it| it.volume(name).is_some());
+        }
+        Ok(list)
+    }
+}
+
+impl Handler for endpoints::get_backup {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        find(&api, &self.id, self.query.repository.as_deref()).await
+    }
+}
+
+impl Handler for endpoints::delete_backup {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.query.reason)?;
+        // An earlier try of this very request may have deleted it.
+        if let Some(Answer::Job(job)) = earlier(&api.cluster.local(), call.id) {
+            return taking::shown(&api, *job).await;
+        }
+        let backup = find(&api, &self.id, self.query.repository.as_deref()).await?;
+        let command = RepositoryCommand::Begin {
+            name: backup.repository,
+            task: RepositoryTask::Forget { backup: backup.id },
+        };
+        taking::begin(&api, call.id, cause, command).await
+    }
+}
+
+async fn find<A: ClusterAccess>(
+    api: &Api<A>,
+    id: &str,
+    repository: Option<&str>,
+) -> Result<Backup, HttpError> {
+    let facts = Arc::new(gather::facts_of_nodes(api.cluster.as_ref()).await);
+    let list = asking::list(&api.cluster, &facts, repository, Some(id)).await?;
+    match list.problems.first_key_value() {
+        Some((name, why)) if list.items.is_empty() => Err(asking::unlisted(name, why)),
+        _ => Ok(choice::by_id(&list.items, id)?.clone()),
+    }
+}

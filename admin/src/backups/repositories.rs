@@ -1,0 +1,127 @@
+//! Adding, changing and removing repositories.
+
+use super::asking;
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, earlier, propose};
+use crate::errors::HttpError;
+use crate::gather;
+use crate::handler::{Call, Handler, Reply};
+use crate::repository_call::{RepositoryCall, RepositoryReply};
+use isthmus_advice::backups::view;
+use isthmus_advice::jobs::check_level;
+use isthmus_advice::observation::reports;
+use isthmus_api::{
+    ApiError, RepositoryAccess, RepositoryDeleted, RepositoryList, RepositoryOpened, endpoints,
+};
+use isthmus_catalog::{Command, RepositoryCommand};
+use isthmus_control::jobs::repository::data_nodes;
+use std::sync::Arc;
+
+impl Handler for endpoints::list_repositories {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
+        let items = catalog
+            .repositories
+            .iter()
+            .map(|(name, it)| view::repository(name, it));
+        Ok(RepositoryList {
+            items: items.collect(),
+            observed,
+        })
+    }
+}
+
+impl Handler for endpoints::create_repository {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        open(
+            &api,
+            (&call, &self.body.reason),
+            self.body.name,
+            self.body.access,
+            true,
+        )
+        .await
+    }
+}
+
+impl Handler for endpoints::change_repository {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        open(
+            &api,
+            (&call, &self.body.reason),
+            self.name,
+            self.body.access,
+            false,
+        )
+        .await
+    }
+}
+
+impl Handler for endpoints::delete_repository {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (name, cause) = (self.name, call.cause(&self.query.reason)?);
+        let command = Box::new(RepositoryCommand::Delete { name: name.clone() });
+        propose(&api, call.id, cause, Command::Repository(command)).await?;
+        Ok(RepositoryDeleted { name })
+    }
+}
+
+/// Has a data node open the repository with these settings, and commits them.
+async fn open<A: ClusterAccess>(
+    api: &Api<A>,
+    (call, reason): (&Call, &str),
+    name: String,
+    access: RepositoryAccess,
+    creates: bool,
+) -> Result<RepositoryOpened, HttpError> {
+    let (cause, cluster) = (call.cause(reason)?, api.cluster.as_ref());
+    let (catalog, facts) = tokio::join!(
+        cluster.confirmed(DECIDED_WITHIN),
+        gather::facts_of_nodes(cluster)
+    );
+    let (catalog, mut initialized) = (catalog?, false);
+    check_level(&catalog)?;
+    if earlier(&catalog, call.id).is_none() {
+        let (known, verb) = match creates {
+            true => (
+                catalog.check_new_repository(&name).map(|()| None)?,
+                "created",
+            ),
+            false => (
+                Some(Box::new(catalog.repository(&name)?.settings.clone())),
+                "changed",
+            ),
+        };
+        let reports = reports(&catalog, &facts.observations);
+        let question = RepositoryCall::Open {
+            name: name.clone(),
+            known,
+            access: Box::new(access),
+        };
+        let reply = asking::ask(cluster, &facts, data_nodes(&catalog, &reports), question).await;
+        let error = ApiError::new(format!("repository {name} was not {verb}"));
+        let (name, settings) = match reply {
+            Ok(RepositoryReply::Opened { settings, is_new }) => {
+                initialized = is_new;
+                (name.clone(), *settings)
+            }
+            Ok(_) => {
+                return Err(HttpError::conflict(
+                    error.because("a node gave an unexpected answer"),
+                ));
+            }
+            Err(why) => return Err(HttpError::conflict(error.because(why))),
+        };
+        let command = match creates {
+            true => RepositoryCommand::Create { name, settings },
+            false => RepositoryCommand::Change { name, settings },
+        };
+        propose(api, call.id, cause, Command::Repository(Box::new(command))).await?;
+    }
+    let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
+    let repository = view::repository(&name, catalog.repository(&name)?);
+    Ok(RepositoryOpened {
+        repository,
+        initialized,
+    })
+}

@@ -1,0 +1,106 @@
+//! Beginning a backup, or another job in a repository.
+
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, earlier, propose};
+use crate::errors::HttpError;
+use crate::gather;
+use crate::handler::{Call, Handler, Reply};
+use crate::room;
+use isthmus_advice::backups::choice;
+use isthmus_advice::jobs;
+use isthmus_api::{ObservedJob, endpoints};
+use isthmus_catalog::{
+    Answer, Cause, Command, JobId, RepositoryCommand, RepositoryTask, RequestId,
+};
+use std::sync::Arc;
+
+impl Handler for endpoints::create_backup {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (wanted, cluster) = (self.body, api.cluster.as_ref());
+        let cause = call.cause(&wanted.reason)?;
+        let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
+        if let Some(Answer::Job(job)) = earlier(&catalog, call.id) {
+            return shown(&api, *job).await;
+        }
+        catalog.repository(&wanted.repository)?;
+        let volumes = choice::volumes(&catalog, &wanted)?;
+        room::for_snapshot(
+            cluster,
+            &catalog,
+            &volumes,
+            "no backup was begun".to_owned(),
+        )
+        .await?;
+        let command = RepositoryCommand::BackUp {
+            name: wanted.repository,
+            volumes,
+            bytes_per_second_max: wanted.bytes_per_second_max,
+        };
+        begin(&api, call.id, cause, command).await
+    }
+}
+
+impl Handler for endpoints::check_repository {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (name, read_per_mille) = (self.name, self.body.read_per_mille);
+        if read_per_mille > 1000 {
+            return Err(HttpError::field("read_per_mille", "use 0 to 1000"));
+        }
+        let task = RepositoryTask::Check { read_per_mille };
+        begin(
+            &api,
+            call.id,
+            call.cause(&self.body.reason)?,
+            RepositoryCommand::Begin { name, task },
+        )
+        .await
+    }
+}
+
+impl Handler for endpoints::prune_repository {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (name, task) = (self.name, RepositoryTask::Prune);
+        begin(
+            &api,
+            call.id,
+            call.cause(&self.body.reason)?,
+            RepositoryCommand::Begin { name, task },
+        )
+        .await
+    }
+}
+
+impl Handler for endpoints::take_over_set {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (name, task) = (self.name, RepositoryTask::TakeOver { set: self.body.set });
+        begin(
+            &api,
+            call.id,
+            call.cause(&self.body.reason)?,
+            RepositoryCommand::Begin { name, task },
+        )
+        .await
+    }
+}
+
+/// Proposes a command that begins a job, and shows that job.
+pub async fn begin<A: ClusterAccess>(
+    api: &Api<A>,
+    id: RequestId,
+    cause: Cause,
+    command: RepositoryCommand,
+) -> Result<ObservedJob, HttpError> {
+    match propose(api, id, cause, Command::Repository(Box::new(command))).await? {
+        Answer::Job(job) => shown(api, job).await,
+        _ => Err(HttpError::field(
+            "the request's ID",
+            "it was used for another request",
+        )),
+    }
+}
+
+/// A job that was just begun.
+pub async fn shown<A: ClusterAccess>(api: &Api<A>, job: JobId) -> Result<ObservedJob, HttpError> {
+    let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
+    Ok(jobs::one(&facts, &job.to_string())?)
+}

@@ -1,0 +1,53 @@
+//! What the admin API asks a data node about a repository.
+
+use isthmus_api::{Backup, RepositoryAccess};
+use isthmus_catalog::RepositorySettings;
+use serde::{Deserialize, Serialize};
+
+/// A question.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum RepositoryCall {
+    /// Opens a repository, and seals its secrets.
+    Open {
+        /// Its name.
+        name: String,
+        /// Its settings so far. Without them it is new to the cluster, and is initialized if it does not exist.
+        known: Option<Box<RepositorySettings>>,
+        /// The settings that were given.
+        access: Box<RepositoryAccess>,
+    },
+    /// Lists one page of its backups.
+    List {
+        /// Its name.
+        name: String,
+        /// Its settings, which the node may not have heard of yet.
+        settings: Box<RepositorySettings>,
+        /// Only the backups whose ids begin with this, and with their schedules.
+        prefix: Option<String>,
+        /// The time and the id of the last backup on the page before.
+        after: Option<(u64, String)>,
+    },
+}
+
+/// Its answer.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum RepositoryReply {
+    /// The repository is open.
+    Opened {
+        /// For the catalog.
+        settings: Box<RepositorySettings>,
+        /// Whether it was initialized.
+        is_new: bool,
+    },
+    /// The page.
+    Backups {
+        /// Oldest first.
+        items: Vec<Backup>,
+        /// Whether another page follows.
+        has_more: bool,
+        /// The restic snapshots that are no backups of volumes.
+        skipped: u64,
+    },
+    /// Why it failed, and what to do.
+    Failed(String),
+}

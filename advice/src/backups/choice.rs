@@ -1,0 +1,172 @@
+//! Which volumes and which backup a request means.
+
+use crate::facts::volume_named;
+use crate::rejection::{Rejection, RejectionKind};
+use isthmus_api::{
+    ApiError, Backup, BackupChoice, BackupVolume, CreateBackup, RestoredVolume, timestamp,
+};
+use isthmus_catalog::{Catalog, Subjects};
+use isthmus_control::schedules::subjects;
+use isthmus_engine::VolumeId;
+use std::collections::BTreeSet;
+
+/// A shorter prefix would too easily be a typing error that matches.
+const PREFIX_LETTERS_MIN: usize = 4;
+/// Volumes that a message names.
+const NAMED_MAX: usize = 10;
+
+/// The volumes to back up.
+///
+/// # Errors
+/// If one does not exist, or the selector is invalid or selects none.
+pub fn volumes(catalog: &Catalog, wanted: &CreateBackup) -> Result<BTreeSet<VolumeId>, Rejection> {
+    let selector = match (&wanted.volumes[..], &wanted.selector) {
+        ([], Some(selector)) => selector,
+        (names @ [_, ..], None) => {
+            return names
+                .iter()
+                .map(|it| Ok(volume_named(catalog, it)?.0))
+                .collect();
+        }
+        _ => {
+            return Err(Rejection::field(
+                "the backup",
+                "give either volumes or a selector",
+            ));
+        }
+    };
+    let subjects = Subjects::Selected(selector.clone());
+    let found =
+        subjects::find(catalog, &subjects).map_err(|why| Rejection::field("selector", why))?;
+    match found.volumes.is_empty() {
+        true => Err(Rejection::not_found(format!(
+            "no volume has the labels {selector:.200}"
+        ))),
+        false => Ok(found.volumes),
+    }
+}
+
+/// The backup whose id begins with `prefix`.
+///
+/// # Errors
+/// If there is none, or several.
+pub fn by_id<'a>(backups: &'a [Backup], prefix: &str) -> Result<&'a Backup, Rejection> {
+    if prefix.len() < PREFIX_LETTERS_MIN {
+        return Err(Rejection::field(
+            "the backup's ID",
+            "give at least its first 4 characters",
+        ));
+    }
+    let lower = prefix.to_ascii_lowercase();
+    match Vec::from_iter(backups.iter().filter(|it| it.id.starts_with(&lower)))[..] {
+        [one] => Ok(one),
+        [] => Err(not_found(ApiError::new(format!(
+            "backup {prefix:.64} not found"
+        )))),
+        [one, other, ..] => Err(Rejection::conflict(
+            ApiError::new(format!("{prefix} names several backups"))
+                .because(format!(
+                    "{} in {}, and {} in {}",
+                    one.id, one.repository, other.id, other.repository
+                ))
+                .next("give more of the ID, or --repository"),
+        )),
+    }
+}
+
+/// The backup to restore, and its volume for each of the `wanted` ones.
+///
+/// # Errors
+/// If no backup is eligible.
+pub fn for_restore<'a>(
+    backups: &'a [Backup],
+    choice: &BackupChoice,
+    wanted: &[RestoredVolume],
+) -> Result<(&'a Backup, Vec<&'a BackupVolume>), Rejection> {
+    let candidates = match &choice.id {
+        Some(_) if choice.as_of_ms.is_some() || choice.previous > 0 => {
+            return Err(Rejection::field(
+                "backup",
+                "give either an ID, or a time and a number to skip",
+            ));
+        }
+        Some(id) => std::slice::from_ref(by_id(backups, id)?),
+        None => backups,
+    };
+    let known = candidates.iter().flat_map(|it| &it.volumes);
+    let known = BTreeSet::from_iter(known.map(|it| it.name.as_str()));
+    let mut names = Vec::new();
+    for volume in wanted {
+        let name = volume.from.as_ref().unwrap_or(&volume.name);
+        let only = known
+            .first()
+            .filter(|_| (known.len(), wanted.len(), &volume.from) == (1, 1, &None));
+        names.push(
+            *(known.get(name.as_str()).or(only))
+                .ok_or_else(|| unknown_volume(name, choice, &known))?,
+        );
+    }
+    let chosen = choice.by_time(candidates, &names);
+    let chosen = chosen.ok_or_else(|| none_eligible(candidates, choice, &names))?;
+    Ok((
+        chosen,
+        names
+            .iter()
+            .filter_map(|name| chosen.volume(name))
+            .collect(),
+    ))
+}
+
+fn unknown_volume(name: &str, choice: &BackupChoice, known: &BTreeSet<&str>) -> Rejection {
+    let error = ApiError::new(match &choice.id {
+        Some(id) => format!("backup {id} has no volume {name:.100}"),
+        None => format!("no backup has a volume {name:.100}"),
+    });
+    let named = Vec::from_iter(known.iter().copied().take(NAMED_MAX)).join(", ");
+    let more = if known.len() > NAMED_MAX {
+        ", and more"
+    } else {
+        ""
+    };
+    match known.is_empty() {
+        true => not_found(error.because("the repository has no backups")),
+        false => not_found(
+            error
+                .because(format!("there are {named}{more}"))
+                .next("name the one to restore with --volume"),
+        ),
+    }
+}
+
+fn none_eligible(backups: &[Backup], choice: &BackupChoice, names: &[&str]) -> Rejection {
+    let with_all = backups
+        .iter()
+        .filter(|it| names.iter().all(|name| it.volume(name).is_some()));
+    let times = Vec::from_iter(with_all.map(|it| it.time_ms));
+    let in_time = times
+        .iter()
+        .filter(|ms| choice.as_of_ms.is_none_or(|it| **ms <= it))
+        .count();
+    let why = match (times.first(), choice.as_of_ms) {
+        (None, _) => "no backup has all of these volumes".to_owned(),
+        (Some(oldest), Some(as_of)) if in_time == 0 => format!(
+            "the oldest is of {}, which is later than {}",
+            timestamp::to_the_second(*oldest),
+            timestamp::to_the_second(as_of)
+        ),
+        _ => format!(
+            "there are only {in_time}, and {} were to be skipped",
+            choice.previous
+        ),
+    };
+    let shown = names[..names.len().min(NAMED_MAX)].join(", ");
+    not_found(ApiError::new(format!("no backup of {shown} is eligible")).because(why))
+}
+
+fn not_found(mut error: ApiError) -> Rejection {
+    if error.next.is_empty() {
+        error = error.next("see domain-ctl get backups");
+    }
+    let kind = RejectionKind::NotFound;
+    Rejection { kind, error }
+}

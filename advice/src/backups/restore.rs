@@ -1,0 +1,104 @@
+//! Plans a restore from a backup.
+
+use super::choice;
+use crate::descriptions;
+use crate::rejection::Rejection;
+use isthmus_api::{ApiError, Backup, BackupRestoreBegun, BackupVolume, RestoreBackup};
+use isthmus_catalog::{Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume};
+use isthmus_transfer::VolumeDescription;
+
+/// The job's arguments, and the answer that [`begun`] completes.
+///
+/// # Errors
+/// If no backup is eligible, or a volume exists and may not be overwritten.
+pub fn plan(
+    catalog: &Catalog,
+    backups: &[Backup],
+    wanted: &RestoreBackup,
+) -> Result<(IntakePlan, BackupRestoreBegun), Rejection> {
+    if wanted.volumes.is_empty() {
+        return Err(Rejection::field("volumes", "name at least one volume"));
+    }
+    let (backup, sources) = choice::for_restore(backups, &wanted.backup, &wanted.volumes)?;
+    let (mut volumes, mut notes) = (Vec::new(), Vec::new());
+    for (name, source) in wanted.volumes.iter().map(|it| &it.name).zip(sources) {
+        let refusal = |why: String, next: &str| {
+            let error = ApiError::new(format!("volume {name} was not restored"));
+            Err(Rejection::conflict(error.because(why).next(next)))
+        };
+        let destination = match catalog.volumes.named(name) {
+            Some(_) if !wanted.in_place => {
+                let next = "choose a new name, or overwrite it with --in-place";
+                return refusal("a volume of that name already exists".to_owned(), next);
+            }
+            Some((_, it)) if it.block_bytes != source.block_bytes => {
+                let why = format!(
+                    "it has blocks of {} bytes, and the backup's volume of {}",
+                    it.block_bytes, source.block_bytes
+                );
+                return refusal(why, "restore it under a new name");
+            }
+            Some((id, _)) => Destination::Existing(id),
+            None => {
+                let (volume, remarks) =
+                    descriptions::new_volume(catalog, name, &description(source));
+                notes.extend(remarks);
+                Destination::New(volume)
+            }
+        };
+        volumes.push(PlannedVolume {
+            name_in_source: source.name.clone(),
+            bytes: source.bytes,
+            provenance: None,
+            destination,
+        });
+    }
+    let plan = IntakePlan {
+        source: IntakeSource::Backup {
+            repository: backup.repository.clone(),
+            backup: backup.id.clone(),
+            accepts_damage: wanted.accept_damage,
+            bytes_per_second_max: wanted.bytes_per_second_max.filter(|it| *it > 0),
+        },
+        volumes,
+        force: wanted.force,
+        keeps_before: true,
+        snapshot: None,
+    };
+    let answer = BackupRestoreBegun {
+        job: String::new(),
+        backup: backup.id.clone(),
+        time_ms: backup.time_ms,
+        volumes: wanted.volumes.iter().map(|it| it.name.clone()).collect(),
+        before: None,
+        notes,
+    };
+    Ok((plan, answer))
+}
+
+/// Adds what the catalog has chosen for the job.
+pub fn begun(catalog: &Catalog, job: JobId, mut answer: BackupRestoreBegun) -> BackupRestoreBegun {
+    let intake = catalog.jobs.get(job).and_then(|it| it.intake());
+    let mut existing = intake
+        .iter()
+        .flat_map(|it| &it.volumes)
+        .filter(|(_, it)| !it.is_new);
+    let before = existing.find_map(|(id, _)| {
+        let volume = catalog.volumes.get(id)?;
+        (volume.restore).or(volume.last_restore.as_ref().map(|it| it.restore))
+    });
+    answer.before = before.map(|it| catalog.snapshot_name(it.before));
+    answer.job = job.to_string();
+    answer
+}
+
+fn description(volume: &BackupVolume) -> VolumeDescription {
+    VolumeDescription {
+        name: volume.name.clone(),
+        id: 0,
+        bytes: volume.bytes,
+        block_bytes: volume.block_bytes,
+        labels: volume.labels.clone(),
+        policy: volume.policy.clone(),
+    }
+}

@@ -1,0 +1,147 @@
+//! Repositories and the volumes' newest backups, as the API shows them, and the warnings about them.
+
+use crate::facts::Facts;
+use crate::observation::reports;
+use crate::schedules;
+use isthmus_api::{
+    Finding, NewestBackup, Repository, SavedSchedule, VerdictLevel, Volume, timestamp,
+};
+use isthmus_catalog::{Catalog, JobId, JobOutcome, RepositoryRecord};
+use isthmus_control::jobs::repository::{Obstacle, able_nodes};
+use isthmus_engine::VolumeId;
+use std::collections::BTreeMap;
+
+/// A repository that is checked monthly gets no warning.
+const UNCHECKED_MS_MAX: u64 = 35 * 24 * 3_600_000;
+
+/// One repository.
+pub fn repository(name: &str, record: &RepositoryRecord) -> Repository {
+    let (settings, checked) = (&record.settings, record.checked.as_ref());
+    let times = Vec::from_iter(
+        record
+            .volumes
+            .values()
+            .filter_map(|it| Some(it.newest.as_ref()?.at_ms)),
+    );
+    Repository {
+        name: name.to_owned(),
+        url: settings.url.clone(),
+        endpoint: settings.endpoint.clone(),
+        region: settings.region.clone(),
+        id: settings.id.clone(),
+        bytes_per_second_max: settings.bytes_per_second_max,
+        created_ms: record.created_ms,
+        checked_ms: checked.map(|it| it.at_ms),
+        damage: checked.and_then(|it| it.damage.clone()),
+        volumes: u32::try_from(times.len()).unwrap_or(u32::MAX),
+        newest_backup_ms: times.into_iter().max(),
+    }
+}
+
+/// A volume's newest backup in any repository.
+pub fn newest(catalog: &Catalog, id: VolumeId) -> Option<NewestBackup> {
+    let (repository, point) = catalog.newest_backup(id)?;
+    Some(NewestBackup {
+        volume: catalog.volumes.get(&id)?.name.clone(),
+        repository: repository.to_owned(),
+        id: point.id.clone(),
+        time_ms: point.at_ms,
+    })
+}
+
+/// The newest backups of the `count` volumes that were backed up longest ago.
+pub fn oldest_first(volumes: &[Volume], count: usize) -> Vec<NewestBackup> {
+    let mut backups = Vec::from_iter(volumes.iter().filter_map(|it| it.newest_backup.as_ref()));
+    backups.sort_by_key(|it| it.time_ms);
+    backups.into_iter().take(count).cloned().collect()
+}
+
+/// The cluster's schedules, for a backup in this repository. Another cluster may give the repository another name, so its name is empty.
+pub fn saved_schedules(catalog: &Catalog, repository: &str) -> Vec<SavedSchedule> {
+    let saved = catalog.schedules.iter().map(|(name, record)| {
+        let mut plan = schedules::view::plan(record);
+        (plan.repository.iter_mut().filter(|it| *it == repository)).for_each(String::clear);
+        SavedSchedule {
+            name: name.clone(),
+            plan,
+            suspended: record.is_suspended,
+        }
+    });
+    saved.collect()
+}
+
+/// Warnings about failed backups, and about repositories that are damaged, unchecked or can't be opened.
+pub fn findings(facts: &Facts) -> Vec<Finding> {
+    let (catalog, mut findings) = (&facts.catalog, Vec::new());
+    let mut warn = |text, next| findings.push(Finding::new(VerdictLevel::Warning, text, next));
+    for (name, record) in &catalog.repositories {
+        let reports = reports(&facts.whole_catalog, &facts.observations);
+        if able_nodes(catalog, &reports, name) == Err(Obstacle::NoKey) {
+            let (text, next) = lost_key(name);
+            warn(text, next);
+        }
+        let checked = record.checked.as_ref();
+        let since_ms = checked.map_or(record.created_ms, |it| it.at_ms);
+        if let Some(damage) = checked.and_then(|it| it.damage.as_ref()) {
+            warn(
+                format!("repository {name} is damaged: {damage}"),
+                after_damage(name),
+            );
+        } else if facts.now_ms.saturating_sub(since_ms) > UNCHECKED_MS_MAX {
+            let age = timestamp::age(facts.now_ms, since_ms);
+            warn(
+                format!("repository {name} has not been checked for {age}"),
+                format!("domain-ctl check repository {name} --read-data 5%"),
+            );
+        }
+        for (job, volumes) in failed(catalog, record) {
+            let why = match catalog
+                .jobs
+                .get(job)
+                .and_then(|it| Some(&it.end.as_ref()?.outcome))
+            {
+                Some(JobOutcome::Failed(why)) => format!(": {why}"),
+                _ => String::new(),
+            };
+            let shown = volumes[..volumes.len().min(5)].join(" ");
+            let more = if volumes.len() > 5 { " …" } else { "" };
+            warn(
+                format!(
+                    "the last backup of {shown}{more} to repository {name} failed (job {job}){why}"
+                ),
+                format!(
+                    "remove the cause, then repeat domain-ctl backup volume {shown}{more} --repository {name}"
+                ),
+            );
+        }
+    }
+    findings
+}
+
+/// What is wrong when no node can decrypt a repository's secrets, and what to do.
+pub fn lost_key(name: &str) -> (String, String) {
+    (
+        format!("no data node that answers has the key to the secrets of repository {name}"),
+        format!(
+            "start the other data nodes, or enter the secrets again: domain-ctl set repository {name} --password-file FILE [--credentials FILE]"
+        ),
+    )
+}
+
+/// What to do after a check has found damage.
+pub fn after_damage(name: &str) -> String {
+    format!(
+        "back up the named volumes again, delete the damaged backups, then run domain-ctl prune repository {name} and domain-ctl check repository {name} --read-data 100%"
+    )
+}
+
+/// The names of the volumes whose last backup has failed, by job.
+fn failed<'a>(catalog: &'a Catalog, record: &RepositoryRecord) -> BTreeMap<JobId, Vec<&'a str>> {
+    let mut failed: BTreeMap<JobId, Vec<&str>> = BTreeMap::new();
+    for (id, backups) in &record.volumes {
+        if let Some((job, volume)) = backups.failed.zip(catalog.volumes.get(id)) {
+            failed.entry(job).or_default().push(&volume.name);
+        }
+    }
+    failed
+}

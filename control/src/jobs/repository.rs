@@ -1,0 +1,206 @@
+//! Jobs in a repository (decision 73): whose turn it is, and which node does the work.
+
+use super::survey::{Survey, transfer};
+use crate::report::{Reports, TransferReport, can_serve};
+use isthmus_catalog::{Catalog, JobId, JobRecord, JobStage, RepositoryJob, RepositoryTask};
+use isthmus_engine::{NodeId, VolumeId};
+use std::cmp::Reverse;
+
+/// Backups, checks and prunes that run in one repository at once. Each takes memory and a share of the network.
+const RUNNING_MAX: usize = 4;
+
+/// Why a job with a worker can't continue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// No data node of an active domain answers.
+    NoNode,
+    /// None of those that answer has the key to the repository's secrets.
+    NoKey,
+    /// The worker does not answer. It is replaced after a few seconds.
+    Silent(NodeId),
+    /// The worker is retrying after this error.
+    Retrying(NodeId, String),
+}
+
+impl Obstacle {
+    /// The worker that the job keeps in spite of this.
+    pub(super) fn awaited_worker(&self) -> Option<NodeId> {
+        match self {
+            Obstacle::Silent(node) | Obstacle::Retrying(node, _) => Some(*node),
+            Obstacle::NoNode | Obstacle::NoKey => None,
+        }
+    }
+}
+
+/// The data nodes that could open the repository now.
+///
+/// # Errors
+/// Why there is none.
+pub fn able_nodes(
+    catalog: &Catalog,
+    reports: &Reports,
+    name: &str,
+) -> Result<Vec<NodeId>, Obstacle> {
+    let key = (catalog.repositories.get(name)).map(|it| it.settings.secrets.key);
+    let mut nodes = data_nodes(catalog, reports);
+    if nodes.is_empty() {
+        return Err(Obstacle::NoNode);
+    }
+    nodes.retain(|node| key.is_some_and(|it| reports[node].secret_keys.contains(&it)));
+    match nodes.is_empty() {
+        true => Err(Obstacle::NoKey),
+        false => Ok(nodes),
+    }
+}
+
+/// The data nodes of active domains that answer.
+pub fn data_nodes(catalog: &Catalog, reports: &Reports) -> Vec<NodeId> {
+    let answering = (reports.iter()).filter(|(node, it)| it.process.takes_part(catalog, **node));
+    let nodes = answering.map(|(node, _)| *node);
+    Vec::from_iter(nodes.filter(|it| catalog.is_data_node(*it) && catalog.in_active_domain(*it)))
+}
+
+/// Who should work on a job that uses the repository. A worker stays while it can; among the others, the lowest `cost` wins, and then
+/// the node with the fewest jobs.
+///
+/// # Errors
+/// Why nobody can.
+pub fn choose_worker<C: Ord>(
+    catalog: &Catalog,
+    reports: &Reports,
+    (job, repository): (&JobRecord, &str),
+    cost: impl Fn(NodeId) -> C,
+) -> Result<NodeId, Obstacle> {
+    // A worker that misses one report has not died, and would lose work if it were replaced.
+    if let Some(worker) = job.worker
+        && !reports.contains_key(&worker)
+        && catalog.in_active_domain(worker)
+        && job.blocked_since_ms.is_none()
+    {
+        return Err(Obstacle::Silent(worker));
+    }
+    let nodes = able_nodes(catalog, reports, repository)?.into_iter();
+    let rank = |node: &NodeId| {
+        let load = reports[node].transfers.len();
+        (job.worker != Some(*node), cost(*node), load)
+    };
+    nodes.min_by_key(rank).ok_or(Obstacle::NoNode)
+}
+
+/// The older job that this one waits for.
+pub fn waits_for(catalog: &Catalog, id: JobId, job: &RepositoryJob) -> Option<JobId> {
+    let is_long = |task: &RepositoryTask| {
+        !matches!(
+            task,
+            RepositoryTask::Forget { .. } | RepositoryTask::TakeOver { .. }
+        )
+    };
+    let older = catalog.jobs.in_repository(&job.repository);
+    let mut older = older
+        .take_while(|it| it.0 < id)
+        .filter(|it| is_long(&it.2.task));
+    let conflicts = |other: &RepositoryJob| match (job.backup(), other.backup()) {
+        // The later backup builds on the earlier one.
+        (Some(ours), Some(theirs)) => (ours.volumes.iter()).any(|it| theirs.volumes.contains(it)),
+        _ => job.task == RepositoryTask::Prune || other.task == RepositoryTask::Prune,
+    };
+    if !is_long(&job.task) {
+        let pruning = older.find(|it| it.2.task == RepositoryTask::Prune && it.1.worker.is_some());
+        return pruning.map(|it| it.0);
+    }
+    let mut older = older.enumerate();
+    let found = older.find(|(before, it)| before + 1 >= RUNNING_MAX || conflicts(it.2));
+    let restore = || {
+        let mut others = catalog
+            .jobs
+            .running()
+            .filter(|(_, it)| it.repository_job().is_none());
+        others.find(|(_, it)| it.repository() == Some(&job.repository))
+    };
+    match found {
+        Some((_, (other, ..))) => Some(other),
+        None if job.task == RepositoryTask::Prune => restore().map(|(other, _)| other),
+        None => None,
+    }
+}
+
+/// The job's next worker, or none while it waits for its snapshot or its turn.
+///
+/// # Errors
+/// Why nobody can work on it.
+fn worker(
+    catalog: &Catalog,
+    reports: &Reports,
+    (id, record): (JobId, &JobRecord),
+    job: &RepositoryJob,
+) -> Result<Option<NodeId>, Obstacle> {
+    let is_cutting = job.backup().is_some_and(|it| it.snapshot.is_none());
+    if is_cutting || (record.worker.is_none() && waits_for(catalog, id, job).is_some()) {
+        return Ok(None);
+    }
+    let volumes = job.backup().map_or(&[][..], |it| &it.volumes);
+    let cost = |node: NodeId| {
+        let count = |has: &dyn Fn(VolumeId) -> bool| volumes.iter().filter(|it| has(**it)).count();
+        let volume = |id| catalog.volumes.get(&id);
+        let in_sync = count(&|id| {
+            volume(id).is_some_and(|it| it.in_sync.iter().any(|it| it.node == node))
+                && can_serve(reports, node, id)
+        });
+        let led = count(&|id| {
+            volume(id)
+                .and_then(|it| it.primary)
+                .is_some_and(|it| it.node == node)
+        });
+        (
+            job.tried.iter().filter(|it| **it == node).count(),
+            Reverse(in_sync),
+            led,
+        )
+    };
+    choose_worker(catalog, reports, (record, &job.repository), cost).map(Some)
+}
+
+/// The obstacle of a running job, if one is known.
+pub fn obstacle(
+    catalog: &Catalog,
+    reports: &Reports,
+    (id, record): (JobId, &JobRecord),
+    job: &RepositoryJob,
+) -> Option<Obstacle> {
+    let retrying = || {
+        let why = transfer(reports, id, record)?.obstacle.clone()?;
+        Some(Obstacle::Retrying(record.worker?, why))
+    };
+    (worker(catalog, reports, (id, record), job).err()).or_else(retrying)
+}
+
+pub(super) fn survey(
+    catalog: &Catalog,
+    reports: &Reports,
+    (id, record): (JobId, &JobRecord),
+    job: &RepositoryJob,
+) -> Survey {
+    let mut survey = Survey::unchanged(record);
+    survey.worker =
+        worker(catalog, reports, (id, record), job).unwrap_or_else(|it| it.awaited_worker());
+    survey.stage = match (survey.worker, record.stages()) {
+        (Some(_), [.., working]) => *working,
+        _ => JobStage::Queued,
+    };
+    survey.is_obstructed = obstacle(catalog, reports, (id, record), job).is_some();
+    let work = |it: &TransferReport| {
+        it.activity
+            .saturating_add(it.progress.map_or(0, |it| it.done_bytes))
+    };
+    survey.progress = transfer(reports, id, record).and_then(|it| it.progress);
+    survey.activity = match record.worker {
+        Some(_) => transfer(reports, id, record).map_or(0, work),
+        // A queue that moves is not blocked.
+        None if waits_for(catalog, id, job).is_some() => (catalog.jobs.running())
+            .filter(|(_, it)| it.repository() == Some(&job.repository))
+            .filter_map(|(id, it)| transfer(reports, id, it))
+            .fold(0, |sum, it| work(it).saturating_add(sum)),
+        None => 0,
+    };
+    survey
+}

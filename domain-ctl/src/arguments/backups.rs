@@ -1,0 +1,309 @@
+//! The arguments of repositories and backups.
+
+use super::duration;
+use clap::{ArgGroup, Args, Subcommand};
+use isthmus_api::size;
+use jiff::civil::{Date, DateTime};
+use jiff::{Timestamp, tz::TimeZone};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// A repository to add.
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("url", |it| it.required(true)),
+    mut_arg("password_file", |it| it.required(true)),
+    after_help = "Examples:\n  domain-ctl create repository offsite --url s3://backups/isthmus --credentials s3.env --password-file password\n  domain-ctl create repository nas --url file:///mnt/backups/isthmus --password-file password\nKeep the password outside the cluster: without it, nobody can read the backups."
+)]
+pub struct CreateRepository {
+    /// 1 to 63 characters from a-z 0-9 . _ -, beginning with a letter or digit
+    pub name: String,
+    /// How to open it.
+    #[command(flatten)]
+    pub settings: RepositorySettings,
+}
+
+/// The settings of a repository.
+#[derive(Debug, Args)]
+pub struct RepositorySettings {
+    /// s3://BUCKET/PREFIX, or file:///PATH for a folder that all data nodes have mounted
+    #[arg(long)]
+    pub url: Option<String>,
+    /// The S3 server, unless it is Amazon's, e.g. https://s3.example.com
+    #[arg(long, value_name = "URL")]
+    pub endpoint: Option<String>,
+    /// The S3 region; by default us-east-1
+    #[arg(long)]
+    pub region: Option<String>,
+    /// A file with the S3 keys: AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…, or AWS's credentials file
+    #[arg(long, value_name = "FILE")]
+    pub credentials: Option<PathBuf>,
+    /// The section to use, if that file has several
+    #[arg(long, value_name = "NAME", requires = "credentials")]
+    pub profile: Option<String>,
+    /// Let each node ask its cloud's metadata service for S3 keys
+    #[arg(long, conflicts_with = "credentials")]
+    pub instance_credentials: bool,
+    /// The certificate of the private authority that has signed the S3 server's, as PEM
+    #[arg(long, visible_alias = "cacert", value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
+    /// A file with the password that the backups are encrypted with
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// Limit each backup and check to this rate, e.g. 50MiB/s; none for no limit
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    pub limit: Option<u64>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// A repository to remove.
+#[derive(Debug, Args)]
+pub struct NamedRepository {
+    /// The repository's name
+    pub name: String,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// What to back up.
+#[derive(Debug, Subcommand)]
+pub enum BackUp {
+    /// One volume, or several at one point in time
+    #[command(
+        alias = "volumes",
+        after_help = "Examples:\n  domain-ctl backup volume vm1 --repository offsite --wait\n  domain-ctl backup volume db db-wal --repository offsite\n  domain-ctl backup volume -l app=shop --repository offsite --limit 50MiB/s"
+    )]
+    Volume {
+        /// The volumes' names
+        #[arg(value_name = "NAME", required_unless_present = "selector")]
+        names: Vec<String>,
+        /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
+        #[arg(short = 'l', long, value_name = "LABELS", conflicts_with = "names")]
+        selector: Vec<String>,
+        /// The repository to write to
+        #[arg(long, value_name = "NAME")]
+        repository: String,
+        /// Read at most at this rate, e.g. 50MiB/s; by default, the repository's limit
+        #[arg(long, value_name = "RATE", value_parser = rate)]
+        limit: Option<u64>,
+        /// Show its progress until it ends; exit code 1 unless it succeeds
+        #[arg(short, long)]
+        wait: bool,
+        /// How long --wait waits without progress, e.g. 60s or 5m
+        #[arg(long, value_parser = duration, default_value = "5m")]
+        timeout: Duration,
+        /// Reason to record in the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
+}
+
+/// Which backups to show.
+#[derive(Debug, Args)]
+pub struct Backups {
+    /// Only those in this repository
+    #[arg(long, value_name = "NAME")]
+    pub repository: Option<String>,
+    /// Only those of this volume
+    #[arg(long, value_name = "NAME")]
+    pub volume: Option<String>,
+}
+
+/// One backup.
+#[derive(Debug, Args)]
+pub struct NamedBackup {
+    /// The backup's ID, from `get backups`
+    pub id: String,
+    /// Its repository; by default, all are searched
+    #[arg(long, value_name = "NAME")]
+    pub repository: Option<String>,
+}
+
+/// How a job in a repository is begun and followed.
+#[derive(Debug, Args)]
+pub struct JobManner {
+    /// Return once it has begun
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Wait until it is done, which is the default
+    #[arg(short, long, hide = true, conflicts_with = "no_wait")]
+    wait: bool,
+    /// How long to wait without progress, e.g. 60s or 5m
+    #[arg(long, value_parser = duration, default_value = "5m")]
+    pub timeout: Duration,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+impl JobManner {
+    /// How long to wait without progress; none for not at all.
+    pub fn patience(&self) -> Option<Duration> {
+        (!self.no_wait).then_some(self.timeout)
+    }
+}
+
+/// What to check.
+#[derive(Debug, Subcommand)]
+pub enum Check {
+    /// That all data of all backups is there, and with --read-data that it is intact
+    #[command(
+        alias = "repo",
+        after_help = "Examples:\n  domain-ctl check repository offsite\n  domain-ctl check repository offsite --read-data 5%"
+    )]
+    Repository {
+        /// The repository's name
+        name: String,
+        /// Also read this share of the data, chosen at random; without a value, all
+        #[arg(long, value_name = "PERCENT", value_parser = per_mille, num_args = 0..=1, default_missing_value = "100%")]
+        read_data: Option<u16>,
+        /// How.
+        #[command(flatten)]
+        manner: JobManner,
+    },
+}
+
+/// What to prune.
+#[derive(Debug, Subcommand)]
+pub enum Prune {
+    /// Delete the packs that no backup uses; `restic prune` also repacks those that are partly used
+    #[command(
+        alias = "repo",
+        after_help = "Example:\n  domain-ctl prune repository offsite"
+    )]
+    Repository {
+        /// The repository's name
+        name: String,
+        /// How.
+        #[command(flatten)]
+        manner: JobManner,
+    },
+}
+
+/// What to take over.
+#[derive(Debug, Subcommand)]
+pub enum TakeOver {
+    /// A schedule's series of backups; the cluster that wrote it so far stops with BackupCollision
+    #[command(
+        alias = "schedule",
+        after_help = "Example:\n  domain-ctl take-over backup-set nightly --repository offsite\nFrom then on, this cluster's keep rules apply to the older backups of the set, too."
+    )]
+    BackupSet {
+        /// The set's name, which is that of its schedule
+        name: String,
+        /// Its repository; by default, that of this cluster's schedule
+        #[arg(long, value_name = "NAME")]
+        repository: Option<String>,
+        /// How.
+        #[command(flatten)]
+        manner: JobManner,
+    },
+}
+
+/// The arguments of `restore volume` for a restore from a backup.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "From a backup", group(
+    ArgGroup::new("of_backup").multiple(true).requires("repository").conflicts_with_all(["snapshot", "keep_as_is"])
+))]
+pub struct FromBackup {
+    /// The repository to restore from
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["snapshot", "keep_as_is"])]
+    pub repository: Option<String>,
+    /// The backup's ID, or latest, which is the default
+    #[arg(long, value_name = "ID|latest", group = "of_backup")]
+    pub backup: Option<String>,
+    /// The volume's name in the backup; by default the same, or else the only one
+    #[arg(long, value_name = "NAME", group = "of_backup", conflicts_with = "all")]
+    pub volume: Option<String>,
+    /// Restore every volume from its latest backup, or all volumes of one backup; and create the missing schedules
+    #[arg(long, group = "of_backup")]
+    pub all: bool,
+    /// With --all: leave out the volumes that exist
+    #[arg(
+        long,
+        group = "of_backup",
+        requires = "all",
+        conflicts_with = "in_place"
+    )]
+    pub skip_existing: bool,
+    /// Use only backups up to this time, e.g. 2027-01-31T18:00:00+01:00, '2027-01-31 17:00' (UTC) or 6h (ago)
+    #[arg(long, value_name = "TIME", value_parser = time_ms, group = "of_backup")]
+    pub as_of: Option<u64>,
+    /// Skip this many of the newest backups
+    #[arg(long, value_name = "N", group = "of_backup")]
+    pub previous: Option<u32>,
+    /// Overwrite a volume that exists; what it holds now is kept as a new snapshot
+    #[arg(long, group = "of_backup")]
+    pub in_place: bool,
+    /// If the backup is damaged, restore the rest, and zeroes in the ranges that are listed
+    #[arg(long, group = "of_backup")]
+    pub accept_damage: bool,
+    /// Write at most at this rate, e.g. 50MiB/s
+    #[arg(long, value_name = "RATE", value_parser = rate, group = "of_backup")]
+    pub limit: Option<u64>,
+}
+
+/// Bytes a second; zero for no limit.
+fn rate(text: &str) -> Result<u64, String> {
+    /// Below this, one chunk takes so long that the job looks blocked.
+    const RATE_MIN: u64 = 128 << 10;
+    if matches!(text, "none" | "0") {
+        return Ok(0);
+    }
+    match size::parse(text.strip_suffix("/s").unwrap_or(text))? {
+        rate @ RATE_MIN.. => Ok(rate),
+        _ => Err("use at least 128KiB/s, or none".to_owned()),
+    }
+}
+
+fn per_mille(text: &str) -> Result<u16, String> {
+    let percent = text.trim_end_matches('%').trim().parse::<f64>().ok();
+    let percent = percent.filter(|it| (0.0..=100.0).contains(it));
+    let percent = percent.ok_or("use a percentage from 0 to 100, such as 5%")?;
+    Ok((percent * 10.0).ceil() as u16)
+}
+
+/// The last millisecond that the text covers, so that a time from `get backups` includes that backup.
+fn time_ms(text: &str) -> Result<u64, String> {
+    let civil = text.trim_end_matches("UTC").trim_end();
+    let in_utc = |time: DateTime| Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp());
+    let time = match (
+        text.parse::<Timestamp>(),
+        isthmus_notation::duration::seconds(text),
+    ) {
+        (Ok(time), _) => Some(time),
+        (_, Some(ago)) => Timestamp::now().checked_sub(Duration::from_secs(ago)).ok(),
+        _ if civil.contains(':') => civil.parse().ok().and_then(in_utc),
+        _ => (civil.parse().ok()).and_then(|day: Date| in_utc(day.at(23, 59, 59, 0))),
+    };
+    let ms = time.and_then(|it| u64::try_from(it.as_millisecond()).ok());
+    let ms = ms
+        .ok_or("use a time like 2027-01-31T18:00:00+01:00, '2027-01-31 17:00' (UTC) or 6h (ago)")?;
+    Ok(if text.contains('.') {
+        ms
+    } else {
+        ms - ms % 1000 + 999
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_covers_its_whole_second_and_a_date_its_whole_day() {
+        for text in [
+            "2027-01-31T18:00:00+01:00",
+            "2027-01-31 17:00",
+            "2027-01-31 17:00:00 UTC",
+        ] {
+            assert_eq!(time_ms(text), Ok(1_801_414_800_999), "{text}");
+        }
+        assert_eq!(time_ms("2027-01-31T17:00:00.250Z"), Ok(1_801_414_800_250));
+        assert_eq!(time_ms("2027-01-31"), Ok(1_801_439_999_999));
+        assert!(time_ms("yesterday").is_err() && time_ms("1960-01-01").is_err());
+    }
+}

@@ -1,0 +1,175 @@
+//! Backups: taking, listing and deleting them. `restoring` brings them back.
+
+mod restoring;
+
+pub use restoring::restore;
+
+use super::listing::Kind;
+use super::{jobs, labels, some_of};
+use crate::arguments::backups::{BackUp, Backups, JobManner, NamedBackup};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::{output, table, timestamp};
+use isthmus_api::{ApiError, Backup, BackupQuery, BackupsQuery, CreateBackup, endpoints, size};
+
+const BACKUPS: Kind<Backup> = Kind {
+    headers: &[
+        "ID",
+        "TIME",
+        "AGE",
+        "REPOSITORY",
+        "CLUSTER",
+        "SET",
+        "VOLUMES",
+        "SIZE",
+        "ADDED",
+    ],
+    name: |it| &it.id,
+    row: |it, now_ms| {
+        vec![
+            format!("{:.8}", it.id),
+            timestamp::to_the_second(it.time_ms),
+            timestamp::age(now_ms, it.time_ms),
+            it.repository.clone(),
+            it.cluster.clone(),
+            it.set.clone().unwrap_or_else(|| "-".to_owned()),
+            some_of(&Vec::from_iter(it.volumes.iter().map(|it| it.name.clone()))),
+            size::format(
+                it.volumes
+                    .iter()
+                    .fold(0, |sum, it| it.bytes.saturating_add(sum)),
+            ),
+            size::format(it.stored_bytes),
+        ]
+    },
+    missing: |id| Failure::Refused(ApiError::new(format!("backup {id} not found"))),
+};
+
+/// `backup volume NAME… --repository NAME`.
+pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
+    let BackUp::Volume {
+        names,
+        selector,
+        repository,
+        limit,
+        wait,
+        timeout,
+        reason,
+    } = what;
+    let wanted = CreateBackup {
+        repository,
+        volumes: names,
+        selector: (!selector.is_empty()).then(|| selector.join(",")),
+        bytes_per_second_max: limit,
+        reason,
+    };
+    let begun = client.call(&endpoints::create_backup(&wanted))?;
+    jobs::conclude(client, begun, wait.then_some(timeout), |job| {
+        format!(
+            "Backup {:.8} created successfully",
+            job.backup.as_deref().unwrap_or_default()
+        )
+    })
+}
+
+/// `get backups`. A repository that can't be listed makes it fail, after the others are shown.
+pub fn get(client: &Client, Backups { repository, volume }: Backups) -> Result<(), Failure> {
+    let list = client.call(&endpoints::list_backups(&BackupsQuery {
+        repository,
+        volume,
+    }))?;
+    let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+    output::print(&list, |list| {
+        let mut text = BACKUPS.table(&list.items, now_ms);
+        if list.skipped > 0 {
+            text.push_str(&format!("Not listed: {} restic snapshots that other programs wrote, or that can't be read\n", list.skipped));
+        }
+        text
+    })?;
+    for (name, why) in &list.problems {
+        output::complain(&format!("error: repository {name} can't be listed: {why}"));
+    }
+    match list.problems.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::Code(1)),
+    }
+}
+
+/// `describe backup ID`.
+pub fn describe(
+    client: &Client,
+    NamedBackup { id, repository }: NamedBackup,
+) -> Result<(), Failure> {
+    let query = BackupQuery {
+        repository,
+        reason: String::new(),
+    };
+    output::print(
+        &client.call(&endpoints::get_backup(&id, &query))?,
+        description,
+    )
+}
+
+/// `delete backup ID`.
+pub fn delete(
+    client: &Client,
+    NamedBackup { id, repository }: NamedBackup,
+    manner: &JobManner,
+) -> Result<(), Failure> {
+    let query = BackupQuery {
+        repository,
+        reason: manner.reason.clone(),
+    };
+    let begun = client.call(&endpoints::delete_backup(&id, &query))?;
+    jobs::conclude(client, begun, manner.patience(), |_| {
+        format!("Backup {id} deleted successfully")
+    })
+}
+
+fn description(backup: &Backup) -> String {
+    let schedules = Vec::from_iter(backup.schedules.iter().map(|it| it.name.clone()));
+    let lines = [
+        ("ID", backup.id.clone()),
+        ("Repository", backup.repository.clone()),
+        ("Time", timestamp::to_the_second(backup.time_ms)),
+        (
+            "Cluster",
+            format!("{} (id {})", backup.cluster, backup.cluster_id),
+        ),
+        (
+            "Set",
+            backup
+                .set
+                .clone()
+                .unwrap_or_else(|| "- (taken by hand)".to_owned()),
+        ),
+        ("Read", size::format(backup.read_bytes)),
+        (
+            "Added",
+            format!(
+                "{}, of which {} is metadata",
+                size::format(backup.stored_bytes),
+                size::format(backup.metadata_bytes)
+            ),
+        ),
+        ("Schedules", some_of(&schedules)),
+    ];
+    let lines = lines.into_iter().filter(|(_, value)| !value.is_empty());
+    let text = String::from_iter(
+        lines.map(|(label, value)| format!("{:<11} {value}\n", format!("{label}:"))),
+    );
+    let rows = backup.volumes.iter().map(|it| {
+        vec![
+            it.name.clone(),
+            size::format(it.bytes),
+            it.block_bytes.to_string(),
+            labels::text(&it.policy),
+            labels::text(&it.labels),
+        ]
+    });
+    text + "\n"
+        + &table::render(
+            &["VOLUME", "SIZE", "BLOCK", "POLICY", "LABELS"],
+            &Vec::from_iter(rows),
+        )
+}

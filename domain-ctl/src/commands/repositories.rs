@@ -1,0 +1,202 @@
+//! Repositories: adding, listing and maintaining them.
+
+mod secret_files;
+
+use super::jobs;
+use super::listing::Kind;
+use crate::arguments::Selection;
+use crate::arguments::backups::{
+    self, Check, NamedRepository, Prune, RepositorySettings, TakeOver,
+};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::{output, timestamp};
+use isthmus_api::{
+    ApiError, ChangeRepository, CheckRepository, CreateRepository, PruneRepository, ReasonQuery,
+    Repository, RepositoryAccess, TakeOverSet, endpoints, size,
+};
+
+const REPOSITORIES: Kind<Repository> = Kind {
+    headers: &[
+        "NAME",
+        "URL",
+        "VOLUMES",
+        "NEWEST-BACKUP",
+        "CHECKED",
+        "LIMIT",
+    ],
+    name: |it| &it.name,
+    row: |it, now_ms| {
+        let ago = |ms: Option<u64>| {
+            ms.map_or("never".to_owned(), |ms| {
+                format!("{} ago", timestamp::age(now_ms, ms))
+            })
+        };
+        let damaged = if it.damage.is_some() {
+            " (damaged)"
+        } else {
+            ""
+        };
+        vec![
+            it.name.clone(),
+            it.endpoint
+                .as_ref()
+                .map_or(it.url.clone(), |at| format!("{} at {at}", it.url)),
+            it.volumes.to_string(),
+            ago(it.newest_backup_ms),
+            ago(it.checked_ms) + damaged,
+            (it.bytes_per_second_max).map_or("-".to_owned(), |it| size::format(it) + "/s"),
+        ]
+    },
+    missing: |name| {
+        let error = ApiError::new(format!("repository {name} not found"));
+        Failure::Refused(error.next("`domain-ctl get repositories` lists them"))
+    },
+};
+
+/// `get repositories [NAME…]`.
+pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
+    let mut list = client.call(&endpoints::list_repositories())?;
+    REPOSITORIES.select(&mut list.items, &wanted.names)?;
+    output::print(&list, |list| {
+        REPOSITORIES.table(&list.items, list.observed.at_ms)
+    })
+}
+
+/// `create repository NAME …`.
+pub fn create(client: &Client, wanted: backups::CreateRepository) -> Result<(), Failure> {
+    let (name, (access, reason)) = (wanted.name, access(wanted.settings)?);
+    let made = client.call(&endpoints::create_repository(&CreateRepository {
+        name,
+        access,
+        reason,
+    }))?;
+    output::print(&made, |made| {
+        let Repository { name, url, .. } = &made.repository;
+        let more = match made.initialized {
+            true => {
+                "Keep its password outside the cluster: without it, nobody can read the backups"
+                    .to_owned()
+            }
+            false => format!(
+                "It existed at {url}. To list its backups: domain-ctl get backups --repository {name}"
+            ),
+        };
+        format!("Repository {name} created successfully\n{more}\n")
+    })
+}
+
+/// `set repository NAME …`.
+pub fn change(client: &Client, name: &str, settings: RepositorySettings) -> Result<(), Failure> {
+    let (access, reason) = access(settings)?;
+    if access == RepositoryAccess::default() {
+        return Err(Failure::Usage(
+            "give a setting to change, such as --credentials FILE".to_owned(),
+        ));
+    }
+    let changed = client.call(&endpoints::change_repository(
+        name,
+        &ChangeRepository { access, reason },
+    ))?;
+    output::print(&changed, |_| {
+        format!("Repository {name} changed successfully\n")
+    })
+}
+
+/// `delete repository NAME`.
+pub fn delete(client: &Client, wanted: &NamedRepository) -> Result<(), Failure> {
+    let why = ReasonQuery::new(&wanted.reason);
+    let gone = client.call(&endpoints::delete_repository(&wanted.name, &why))?;
+    output::print(&gone, |gone| {
+        format!(
+            "Repository {} deleted successfully; its backups stay where they are\n",
+            gone.name
+        )
+    })
+}
+
+/// `check repository NAME`.
+pub fn check(client: &Client, what: Check) -> Result<(), Failure> {
+    let Check::Repository {
+        name,
+        read_data,
+        manner,
+    } = what;
+    let wanted = CheckRepository {
+        read_per_mille: read_data.unwrap_or(0),
+        reason: manner.reason.clone(),
+    };
+    let begun = client.call(&endpoints::check_repository(&name, &wanted))?;
+    jobs::conclude(client, begun, manner.patience(), |_| {
+        format!("Repository {name} has no errors")
+    })
+}
+
+/// `prune repository NAME`.
+pub fn prune(client: &Client, what: Prune) -> Result<(), Failure> {
+    let Prune::Repository { name, manner } = what;
+    let wanted = PruneRepository {
+        reason: manner.reason.clone(),
+    };
+    let begun = client.call(&endpoints::prune_repository(&name, &wanted))?;
+    jobs::conclude(client, begun, manner.patience(), |_| {
+        format!("Repository {name} pruned successfully")
+    })
+}
+
+/// `take-over backup-set NAME`.
+pub fn take_over(client: &Client, what: TakeOver) -> Result<(), Failure> {
+    let TakeOver::BackupSet {
+        name,
+        repository,
+        manner,
+    } = what;
+    let repository = match repository {
+        Some(repository) => Some(repository),
+        None => {
+            client
+                .call(&endpoints::get_schedule(&name))?
+                .schedule
+                .plan
+                .repository
+        }
+    };
+    let repository = repository.ok_or_else(|| {
+        Failure::Usage(format!(
+            "schedule {name} makes no backups: give --repository"
+        ))
+    })?;
+    let wanted = TakeOverSet {
+        set: name.clone(),
+        reason: manner.reason.clone(),
+    };
+    let begun = client.call(&endpoints::take_over_set(&repository, &wanted))?;
+    jobs::conclude(client, begun, manner.patience(), |_| {
+        format!("Backup set {name} taken over successfully")
+    })
+}
+
+/// The settings with the files' contents, and the reason.
+fn access(given: RepositorySettings) -> Result<(RepositoryAccess, String), Failure> {
+    let file = given
+        .credentials
+        .map(|it| secret_files::credentials(&it, given.profile.as_deref()));
+    let (keys, region) = file.transpose()?.unzip();
+    let access = RepositoryAccess {
+        url: given.url,
+        endpoint: given.endpoint,
+        region: given.region.or(region.flatten()),
+        authority_pem: given
+            .ca_file
+            .map(|it| secret_files::certificates(&it))
+            .transpose()?,
+        password: given
+            .password_file
+            .map(|it| secret_files::password(&it))
+            .transpose()?,
+        keys,
+        instance_credentials: given.instance_credentials,
+        bytes_per_second_max: given.limit,
+    };
+    Ok((access, given.reason))
+}

@@ -1,0 +1,292 @@
+//! A backup's snapshot (decision 73).
+//!
+//! ```text
+//!   taken with the job ──▶ ready: held ── the backup is written ──▶ the base of its volumes ──▶ deleted when no volume needs it
+//! ```
+//! Invariant: a snapshot has the hold [`RepositoryRecord::HOLD_TAG`] of a repository only while a running job reads it, or a volume has it
+//! as its base. An operator may delete it all the same, so a base is looked up before each use.
+
+use crate::answer::{Answer, Refusal};
+use crate::apply::snapshots::Taker;
+use crate::apply::{Outcome, cut};
+use crate::command::Cause;
+use crate::record::{
+    BackupPoint, BackupTask, Catalog, Hold, JobId, JobOutcome, RepositoryJob, RepositoryRecord,
+    RepositoryTask, RunState, SnapshotRecord, SnapshotState, VolumeBackups,
+};
+use isthmus_engine::{SnapshotId, VolumeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Bases leave a quarter of the cluster's holds to running jobs and to operators.
+const HOLDS_WITH_BASES_MAX: usize = Catalog::HOLDS_MAX / 4 * 3;
+/// The holder in a backup's holds. No user's name has a space.
+const HOLDER: &str = "the backup jobs";
+
+impl Catalog {
+    /// The volume's newest backup in a repository and the snapshot that it was made from, if that snapshot still exists.
+    #[must_use]
+    pub fn backup_base(
+        &self,
+        repository: &str,
+        id: VolumeId,
+    ) -> Option<(&BackupPoint, SnapshotId)> {
+        let backups = self.repositories.get(repository)?.volumes.get(&id)?;
+        let base = backups.base.filter(|it| self.image(*it, id).is_ok())?;
+        Some((backups.newest.as_ref()?, base))
+    }
+
+    /// The volume's newest backup, with the name of its repository.
+    #[must_use]
+    pub fn newest_backup(&self, id: VolumeId) -> Option<(&str, &BackupPoint)> {
+        let each = self.repositories.iter();
+        each.filter_map(|(name, it)| Some((name.as_str(), it.volumes.get(&id)?.newest.as_ref()?)))
+            .max_by_key(|(_, it)| it.at_ms)
+    }
+
+    /// `run`: the schedule that begins it, and the name of that run. Returns the job, and the text for the audit trail.
+    pub(in crate::apply) fn begin_backup(
+        &mut self,
+        name: &str,
+        volumes: &BTreeSet<VolumeId>,
+        run: Option<(&str, &str)>,
+        bytes_per_second_max: Option<u64>,
+        cause: &Cause,
+    ) -> Result<(JobId, String), Refusal> {
+        self.repository(name)?;
+        self.check_room_for_job()?;
+        let number = SnapshotId(self.jobs.last_id.saturating_add(1));
+        let snapshot_name = match run {
+            Some((_, run)) => run.to_owned(),
+            None => self.free_snapshot_name(&format!("backup-{}", number.0), number),
+        };
+        self.begin_snapshot(&snapshot_name, volumes, Taker::Operator, cause.at_ms)?;
+        let volumes = Vec::from_iter(volumes.iter().copied());
+        let title = format!(
+            "back up {} to repository {name}",
+            self.volumes_in_words(&volumes)
+        );
+        let task = RepositoryTask::Backup(BackupTask {
+            volumes,
+            snapshot_name,
+            snapshot: None,
+            schedule: run.map(|(schedule, _)| schedule.to_owned()),
+            bytes_per_second_max,
+            backup: None,
+        });
+        Ok(self.begin_repository_job(name, task, title, cause))
+    }
+
+    /// Holds the job's snapshot once it is ready. Returns how the job ends, if another change has ended it.
+    pub(super) fn follow_repository_job(
+        &mut self,
+        (id, job): (JobId, &RepositoryJob),
+        is_forced: bool,
+        at_ms: u64,
+    ) -> Option<JobOutcome> {
+        let failed = |why: String| Some(JobOutcome::Failed(why));
+        if is_forced {
+            return failed("a generation was forced".to_owned());
+        }
+        let task = job.backup()?;
+        let name = &task.snapshot_name;
+        let Some((snapshot, record)) = self.snapshots.named(name) else {
+            return failed(format!("its snapshot {name} was deleted"));
+        };
+        if record.members.len() < task.volumes.len() {
+            return failed("one of its volumes was erased".to_owned());
+        }
+        match &record.state {
+            SnapshotState::Failed { why } => return failed(format!("its snapshot failed: {why}")),
+            SnapshotState::Ready if task.snapshot.is_none() => {}
+            SnapshotState::Ready | SnapshotState::Cutting { .. } => return None,
+        }
+        if self.hold_count() >= Catalog::HOLDS_MAX {
+            let limit = Catalog::HOLDS_MAX;
+            return failed(format!("the cluster has {limit} holds, which is the limit"));
+        }
+        let hold = Hold {
+            who: HOLDER.to_owned(),
+            why: format!(
+                "job {id} reads it, and the next backup to {} sends only what changed since",
+                job.repository
+            ),
+            since_ms: at_ms,
+        };
+        let tag = RepositoryRecord::HOLD_TAG.to_owned();
+        (self.snapshots).edit(snapshot, |it| _ = it.holds.insert(tag, hold));
+        self.jobs.edit_in_repository(id, |job| {
+            if let RepositoryTask::Backup(task) = &mut job.task {
+                task.snapshot = Some(snapshot);
+            }
+        });
+        None
+    }
+
+    /// Makes the backup the newest of its volumes, and its snapshot their base.
+    pub(super) fn note_backup(
+        &mut self,
+        news: &mut String,
+        name: &str,
+        task: &BackupTask,
+        id: &str,
+    ) {
+        let Some(snapshot) = task.snapshot.and_then(|it| self.snapshots.get(&it)) else {
+            return;
+        };
+        let point = BackupPoint {
+            id: id.to_owned(),
+            at_ms: snapshot.created_ms,
+        };
+        let base = (task.snapshot).filter(|_| self.hold_count() <= HOLDS_WITH_BASES_MAX);
+        let mut replaced = BTreeSet::new();
+        self.edit_backups(name, &task.volumes, |backups| {
+            replaced.extend(std::mem::replace(&mut backups.base, base));
+            (backups.newest, backups.failed) = (Some(point.clone()), None);
+        });
+        self.release_backup_snapshots(news, replaced);
+    }
+
+    pub(super) fn note_missing_backups(
+        &mut self,
+        news: &mut String,
+        name: &str,
+        missing: &BTreeMap<VolumeId, (String, Option<BackupPoint>)>,
+    ) {
+        let mut bases = BTreeSet::new();
+        for (volume, (id, left)) in missing {
+            self.edit_backups(name, &[*volume], |backups| {
+                if backups.newest.as_ref().is_some_and(|it| it.id == *id) {
+                    backups.newest.clone_from(left);
+                    bases.extend(backups.base.take());
+                }
+            });
+        }
+        self.release_backup_snapshots(news, bases);
+    }
+
+    /// Cleans up after a backup job that has just left the running ones.
+    pub(super) fn end_backup(&mut self, what: &mut String, id: JobId) {
+        let Some(record) = self.jobs.get(id).cloned() else {
+            return;
+        };
+        let job = record.repository_job();
+        let (Some((job, task)), Some(end)) = (job.zip(job.and_then(|it| it.backup())), &record.end)
+        else {
+            return;
+        };
+        let state = match &end.outcome {
+            JobOutcome::Succeeded => RunState::Succeeded,
+            JobOutcome::Failed(why) => RunState::Failed { why: why.clone() },
+            JobOutcome::Cancelled => RunState::Failed {
+                why: format!("job {id} was cancelled"),
+            },
+        };
+        match &task.schedule {
+            Some(schedule) => self.end_named_run(schedule, &task.snapshot_name, state),
+            None if matches!(end.outcome, JobOutcome::Failed(_)) => {
+                self.edit_backups(&job.repository, &task.volumes, |it| it.failed = Some(id));
+            }
+            None => {}
+        }
+        match (task.snapshot, self.snapshots.named(&task.snapshot_name)) {
+            (Some(snapshot), _) => self.release_backup_snapshots(what, [snapshot].into()),
+            (None, Some((snapshot, _))) => self.drop_snapshot(snapshot),
+            (None, None) => {}
+        }
+    }
+
+    pub(in crate::apply) fn drop_bases(&mut self, volumes: &BTreeSet<VolumeId>) -> Outcome {
+        let (volumes, mut bases) = (Vec::from_iter(volumes.iter().copied()), BTreeSet::new());
+        for (name, record) in self.repositories.clone() {
+            let mut known = volumes.clone();
+            known.retain(|id| record.volumes.get(id).is_some_and(|it| it.base.is_some()));
+            self.edit_backups(&name, &known, |it| bases.extend(it.base.take()));
+        }
+        if bases.is_empty() {
+            return Outcome::done(false);
+        }
+        let mut what = format!(
+            "deleted the snapshots kept for incremental backups of {}; their next backups read all data",
+            self.volumes_in_words(&volumes)
+        );
+        self.release_backup_snapshots(&mut what, bases);
+        Outcome::Audited(Answer::Done, cut(&what))
+    }
+
+    /// A base must not keep a deleted volume from being erased.
+    pub(in crate::apply) fn forget_backups_of(&mut self, id: VolumeId) {
+        let mut bases = BTreeSet::new();
+        for name in Vec::from_iter(self.repositories.keys().cloned()) {
+            let record = self.repositories.get_mut(&name);
+            bases.extend(record.and_then(|it| it.volumes.remove(&id)?.base));
+        }
+        self.release_backup_snapshots(&mut String::new(), bases);
+    }
+
+    /// A forced or restored catalog may hold snapshots for repositories and volumes that it no longer has.
+    pub(super) fn release_orphaned_bases(&mut self, what: &mut String) {
+        for (name, mut record) in self.repositories.clone() {
+            let live = (record.volumes.into_iter()).filter(|(id, _)| self.live_volume(*id).is_ok());
+            record.volumes = live.collect();
+            self.repositories.insert(name, record);
+        }
+        let held = self.snapshots.iter().filter(|(_, it)| is_for_backups(it));
+        self.release_backup_snapshots(what, held.map(|(id, _)| *id).collect());
+    }
+
+    /// Cuts these snapshots down to the volumes that backups still need. One that an operator or a restore uses only loses its hold.
+    pub(in crate::apply) fn release_backup_snapshots(
+        &mut self,
+        what: &mut String,
+        snapshots: BTreeSet<SnapshotId>,
+    ) {
+        for id in snapshots {
+            let Some(record) = self.snapshots.get(&id).filter(|it| is_for_backups(it)) else {
+                continue;
+            };
+            if self.jobs.backups().any(|it| it.snapshot == Some(id)) {
+                continue;
+            }
+            let members = Vec::from_iter(record.members.keys().copied());
+            let is_base_of = |volume: &VolumeId| {
+                let mut each = self.repositories.values();
+                each.any(|it| it.volumes.get(volume).is_some_and(|it| it.base == Some(id)))
+            };
+            let mut needed = BTreeSet::from_iter(members.iter().copied().filter(is_base_of));
+            let is_shared = record.holds.len() > 1 || self.restored_with(id).is_some();
+            match (needed.is_empty(), is_shared) {
+                (true, true) => {
+                    (self.snapshots).edit(id, |it| _ = it.holds.remove(RepositoryRecord::HOLD_TAG));
+                }
+                (true, false) => self.drop_snapshot(id),
+                (false, true) => {}
+                (false, false) => {
+                    needed.extend(members.iter().filter(|it| self.volumes.is_cloned(**it, id)));
+                    (self.snapshots).edit(id, |it| it.members.retain(|it, _| needed.contains(it)));
+                }
+            }
+            self.purge_unheld(what, members);
+        }
+    }
+
+    /// Changes the records of those of these volumes that are live.
+    fn edit_backups(
+        &mut self,
+        name: &str,
+        volumes: &[VolumeId],
+        mut change: impl FnMut(&mut VolumeBackups),
+    ) {
+        for id in volumes {
+            if self.live_volume(*id).is_ok()
+                && let Some(record) = self.repositories.get_mut(name)
+            {
+                change(record.volumes.entry(*id).or_default());
+            }
+        }
+    }
+}
+
+fn is_for_backups(snapshot: &SnapshotRecord) -> bool {
+    let hold = snapshot.holds.get(RepositoryRecord::HOLD_TAG);
+    hold.is_some_and(|it| it.who == HOLDER)
+}

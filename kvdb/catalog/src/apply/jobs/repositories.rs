@@ -1,0 +1,168 @@
+//! The life of a job in a repository (decision 73). What only a backup does is in `backups`.
+//!
+//! ```text
+//!   begin ──▶ queued ──▶ a worker ── Finish ──▶ succeeded
+//!               ▲           │
+//!               └─ GiveUp ──┴── the third time, or for a final reason ──▶ failed
+//! ```
+
+use crate::answer::{Answer, Refusal};
+use crate::apply::{Outcome, check_name, cut};
+use crate::command::{Cause, TaskResult};
+use crate::record::{
+    Catalog, JobId, JobKind, JobOutcome, JobStage, RepositoryCheck, RepositoryJob, RepositoryTask,
+};
+
+/// Keep rules cause a prune at most this often, because it reads the metadata of all backups.
+const PRUNE_EVERY_MS: u64 = 24 * 3_600_000;
+/// The length of a backup's id: SHA-256 in hex.
+const BACKUP_ID_BYTES: usize = 64;
+
+impl Catalog {
+    pub(in crate::apply) fn begin_task(
+        &mut self,
+        name: &str,
+        task: &RepositoryTask,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        self.repository(name)?;
+        let title = match task {
+            RepositoryTask::Check {
+                read_per_mille: 0..=1000,
+            } => format!("check repository {name}"),
+            RepositoryTask::Prune => format!("prune repository {name}"),
+            RepositoryTask::Forget { backup } if backup.len() == BACKUP_ID_BYTES => {
+                format!("delete backup {backup:.8} from repository {name}")
+            }
+            RepositoryTask::TakeOver { set } => {
+                check_name("schedule", set)?;
+                format!("take over backup set {set} in repository {name}")
+            }
+            _ => return Err(Refusal::Invalid("this is no valid task".to_owned())),
+        };
+        if let Some((id, ..)) = self.jobs.in_repository(name).find(|it| it.2.task == *task) {
+            return Ok(Outcome::Unchanged(Answer::Job(id)));
+        }
+        self.check_room_for_job()?;
+        if let (RepositoryTask::Prune, Some(record)) = (task, self.repositories.get_mut(name)) {
+            record.pruned_ms = Some(cause.at_ms);
+        }
+        let (id, what) = self.begin_repository_job(name, task.clone(), title, cause);
+        Ok(Outcome::Audited(Answer::Job(id), what))
+    }
+
+    /// Returns the job, and the text for the audit trail.
+    pub(super) fn begin_repository_job(
+        &mut self,
+        name: &str,
+        task: RepositoryTask,
+        title: String,
+        cause: &Cause,
+    ) -> (JobId, String) {
+        let kind = JobKind::Repository(Box::new(RepositoryJob {
+            repository: name.to_owned(),
+            task,
+            tried: Vec::new(),
+            note: String::new(),
+        }));
+        let what = self.begin_job(kind, title, JobStage::Queued, cause);
+        (JobId(self.jobs.last_id), what)
+    }
+
+    fn worked_job(&self, (id, fence): (JobId, u64)) -> Result<&RepositoryJob, Refusal> {
+        let job = self.fenced_job(id, fence)?;
+        let found = job.repository_job().filter(|_| job.worker.is_some());
+        found.ok_or_else(|| Refusal::Invalid(format!("job {id} has no worker in a repository")))
+    }
+
+    pub(in crate::apply) fn finish_task(
+        &mut self,
+        (id, fence): (JobId, u64),
+        result: &TaskResult,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        let job = self.worked_job((id, fence))?.clone();
+        let points = result
+            .missing
+            .values()
+            .filter_map(|(_, left)| left.as_ref());
+        let mut ids = points.map(|it| &it.id).chain(&result.backup);
+        let is_ready = job.backup().map(|it| it.snapshot.is_some());
+        if ids.any(|it| it.len() != BACKUP_ID_BYTES)
+            || is_ready != result.backup.as_ref().map(|_| true)
+        {
+            return Err(Refusal::Invalid(format!("this is no result of job {id}")));
+        }
+        let (name, mut news) = (job.repository.as_str(), String::new());
+        if let (Some(task), Some(backup)) = (job.backup(), &result.backup) {
+            self.note_backup(&mut news, name, task, backup);
+        }
+        self.note_missing_backups(&mut news, name, &result.missing);
+        if let (RepositoryTask::Check { .. }, Some(record)) =
+            (&job.task, self.repositories.get_mut(name))
+        {
+            record.checked = Some(RepositoryCheck {
+                at_ms: cause.at_ms,
+                damage: result.failure.as_deref().map(cut),
+            });
+        }
+        if let RepositoryTask::TakeOver { set } = &job.task
+            && let Some(schedule) = self.schedules.get_mut(set)
+        {
+            schedule.has_adopted_set |= schedule.plan.repository() == Some(name);
+        }
+        self.jobs.edit_in_repository(id, |job| {
+            job.note = cut(&result.summary);
+            if let RepositoryTask::Backup(task) = &mut job.task {
+                task.backup.clone_from(&result.backup);
+            }
+        });
+        let outcome = (result.failure.clone()).map_or(JobOutcome::Succeeded, JobOutcome::Failed);
+        let end = self.end_job(id, outcome, cause.at_ms);
+        if result.has_forgotten {
+            self.prune_if_due(&mut news, name, cause);
+        }
+        // A schedule has its own list of runs, which would push all else out of the audit trail.
+        Ok(match job.backup().is_some_and(|it| it.schedule.is_some()) {
+            true if news.is_empty() => Outcome::done(true),
+            _ => Outcome::Audited(
+                Answer::Done,
+                format!("{end}: {}{news}", cut(&result.summary)),
+            ),
+        })
+    }
+
+    fn prune_if_due(&mut self, news: &mut String, name: &str, cause: &Cause) {
+        let last_ms = (self.repositories.get(name)).map(|it| it.pruned_ms.unwrap_or(it.created_ms));
+        if last_ms.is_some_and(|it| cause.at_ms.abs_diff(it) >= PRUNE_EVERY_MS)
+            && let Ok(Outcome::Audited(_, what)) =
+                self.begin_task(name, &RepositoryTask::Prune, cause)
+        {
+            news.push_str(&format!("; {what}"));
+        }
+    }
+
+    pub(in crate::apply) fn give_up_task(
+        &mut self,
+        (id, fence): (JobId, u64),
+        why: &str,
+        is_final: bool,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let attempts = self.worked_job((id, fence))?.tried.len() + 1;
+        if is_final || attempts >= RepositoryJob::ATTEMPTS_MAX {
+            let what = self.end_job(id, JobOutcome::Failed(why.to_owned()), at_ms);
+            return Ok(Outcome::Audited(Answer::Done, what));
+        }
+        let mut worker = None;
+        self.jobs.edit(id, |job| {
+            worker = job.worker.take();
+            (job.stage, job.fence) = (JobStage::Queued, job.fence.saturating_add(1));
+        });
+        self.jobs.edit_in_repository(id, |job| {
+            job.tried.extend(worker);
+            job.note = cut(why);
+        });
+        Ok(Outcome::done(true))
+    }
+}

@@ -1,0 +1,86 @@
+//! Commands about repositories and their jobs. All need level 3.
+
+use crate::record::{BackupPoint, JobId, RepositorySettings};
+use isthmus_engine::VolumeId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What may be done with a repository. A command that begins a job is answered with the job's id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RepositoryCommand {
+    /// Adds a repository that a node has opened.
+    Create {
+        /// Spelled as a volume's.
+        name: String,
+        /// How to open it.
+        settings: RepositorySettings,
+    },
+    /// Replaces its settings. They must be those of the same repository.
+    Change {
+        /// Which.
+        name: String,
+        /// The new ones.
+        settings: RepositorySettings,
+    },
+    /// Removes it from the cluster, unless a schedule or a job uses it. Its content is not touched.
+    Delete {
+        /// Which.
+        name: String,
+    },
+    /// Takes a snapshot of the volumes, and begins its backup.
+    BackUp {
+        /// To which repository.
+        name: String,
+        /// As for a snapshot.
+        volumes: BTreeSet<VolumeId>,
+        /// The job's rate limit.
+        bytes_per_second_max: Option<u64>,
+    },
+    /// Begins a job other than a backup, unless the same one is running.
+    Begin {
+        /// In which repository.
+        name: String,
+        /// What it does.
+        task: crate::RepositoryTask,
+    },
+    /// A worker has done its job.
+    Finish {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// What came of it.
+        result: TaskResult,
+    },
+    /// A worker gives up. Another one tries, up to [`crate::RepositoryJob::ATTEMPTS_MAX`] in all.
+    GiveUp {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// For people.
+        why: String,
+        /// Whether another try can't help.
+        is_final: bool,
+    },
+    /// Frees the space of the snapshots that these volumes keep for their next backups, which then compare all data.
+    DropBases {
+        /// Which.
+        volumes: BTreeSet<VolumeId>,
+    },
+}
+
+/// What a worker reports at the end of its job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskResult {
+    /// The id of the backup that it wrote.
+    pub backup: Option<String>,
+    /// What it did, for people.
+    pub summary: String,
+    /// Makes the job fail: the damage that a check found, or why a backup's keep rules were not applied.
+    pub failure: Option<String>,
+    /// Whether keep rules have deleted backups.
+    pub has_forgotten: bool,
+    /// For each volume whose newest backup is no longer in the repository: that backup's id, and the newest that is left.
+    pub missing: BTreeMap<VolumeId, (String, Option<BackupPoint>)>,
+}

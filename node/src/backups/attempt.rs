@@ -1,0 +1,234 @@
+//! A worker tries its job until it succeeds, or has made no progress for too long. Meanwhile it reports how the job stands.
+
+use crate::own_state::OwnState;
+use crate::repositories::opening;
+use crate::transfers::registry::Transfer;
+use isthmus_catalog::{
+    Answer, Catalog, Cause, Command, JobId, JobRecord, RepositoryRecord, Request,
+};
+use isthmus_repository::{Error, LockOwner, Meter, Repository, Writer};
+use isthmus_transfer::VolumeError;
+use isthmusd_data_path::clock::now_ms;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// The pause between attempts begins at the first, and doubles up to the second.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const REPORT_PERIOD: Duration = Duration::from_millis(100);
+/// An attempt that does nothing for this long is given up, whatever it waits for (I15).
+const IDLE_MAX: Duration = Duration::from_secs(300);
+/// Progress renews the patience only so often, in case each attempt repeats the same work.
+const FRESH_STARTS_MAX: u32 = 30;
+/// An attempt that is still at work after this time is over the last one's error.
+const RECOVERED_AFTER: Duration = Duration::from_secs(3);
+const KVDB_WITHIN: Duration = Duration::from_secs(5);
+
+/// This node as the worker of one job.
+pub struct Worker {
+    pub own: Arc<OwnState>,
+    /// The job and its fencing number.
+    pub job: (JobId, u64),
+    /// The name of its repository.
+    pub repository: String,
+    pub is_restore: bool,
+    is_backup: bool,
+    report: Transfer,
+}
+
+/// What one attempt works with.
+pub struct Attempt {
+    pub own: Arc<OwnState>,
+    /// The job and its fencing number.
+    pub job: (JobId, u64),
+    /// Confirmed when the attempt began.
+    pub catalog: Arc<Catalog>,
+    pub record: JobRecord,
+    /// The repository's name.
+    pub name: String,
+    pub known: RepositoryRecord,
+    pub repository: Repository,
+    pub meter: Arc<Meter>,
+}
+
+impl Worker {
+    pub fn new(own: &Arc<OwnState>, id: JobId, job: &JobRecord) -> Worker {
+        Worker {
+            own: Arc::clone(own),
+            job: (id, job.fence),
+            repository: job.repository().unwrap_or_default().to_owned(),
+            is_restore: job.intake().is_some(),
+            is_backup: job.repository_job().is_some_and(|it| it.backup().is_some()),
+            report: own.transfers.begin(id, job.fence),
+        }
+    }
+
+    /// Repeats `work` after errors that may pass. Each attempt reads the repository's settings anew.
+    pub async fn retry<T, F>(&self, work: impl Fn(Attempt) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let (mut failing_since, mut pause, mut fresh_starts) = (None, PAUSES.0, 0);
+        loop {
+            let meter = Arc::new(Meter::new(None));
+            let attempt = async { work(self.begin(Arc::clone(&meter)).await?).await };
+            let error = tokio::select! {
+                result = attempt => match result {
+                    Ok(result) => return Ok(result),
+                    Err(error) => error,
+                },
+                error = self.watch(&meter) => error,
+            };
+            if self.has_advanced(&meter) && fresh_starts < FRESH_STARTS_MAX {
+                (failing_since, pause, fresh_starts) = (None, PAUSES.0, fresh_starts + 1);
+            }
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= self.patience(&error) {
+                return Err(error);
+            }
+            tracing::info!(job = %self.job.0, %error, "the worker will try again");
+            self.report
+                .update(|it| it.obstacle = Some(error.to_string()));
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSES.1);
+        }
+    }
+
+    /// Proposes a command until kvdb has answered. The supervisor ends this once the job has another worker.
+    ///
+    /// # Errors
+    /// kvdb's refusal.
+    pub async fn commit(&self, command: Command) -> Result<(), String> {
+        let request = Request {
+            id: self.own.kvdb.next_request(),
+            cause: Cause {
+                who: self.own.name.clone(),
+                why: format!("job {}", self.job.0),
+                at_ms: now_ms(),
+            },
+            command,
+        };
+        loop {
+            match self
+                .own
+                .kvdb
+                .propose_request(request.clone(), KVDB_WITHIN)
+                .await
+            {
+                Ok(Answer::Refused(refusal)) => return Err(refusal.to_string()),
+                Ok(_) => return Ok(()),
+                Err(_) => sleep(PAUSES.0).await,
+            }
+        }
+    }
+
+    /// A backup reads a whole pack before it finds out that the store takes none.
+    fn has_advanced(&self, meter: &Meter) -> bool {
+        let counter = if self.is_backup {
+            &meter.stored_bytes
+        } else {
+            &meter.done_bytes
+        };
+        counter.load(Relaxed) > 0
+    }
+
+    /// For how long this error is retried without progress.
+    fn patience(&self, error: &Error) -> Duration {
+        Duration::from_secs(match error {
+            _ if !error.is_transient() => 0,
+            // An abandoned lock of restic expires after 30 minutes.
+            Error::Locked { .. } => 35 * 60,
+            // A restore has no second worker to fall back on, and giving up undoes all its work.
+            _ if self.is_restore => 15 * 60,
+            Error::Unreachable(_) | Error::Throttled(_) | Error::Volume(_) => 45,
+            _ => 8,
+        })
+    }
+
+    async fn begin(&self, meter: Arc<Meter>) -> Result<Attempt, Error> {
+        let (own, name) = (Arc::clone(&self.own), self.repository.clone());
+        let catalog = confirmed(&own).await?;
+        let found = catalog.fenced_job(self.job.0, self.job.1);
+        let found = found.and_then(|it| Ok((it.clone(), catalog.repository(&name)?.clone())));
+        let (record, known) = found.map_err(|it| Error::Invalid(it.to_string()))?;
+        let (prefix, kvdb) = (
+            format!("{} job ", writer(&catalog, &known).token),
+            own.kvdb.clone(),
+        );
+        let owner = LockOwner {
+            name: format!("{prefix}{}", self.job.0),
+            is_finished: Arc::new(move |owner| {
+                let id = owner.strip_prefix(&prefix).and_then(|it| it.parse().ok());
+                id.is_some_and(|id| kvdb.catalog().jobs.has_ended(JobId(id)))
+            }),
+        };
+        let repository = opening::open(&own, &name, &known.settings)
+            .await?
+            .with_owner(owner);
+        Ok(Attempt {
+            own,
+            job: self.job,
+            catalog,
+            record,
+            name,
+            known,
+            repository,
+            meter,
+        })
+    }
+
+    /// Reports the attempt's progress. Returns only when it stands still.
+    async fn watch(&self, meter: &Meter) -> Error {
+        let (begun, mut activity, mut active_at) = (Instant::now(), 0, Instant::now());
+        while active_at.elapsed() < IDLE_MAX {
+            sleep(REPORT_PERIOD).await;
+            let news = meter.activity.load(Relaxed) - activity;
+            if news == 0 {
+                continue;
+            }
+            (activity, active_at) = (activity + news, Instant::now());
+            self.report.update(|it| {
+                let done_bytes = meter.done_bytes.load(Relaxed);
+                it.obstacle
+                    .take_if(|_| self.has_advanced(meter) || begun.elapsed() > RECOVERED_AFTER);
+                if it.obstacle.is_none() {
+                    it.activity += news;
+                    (it.done_bytes, it.total_bytes) = (done_bytes, meter.total_bytes.load(Relaxed));
+                }
+            });
+        }
+        Error::Unreachable(format!("nothing was done for {} s", IDLE_MAX.as_secs()))
+    }
+}
+
+impl Attempt {
+    /// This cluster as the writer of backup sets.
+    pub fn writer(&self) -> Writer {
+        writer(&self.catalog, &self.known)
+    }
+
+    /// Sets the rate limit; none or zero for no limit.
+    pub fn limit(&self, bytes_per_second_max: Option<u64>) {
+        (self.meter.bytes_per_second_max).store(bytes_per_second_max.unwrap_or(0), Relaxed);
+    }
+}
+
+/// The catalog as a majority has it.
+pub async fn confirmed(own: &OwnState) -> Result<Arc<Catalog>, Error> {
+    let catalog = own.kvdb.confirm_within(KVDB_WITHIN).await;
+    catalog.map_err(|it| VolumeError::Unavailable(format!("kvdb has no majority: {it}")).into())
+}
+
+/// Both sides of a forced generation may be running, so each is a writer of its own.
+fn writer(catalog: &Catalog, known: &RepositoryRecord) -> Writer {
+    let (number, lineage) = (known.settings.writer, &catalog.lineage);
+    Writer {
+        token: format!("{number:016x}{:016x}", lineage.id()),
+        description: format!(
+            "cluster {} (id {:016x}, generation {lineage}, writer {:08x})",
+            catalog.cluster_name,
+            catalog.cluster_id,
+            number >> 32
+        ),
+    }
+}

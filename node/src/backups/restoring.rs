@@ -1,0 +1,108 @@
+//! Writes the volumes of a restore from a backup, one after the other.
+
+use super::attempt::Attempt;
+use super::upkeep::ranges;
+use crate::transfers::reading::ImageReader;
+use crate::transfers::writing::VolumeWriter;
+use isthmus_catalog::{Catalog, IntakeSource, JobStage};
+use isthmus_engine::VolumeId;
+use isthmus_repository::{Error, RestoreRequest};
+use std::sync::Arc;
+
+/// Ranges of one volume that the job's note names.
+const RANGES_MAX: usize = 8;
+
+/// Returns the job's note: the damage that was accepted.
+pub async fn run(attempt: &Attempt) -> Result<String, Error> {
+    let (own, (job, fence)) = (&attempt.own, attempt.job);
+    let catalog = until_saved(attempt).await?;
+    let intake = catalog.jobs.get(job).and_then(|it| it.intake());
+    let Some((
+        intake,
+        IntakeSource::Backup {
+            backup,
+            accepts_damage,
+            bytes_per_second_max,
+            ..
+        },
+    )) = intake.map(|it| (it, &it.source))
+    else {
+        return Err(Error::Invalid("this job restores no backup".to_owned()));
+    };
+    attempt.limit(*bytes_per_second_max);
+    let mut notes = Vec::new();
+    // The damage of all volumes is reported at the end, so a damaged one is not recorded as done before that.
+    let mut damaged = Vec::new();
+    for (&volume, part) in intake.volumes.iter().filter(|(_, it)| !it.is_done) {
+        let present = match part.is_new {
+            true => None,
+            false => Some(
+                before(attempt, &catalog, volume)
+                    .ok_or_else(|| Error::Invalid("a volume was deleted meanwhile".to_owned()))?,
+            ),
+        };
+        let request = RestoreRequest {
+            backup_id: backup.clone(),
+            volume: part.name_in_source.clone(),
+            from_offset: part.offset,
+            present: present.as_ref(),
+            accept_damage: *accepts_damage,
+        };
+        let mut writer = VolumeWriter::new(Arc::clone(own), job, fence, volume);
+        let lost = attempt
+            .repository
+            .restore(request, &mut writer, &attempt.meter)
+            .await?;
+        if lost.is_empty() {
+            writer.done().await?;
+            continue;
+        }
+        let name = catalog
+            .volumes
+            .get(&volume)
+            .map_or(&part.name_in_source, |it| &it.name);
+        tracing::warn!(%job, volume = name, ranges = ranges(&lost, usize::MAX), "damaged ranges of a backup were restored as zeroes");
+        notes.push(format!(
+            "volume {name} has zeroes at bytes {}",
+            ranges(&lost, RANGES_MAX)
+        ));
+        damaged.push(writer);
+    }
+    for writer in damaged {
+        writer.done().await?;
+    }
+    Ok(match notes.is_empty() {
+        true => String::new(),
+        false => format!(
+            "the backup is damaged, and the log of {} lists all ranges: {}",
+            own.name,
+            notes.join("; ")
+        ),
+    })
+}
+
+/// The catalog once the snapshot of the volumes' earlier content is ready. That fails by itself if it takes too long.
+async fn until_saved(attempt: &Attempt) -> Result<Arc<Catalog>, Error> {
+    let (mut news, mut catalog) = (attempt.own.kvdb.watch(), Arc::clone(&attempt.catalog));
+    while (catalog.jobs.get(attempt.job.0)).is_some_and(|it| it.stage == JobStage::Snapshotting) {
+        if news.newest().revision <= catalog.revision {
+            news.changed()
+                .await
+                .map_err(|it| Error::Invalid(it.to_string()))?;
+        }
+        catalog = std::cmp::max_by_key(catalog, news.newest(), |it| it.revision);
+    }
+    Ok(catalog)
+}
+
+/// The volume's content before the restore.
+fn before(attempt: &Attempt, catalog: &Catalog, volume: VolumeId) -> Option<ImageReader> {
+    let id = catalog.volumes.get(&volume)?.restore?.before;
+    let bytes = catalog.snapshots.get(&id)?.members.get(&volume)?.cut?.bytes;
+    Some(ImageReader::new(
+        Arc::clone(&attempt.own),
+        volume,
+        id,
+        bytes,
+    ))
+}

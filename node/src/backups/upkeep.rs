@@ -1,0 +1,145 @@
+//! Checking and pruning a repository, deleting a backup, and taking a backup set over.
+
+use super::attempt::Attempt;
+use isthmus_api::size;
+use isthmus_catalog::{BackupPoint, TaskResult};
+use isthmus_repository::{CheckReport, Error};
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// Volumes whose newest backup one job corrects, so that its command stays small. A later job corrects the rest.
+const MISSING_MAX: usize = 1024;
+/// Ranges of one volume that a message names.
+const RANGES_MAX: usize = 4;
+
+pub async fn check(attempt: &Attempt, read_per_mille: u16) -> Result<TaskResult, Error> {
+    attempt.limit(attempt.known.settings.bytes_per_second_max);
+    let report = attempt
+        .repository
+        .check(read_per_mille.into(), &attempt.meter)
+        .await?;
+    for damage in &report.damage {
+        let ranges = ranges(&damage.ranges, usize::MAX);
+        tracing::warn!(
+            repository = attempt.name,
+            backup = damage.backup_id,
+            volume = damage.volume,
+            ranges,
+            "a backup is damaged"
+        );
+    }
+    for problem in &report.problems {
+        tracing::warn!(
+            repository = attempt.name,
+            problem,
+            "a repository is damaged"
+        );
+    }
+    let summary = format!(
+        "checked {} backups in {} packs, and read {} packs ({})",
+        report.backups,
+        report.packs,
+        report.read_packs,
+        size::format(report.read_bytes)
+    );
+    Ok(TaskResult {
+        failure: damage(&report),
+        ..result(attempt, summary).await?
+    })
+}
+
+pub async fn prune(attempt: &Attempt) -> Result<TaskResult, Error> {
+    let report = attempt.repository.prune(&attempt.meter).await?;
+    let summary = format!(
+        "deleted {} packs ({}), and kept {} ({})",
+        report.deleted_packs,
+        size::format(report.freed_bytes),
+        report.kept_packs,
+        size::format(report.kept_bytes)
+    );
+    result(attempt, summary).await
+}
+
+pub async fn forget(attempt: &Attempt, backup: &str) -> Result<TaskResult, Error> {
+    attempt
+        .repository
+        .forget(&[backup.to_owned()], &attempt.writer())
+        .await?;
+    result(
+        attempt,
+        format!(
+            "domain-ctl prune repository {} frees its space",
+            attempt.name
+        ),
+    )
+    .await
+}
+
+pub async fn take_over(attempt: &Attempt, set: &str) -> Result<TaskResult, Error> {
+    let before = attempt.repository.set_writer(set).await?;
+    attempt.repository.take_over(set, &attempt.writer()).await?;
+    let summary = match before {
+        Some(it) => format!("its writer was {}", it.description),
+        None => "it had no writer".to_owned(),
+    };
+    Ok(TaskResult {
+        summary,
+        ..TaskResult::default()
+    })
+}
+
+/// `0..4096, 8192..12288 and 3 more`.
+pub fn ranges(ranges: &[Range<u64>], count: usize) -> String {
+    let shown = Vec::from_iter(ranges.iter().take(count).map(|it| format!("{it:?}"))).join(", ");
+    match ranges.len().saturating_sub(count) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+/// A result that also corrects the catalog where a volume's newest backup is gone, whoever deleted it.
+async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error> {
+    let backups = attempt.repository.list().await?.backups;
+    let ids = BTreeSet::from_iter(backups.iter().map(|it| &it.id));
+    let missing = attempt.known.volumes.iter().filter_map(|(volume, known)| {
+        let newest = known.newest.as_ref().filter(|it| !ids.contains(&it.id))?;
+        let name = &attempt.catalog.volumes.get(volume)?.name;
+        let left = backups.iter().rfind(|it| {
+            it.snapshot.cluster_id == attempt.catalog.cluster_id
+                && it
+                    .volumes
+                    .iter()
+                    .any(|it| it.id == volume.0 && it.name == *name)
+        });
+        let left = left.map(|it| BackupPoint {
+            id: it.id.clone(),
+            at_ms: it.time_ms,
+        });
+        Some((*volume, (newest.id.clone(), left)))
+    });
+    Ok(TaskResult {
+        summary,
+        missing: missing.take(MISSING_MAX).collect(),
+        ..TaskResult::default()
+    })
+}
+
+fn damage(report: &CheckReport) -> Option<String> {
+    let volumes = report.damage.iter().map(|it| {
+        format!(
+            "backup {:.8} lacks bytes {} of volume {}",
+            it.backup_id,
+            ranges(&it.ranges, RANGES_MAX),
+            it.volume
+        )
+    });
+    let all = Vec::from_iter(volumes.chain(report.problems.iter().cloned()));
+    match all.len() {
+        0 => None,
+        1..=3 => Some(all.join("; ")),
+        count => Some(format!(
+            "{count} problems, which the worker's log lists: {}",
+            all[..3].join("; ")
+        )),
+    }
+}

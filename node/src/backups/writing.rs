@@ -1,0 +1,126 @@
+//! Writes a backup, and applies its schedule's keep rules.
+
+use super::attempt::{Attempt, confirmed};
+use crate::repositories::peers;
+use crate::transfers::reading::ImageReader;
+use isthmus_advice::backups::view::saved_schedules;
+use isthmus_advice::{descriptions, kvdb_recovery};
+use isthmus_api::size;
+use isthmus_catalog::{BackupTask, TaskResult};
+use isthmus_control::schedules::{Calendar, retention};
+use isthmus_repository::{Backup, BackupRequest, BackupVolume, Error, Parent, Set};
+use isthmus_transfer::SnapshotIdentity;
+use std::sync::Arc;
+
+/// kvdb's snapshot in each backup, as `domain-ctl kvdb snapshot save` writes it.
+const KVDB_FILE: &str = "kvdb.json";
+
+pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Error> {
+    let (repository, settings) = (&attempt.repository, &attempt.known.settings);
+    attempt.limit(task.bytes_per_second_max.or(settings.bytes_per_second_max));
+    (peers::check_folder(&attempt.own, (repository, &settings.url), false).await)
+        .map_err(Error::Invalid)?;
+    let request = request(attempt, task);
+    let request = request.ok_or_else(|| Error::Invalid("the job's snapshot is gone".to_owned()))?;
+    let backup = repository.backup(request, &attempt.meter).await?;
+    let mut result = TaskResult {
+        summary: format!(
+            "read {}, stored {}",
+            size::format(backup.read_bytes),
+            size::format(backup.stored_bytes)
+        ),
+        ..TaskResult::default()
+    };
+    match apply_keep_rules(attempt, &backup).await {
+        Ok(0) => {}
+        Ok(count) => {
+            result
+                .summary
+                .push_str(&format!("; its keep rules deleted {count}"));
+            result.has_forgotten = true;
+        }
+        Err(error) => {
+            result.failure = Some(format!(
+                "backup {:.8} is written, but the keep rules were not applied: {error}",
+                backup.id
+            ));
+        }
+    }
+    result.backup = Some(backup.id);
+    Ok(result)
+}
+
+fn request(attempt: &Attempt, task: &BackupTask) -> Option<BackupRequest<ImageReader>> {
+    let (catalog, id, writer) = (&attempt.catalog, task.snapshot?, attempt.writer());
+    let snapshot = catalog.snapshots.get(&id)?;
+    let volumes = task.volumes.iter().map(|&volume| {
+        let bytes = snapshot.members.get(&volume)?.cut?.bytes;
+        let base = catalog.backup_base(&attempt.name, volume);
+        Some(BackupVolume {
+            description: descriptions::describe(catalog, volume, bytes)?,
+            image: ImageReader::new(Arc::clone(&attempt.own), volume, id, bytes),
+            parent: base
+                .filter(|(_, base)| *base < id)
+                .map(|(backup, base)| Parent {
+                    backup_id: backup.id.clone(),
+                    base_snapshot_id: base.0,
+                }),
+        })
+    });
+    // A catalog that is too large to be saved must not stop the volumes' backup.
+    let saved = kvdb_recovery::save(catalog, true, snapshot.created_ms).ok();
+    let saved = saved.and_then(|it| serde_json::to_vec(&it).ok());
+    Some(BackupRequest {
+        token: format!("{}-{}", writer.token, attempt.job.0),
+        time_ms: snapshot.created_ms,
+        cluster_name: catalog.cluster_name.clone(),
+        snapshot: SnapshotIdentity {
+            cluster_id: catalog.cluster_id,
+            lineage: catalog.lineage.0.clone(),
+            snapshot_id: id.0,
+        },
+        set: task.schedule.clone().map(|name| Set { name, writer }),
+        volumes: volumes.collect::<Option<_>>()?,
+        schedules: serde_json::to_value(saved_schedules(catalog, &attempt.name)).ok()?,
+        files: Vec::from_iter(saved.map(|it| (KVDB_FILE.to_owned(), it.into()))),
+    })
+}
+
+/// Returns how many backups were deleted. `newest` never is, even if a clock has gone back.
+async fn apply_keep_rules(attempt: &Attempt, newest: &Backup) -> Result<usize, Error> {
+    let Some(set) = &newest.set else {
+        return Ok(0);
+    };
+    // The rules may have changed while the backup ran.
+    let catalog = confirmed(&attempt.own).await?;
+    let schedule = catalog.schedules.get(set).filter(|it| {
+        !it.is_suspended
+            && it.plan.repository() == Some(&attempt.name)
+            && catalog.fenced_job(attempt.job.0, attempt.job.1).is_ok()
+    });
+    let Some(schedule) = schedule else {
+        return Ok(0);
+    };
+    let calendar =
+        Calendar::new(&schedule.plan.pace, &schedule.plan.time_zone).map_err(Error::Invalid)?;
+    let mut backups = attempt.repository.list().await?.backups;
+    backups.retain(|it| {
+        it.set == newest.set
+            && it.id != newest.id
+            && (schedule.has_adopted_set || it.time_ms >= schedule.created_ms)
+    });
+    backups.push(newest.clone());
+    let series = backups.iter().map(|it| {
+        (
+            it.time_ms,
+            it.volumes.iter().map(|it| it.name.as_str()).collect(),
+        )
+    });
+    let surplus =
+        retention::surplus_backups(schedule.plan.keep(), &calendar, &Vec::from_iter(series));
+    let ids = Vec::from_iter(surplus.into_iter().map(|at| backups[at].id.clone()));
+    if !ids.is_empty() {
+        attempt.repository.forget(&ids, &attempt.writer()).await?;
+    }
+    Ok(ids.len())
+}

@@ -1,0 +1,160 @@
+//! Carries the admin API's questions about a repository to a data node, and answers them there.
+
+use super::{opening, runtime};
+use crate::own_state::OwnState;
+use bytes::Bytes;
+use isthmus_api::{Backup, BackupVolume, SavedSchedule};
+use isthmus_engine::NodeId;
+use isthmusd_admin::repository_call::{RepositoryCall, RepositoryReply};
+use isthmusd_data_path::peers::SERVICE_REPOSITORIES;
+use serde::Deserialize;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// Longer than a store may take for its first answer, and shorter than a request to the admin API.
+const ANSWER_WITHIN: Duration = Duration::from_millis(7800);
+/// A slow listing goes on after its request has timed out, and so fills the cache for the next one.
+const RUNS_WITHIN: Duration = Duration::from_secs(60);
+/// Half of what a call between nodes may carry.
+const PAGE_BYTES_MAX: usize = 4 << 20;
+
+/// Opening a repository takes tens of megabytes for a moment, and anyone who may read can cause it.
+static CALLS: Semaphore = Semaphore::const_new(4);
+
+/// Asks a node, which may be this one.
+pub async fn ask(
+    own: &Arc<OwnState>,
+    node: NodeId,
+    call: RepositoryCall,
+) -> Option<RepositoryReply> {
+    if node == own.store.node {
+        return Some(run(Arc::clone(own), call).await);
+    }
+    let (request, within) = (
+        serde_json::to_vec(&call).ok()?,
+        ANSWER_WITHIN + Duration::from_millis(200),
+    );
+    let answer = own
+        .outlet
+        .call(node, SERVICE_REPOSITORIES, request.into(), within);
+    serde_json::from_slice(&answer.await.ok()?).ok()
+}
+
+/// Answers a peer.
+pub async fn answer(own: Arc<OwnState>, request: &[u8]) -> Option<Bytes> {
+    let reply = run(own, serde_json::from_slice(request).ok()?).await;
+    serde_json::to_vec(&reply).ok().map(Bytes::from)
+}
+
+async fn run(own: Arc<OwnState>, call: RepositoryCall) -> RepositoryReply {
+    let replied = async {
+        if !own.kvdb.catalog().is_data_node(own.store.node) {
+            return Err("this is no data node".to_owned());
+        }
+        let permit = CALLS.acquire().await;
+        let task = runtime::handle()?.spawn(async move {
+            let _permit = permit;
+            timeout(RUNS_WITHIN, reply(&own, call)).await
+        });
+        task.await
+            .map_err(|it| it.to_string())?
+            .map_err(|it| it.to_string())?
+    };
+    let slow = |_| {
+        Err(
+            "the store has not answered in time. Check it and the network, and try again"
+                .to_owned(),
+        )
+    };
+    let replied = timeout(ANSWER_WITHIN, replied).await.unwrap_or_else(slow);
+    replied.unwrap_or_else(RepositoryReply::Failed)
+}
+
+async fn reply(own: &Arc<OwnState>, call: RepositoryCall) -> Result<RepositoryReply, String> {
+    let (name, settings, prefix, after) = match call {
+        RepositoryCall::Open {
+            name,
+            known,
+            access,
+        } => {
+            let (settings, is_new) =
+                opening::configure(own, &name, known.map(|it| *it), *access).await?;
+            let settings = Box::new(settings);
+            return Ok(RepositoryReply::Opened { settings, is_new });
+        }
+        RepositoryCall::List {
+            name,
+            settings,
+            prefix,
+            after,
+        } => (name, settings, prefix, after),
+    };
+    let listed = async { opening::open(own, &name, &settings).await?.list().await };
+    let mut listing = listed.await.map_err(|it| it.to_string())?;
+    listing
+        .backups
+        .sort_by(|a, b| (a.time_ms, &a.id).cmp(&(b.time_ms, &b.id)));
+    let wanted = listing.backups.into_iter().filter(|it| {
+        prefix
+            .as_ref()
+            .is_none_or(|prefix| it.id.starts_with(prefix))
+            && after
+                .as_ref()
+                .is_none_or(|(ms, id)| (it.time_ms, &it.id) > (*ms, id))
+    });
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for backup in wanted.map(|it| shown(&name, it, prefix.is_some())) {
+        if bytes > PAGE_BYTES_MAX {
+            break;
+        }
+        bytes += serde_json::to_vec(&backup).map_or(0, |it| it.len());
+        items.push(backup);
+    }
+    Ok(RepositoryReply::Backups {
+        items,
+        has_more: bytes > PAGE_BYTES_MAX,
+        skipped: (listing.foreign + listing.unreadable) as u64,
+    })
+}
+
+fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: bool) -> Backup {
+    // One that a later version has written may not be understood.
+    let saved = backup
+        .schedules
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|_| with_schedules);
+    let schedules = saved.filter_map(|it| {
+        let mut schedule = SavedSchedule::deserialize(it).ok()?;
+        let own = schedule
+            .plan
+            .repository
+            .iter_mut()
+            .filter(|it| it.is_empty());
+        own.for_each(|it| it.push_str(repository));
+        Some(schedule)
+    });
+    let volumes = backup.volumes.into_iter().map(|it| BackupVolume {
+        name: it.name,
+        bytes: it.bytes,
+        block_bytes: it.block_bytes,
+        labels: it.labels,
+        policy: it.policy,
+    });
+    Backup {
+        id: backup.id,
+        repository: repository.to_owned(),
+        time_ms: backup.time_ms,
+        cluster: backup.cluster_name,
+        cluster_id: format!("{:016x}", backup.snapshot.cluster_id),
+        set: backup.set,
+        volumes: volumes.collect(),
+        read_bytes: backup.read_bytes,
+        stored_bytes: backup.stored_bytes,
+        metadata_bytes: backup.metadata_bytes,
+        schedules: schedules.collect(),
+    }
+}

@@ -1,0 +1,153 @@
+//! From a repository's settings to an open repository, and from an administrator's input to its settings.
+//!
+//! Each use opens the repository anew. So a share that was unmounted or replaced is noticed before anything is written.
+
+use super::peers;
+use crate::own_state::OwnState;
+use isthmus_advice::backups::view::lost_key;
+use isthmus_api::{RepositoryAccess, S3Keys, Secret};
+use isthmus_catalog::RepositorySettings;
+use isthmus_repository::{Access, Credentials, Error, Repository};
+use isthmusd_data_path::random;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// What is sealed in the catalog, as JSON. This is a released format.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Secrets {
+    password: Secret,
+    keys: Option<S3Keys>,
+    instance_credentials: bool,
+    authority_pem: Option<String>,
+}
+
+/// The folder of all repositories' caches. It may be deleted at any time.
+pub fn cache_folder(own: &OwnState) -> PathBuf {
+    own.data_dir.join("repository-cache")
+}
+
+/// Opens a repository of the catalog.
+///
+/// # Errors
+/// If its secrets can't be decrypted, or it can't be opened with them.
+pub async fn open(
+    own: &Arc<OwnState>,
+    name: &str,
+    settings: &RepositorySettings,
+) -> Result<Repository, Error> {
+    let secrets = unseal(own, name, settings).await.map_err(Error::Invalid)?;
+    Repository::open(
+        &access(settings, &secrets),
+        &settings.id,
+        &cache_folder(own),
+    )
+    .await
+}
+
+/// Opens the repository with the `given` settings over the `known` ones, or else creates it. Returns its settings, and whether it is new.
+///
+/// # Errors
+/// For people.
+pub async fn configure(
+    own: &Arc<OwnState>,
+    name: &str,
+    known: Option<RepositorySettings>,
+    given: RepositoryAccess,
+) -> Result<(RepositorySettings, bool), String> {
+    let has_credentials = given.keys.is_some() || given.instance_credentials;
+    if given.keys.is_some() && given.instance_credentials {
+        return Err("give either keys or the instance's credentials".to_owned());
+    }
+    let mut secrets = match &known {
+        None => Secrets::default(),
+        Some(known) => match unseal(own, name, known).await {
+            Err(_) if given.password.is_some() => Secrets::default(),
+            secrets => secrets?,
+        },
+    };
+    let mut settings = known.clone().unwrap_or_default();
+    // What belongs to S3 does not follow a repository into a folder.
+    if given.url.as_ref().is_some_and(|it| it.starts_with("file:")) {
+        (settings.endpoint, settings.region) = (None, None);
+        secrets = Secrets {
+            password: secrets.password,
+            ..Secrets::default()
+        };
+    }
+    settings.url = given.url.unwrap_or(settings.url);
+    settings.endpoint = given
+        .endpoint
+        .or(settings.endpoint)
+        .filter(|it| !it.is_empty());
+    settings.region = given.region.or(settings.region).filter(|it| !it.is_empty());
+    settings.bytes_per_second_max =
+        (given.bytes_per_second_max.or(settings.bytes_per_second_max)).filter(|it| *it > 0);
+    secrets.password = given.password.unwrap_or(secrets.password);
+    secrets.authority_pem =
+        (given.authority_pem.or(secrets.authority_pem)).filter(|it| !it.is_empty());
+    if has_credentials {
+        (secrets.keys, secrets.instance_credentials) = (given.keys, given.instance_credentials);
+    }
+    let (access, cache) = (access(&settings, &secrets), cache_folder(own));
+    access.check().map_err(|it| it.to_string())?;
+    let key = peers::shared_key(own).await?;
+    let opened = match &known {
+        Some(known) => Repository::open(&access, &known.id, &cache)
+            .await
+            .map(|it| (it, false)),
+        None => Repository::create(&access, &cache).await,
+    };
+    let (repository, is_new) = opened.map_err(|it| it.to_string())?;
+    peers::check_folder(own, (&repository, &settings.url), true).await?;
+    if known.is_none() {
+        settings.writer = random::number().map_err(|it| it.to_string())?;
+    }
+    repository.id().clone_into(&mut settings.id);
+    let plain = serde_json::to_vec(&secrets).map_err(|it| it.to_string())?;
+    settings.secrets = key
+        .seal(&purpose(&settings), plain)
+        .map_err(|it| it.to_string())?;
+    Ok((settings, is_new))
+}
+
+async fn unseal(
+    own: &Arc<OwnState>,
+    name: &str,
+    settings: &RepositorySettings,
+) -> Result<Secrets, String> {
+    let key = peers::key(own, settings.secrets.key).await;
+    let plain = key.and_then(|it| it.open(&purpose(settings), &settings.secrets));
+    plain
+        .and_then(|it| serde_json::from_slice(&it).ok())
+        .ok_or_else(|| {
+            let (why, next) = lost_key(name);
+            format!("{why}: {next}")
+        })
+}
+
+/// Secrets open only for the place that they were entered for, so a changed catalog can't send credentials elsewhere.
+fn purpose(settings: &RepositorySettings) -> String {
+    let endpoint = settings.endpoint.as_deref().unwrap_or_default();
+    format!("repository {} {} {endpoint}", settings.id, settings.url)
+}
+
+fn access(settings: &RepositorySettings, secrets: &Secrets) -> Access {
+    Access {
+        url: settings.url.clone(),
+        endpoint: settings.endpoint.clone(),
+        region: settings.region.clone(),
+        authority_pem: secrets.authority_pem.clone(),
+        credentials: match secrets.keys.clone() {
+            Some(keys) => Credentials::Keys {
+                id: keys.access_key_id.0,
+                secret: keys.secret_access_key.0,
+                session_token: keys.session_token.map(|it| it.0),
+            },
+            None if secrets.instance_credentials => Credentials::Instance,
+            None => Credentials::None,
+        },
+        password: secrets.password.0.clone(),
+    }
+}

@@ -1,0 +1,197 @@
+//! Backups and restores while nodes and the store fail, and with wrong input.
+
+use super::store::*;
+use crate::rounds::{DEMO, SOON};
+use isthmus_api::{Job, JobState, ObservedJob};
+use std::fs;
+use tests::cluster::{Cluster, Options};
+use tests::{Node, patience::wait_until};
+
+fn job_when(cluster: &Cluster, id: &str, what: &str, is_so: impl Fn(&Job) -> bool) -> Job {
+    wait_until(&format!("job {id} {what}"), SOON, || {
+        let shown: ObservedJob = cluster.get(&["describe", "job", id])?;
+        is_so(&shown.job).then_some(shown.job)
+    })
+}
+
+/// Returns the job's worker.
+fn under_way(cluster: &Cluster, id: &str) -> Node {
+    let has_begun =
+        |it: &Job| it.state == JobState::Running && it.progress.is_some_and(|it| it.done_bytes > 0);
+    let worker = job_when(cluster, id, "is under way", has_begun)
+        .worker
+        .unwrap();
+    Node::ALL
+        .into_iter()
+        .find(|it| it.name() == worker)
+        .unwrap()
+}
+
+#[test]
+fn a_backup_and_a_restore_outlive_their_workers_and_the_store() {
+    let (mut cluster, mut store) = (
+        Cluster::start(&Options::with_volume(32 * MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    write(&cluster, Node::A1, DEMO, (0, 24 * MIB), 1);
+    let expected = content(&cluster, Node::A1, DEMO);
+    cluster.done(&[
+        "backup",
+        "volume",
+        DEMO,
+        "--repository",
+        NAME,
+        "--limit",
+        "6MiB/s",
+    ]);
+    let worker = under_way(&cluster, "1");
+    store.server = None;
+    cluster.kill(worker);
+    let blocked = job_when(&cluster, "1", "waits for the store", |it| {
+        it.reason.contains("can't be reached")
+    });
+    assert_ne!(blocked.worker.as_deref(), Some(worker.name()));
+    cluster.start_node(worker);
+    store.restart();
+    cluster.until_done(
+        &["describe", "job", "1", "--wait", "--timeout", "20s"],
+        SOON,
+    );
+    store.restic(&["check", "--read-data"]);
+    assert_eq!(backups(&cluster).len(), 1);
+    assert_eq!(
+        blake3::hash(&store.restic(&["dump", "latest", "/demo.img"])),
+        expected
+    );
+
+    cluster.until_in_sync(SOON);
+    cluster.done(&restore("copy", &["--limit", "6MiB/s", "--no-wait"]));
+    let worker = under_way(&cluster, "2");
+    cluster.kill(worker);
+    cluster.deactivate(worker);
+    cluster.until_done(
+        &["describe", "job", "2", "--wait", "--timeout", "20s"],
+        SOON,
+    );
+    let survivor = if worker == Node::A1 {
+        Node::B1
+    } else {
+        Node::A1
+    };
+    assert_eq!(content(&cluster, survivor, "copy"), expected);
+    // No lock of a killed worker is in the way.
+    cluster.done(&["prune", "repository", NAME, "--timeout", "20s"]);
+}
+
+#[test]
+fn wrong_input_expired_keys_and_damage_are_named_and_change_nothing() {
+    let (cluster, store) = (
+        Cluster::start(&Options::with_volume(8 * MIB as u64)),
+        Store::start(),
+    );
+    let faults = || store.server.as_ref().unwrap().faults();
+    assert_says(
+        &store
+            .try_add(&cluster, "s3://other/isthmus", "password")
+            .unwrap(),
+        "bucket other does not exist",
+    );
+    assert_says(
+        &store.try_add(&cluster, URL, "no-file").unwrap(),
+        "No such file",
+    );
+    faults().ignore_conditions = true;
+    assert_says(
+        &store.try_add(&cluster, URL, "password").unwrap(),
+        "ignores conditional writes",
+    );
+    faults().ignore_conditions = false;
+    store.add_to(&cluster);
+    let wrong = [
+        "set",
+        "repository",
+        NAME,
+        "--password-file",
+        &store.file("s3.env"),
+    ];
+    assert_says(&cluster.refused(&wrong), "the password opens no key");
+
+    write(&cluster, Node::A1, DEMO, (MIB, 2 * MIB), 1);
+    faults().expire_after_writes = Some(0);
+    assert_says(
+        &cluster.refused(&["backup", "volume", DEMO, "--repository", NAME, "--wait"]),
+        "have expired",
+    );
+    let findings = || cluster.domain_ctl(&["status", "-o", "json"]).out;
+    assert_says(
+        &findings(),
+        "the last backup of demo to repository offsite failed",
+    );
+    faults().expire_after_writes = None;
+    back_up(&cluster, &[DEMO]);
+    assert!(!findings().contains("failed"), "{}", findings());
+
+    fs::remove_file(store.packs().pop().unwrap()).unwrap();
+    assert_says(
+        &cluster.refused(&restore("copy", &[])),
+        "damaged at bytes 1048576..3145728",
+    );
+    assert!(cluster.volume("copy").is_none());
+    let accepted = cluster.domain_ctl(&restore("copy", &["--accept-damage"]));
+    assert_says(
+        &accepted.complaints,
+        "volume copy has zeroes at bytes 1048576..3145728",
+    );
+    assert_says(
+        &cluster.refused(&["check", "repository", NAME]),
+        "1048576..3145728 of volume demo",
+    );
+    assert_says(&findings(), "repository offsite is damaged");
+    // The next backup stores the lost data again, though it has not changed.
+    back_up(&cluster, &[DEMO]);
+    cluster.done(&restore("whole", &[]));
+    assert_eq!(
+        content(&cluster, Node::A1, "whole"),
+        content(&cluster, Node::A1, DEMO)
+    );
+}
+
+#[test]
+fn a_folder_must_be_the_same_on_all_nodes_and_stay_mounted() {
+    let (cluster, store) = (
+        Cluster::start(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    let password = store.file("password");
+    let create = |url: &str| {
+        cluster.domain_ctl(&[
+            "create",
+            "repository",
+            NAME,
+            "--url",
+            url,
+            "--password-file",
+            &password,
+        ])
+    };
+    // Only the process with that id can resolve this path.
+    let own = format!(
+        "file:///proc/self/task/{}/root{}",
+        cluster.process_id(Node::A1),
+        store.file("local")
+    );
+    assert_says(&create(&own).complaints, "do not see the same folder");
+
+    let (mounted, away) = (store.file("nas"), store.file("away"));
+    assert_eq!(create(&format!("file://{mounted}")).code, Some(0));
+    fs::rename(&mounted, &away).unwrap();
+    fs::create_dir(&mounted).unwrap();
+    cluster.done(&["backup", "volume", DEMO, "--repository", NAME]);
+    job_when(&cluster, "1", "misses the share", |it| {
+        it.reason.contains("is mounted")
+    });
+    assert_eq!(fs::read_dir(&mounted).unwrap().count(), 0);
+    fs::rename(&away, &mounted).unwrap();
+    cluster.done(&["describe", "job", "1", "--wait"]);
+}

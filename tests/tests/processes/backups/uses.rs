@@ -1,0 +1,166 @@
+//! Backups as they are used when nothing fails.
+
+use super::store::*;
+use crate::rounds::{DEMO, SOON};
+use isthmus_api::{KvdbSnapshot, SnapshotList};
+use std::fs;
+use tests::cluster::{Cluster, Options};
+use tests::{Node, http, patience::wait_until, verify};
+
+#[test]
+fn increments_hold_only_changes_and_restic_reads_them_all() {
+    let options = Options::with_volume(64 * MIB as u64).and_volume("wal", 4 * MIB as u64, &[]);
+    let (cluster, store) = (Cluster::start(&options), Store::start());
+    store.add_to(&cluster);
+    write(&cluster, Node::A1, DEMO, (0, 12 * MIB), 1);
+    write(&cluster, Node::A1, "wal", (4096, MIB), 2);
+    let (old, first) = (
+        content(&cluster, Node::A1, DEMO),
+        back_up(&cluster, &[DEMO, "wal"]),
+    );
+    cluster.done(&["expand", "volume", DEMO, "--size", "80MiB"]);
+    write(&cluster, Node::A1, DEMO, (70 * MIB, MIB), 3);
+    let (new, second) = (
+        content(&cluster, Node::A1, DEMO),
+        back_up(&cluster, &[DEMO]),
+    );
+    assert!(
+        first.read_bytes >= 13 * MIB as u64 && second.read_bytes <= 2 * MIB as u64,
+        "{first:?} {second:?}"
+    );
+
+    store.restic(&["check", "--read-data"]);
+    assert_eq!(
+        blake3::hash(&store.restic(&["dump", &first.id, "/demo.img"])),
+        old
+    );
+    assert_eq!(
+        blake3::hash(&store.restic(&["dump", "latest", "/demo.img"])),
+        new
+    );
+    serde_json::from_slice::<KvdbSnapshot>(&store.restic(&[
+        "dump",
+        "latest",
+        "/.isthmus/kvdb.json",
+    ]))
+    .unwrap();
+    assert_says(
+        &cluster.done(&["status"]),
+        "Backed up: 2 of 2 volumes; wal ",
+    );
+    wait_until("the age is exported", SOON, || {
+        let page = http::text(cluster.addresses(Node::W1).api(), "/metrics").ok()?;
+        page.contains("isthmus_backup_age_seconds{").then_some(())
+    });
+
+    // Into a new volume, which is thin.
+    cluster.done(&restore("copy", &["--volume", DEMO, "--previous", "1"]));
+    assert_eq!(content(&cluster, Node::B1, "copy"), old);
+    let used = wait_until("its space is known", SOON, || {
+        cluster.volume("copy")?.used_bytes
+    });
+    assert!(used <= 13 * MIB as u64, "{used}");
+    assert_says(&cluster.refused(&restore("other", &[])), "--volume");
+    assert_says(
+        &cluster.refused(&restore(
+            "other",
+            &["--volume", DEMO, "--as-of", "2020-01-01"],
+        )),
+        "is eligible",
+    );
+
+    // In place, to the smaller size.
+    assert_says(&cluster.refused(&restore(DEMO, &[])), "--in-place");
+    let in_place = restore(DEMO, &["--in-place", "--backup", &first.id[..8]]);
+    let session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
+    assert_says(&cluster.refused(&in_place), "was not restored");
+    session.close();
+    assert_says(
+        &cluster.done(&in_place),
+        "Keeping the present content as snapshot",
+    );
+    let mut expected = store.restic(&["dump", &first.id, "/demo.img"]);
+    expected.resize(80 * MIB, 0);
+    assert_eq!(content(&cluster, Node::A1, DEMO), blake3::hash(&expected));
+
+    // restic deletes the backup that the next one would build on.
+    store.restic(&["forget", "--prune", &second.id]);
+    let third = back_up(&cluster, &[DEMO]);
+    cluster.done(&["delete", "backup", &first.id[..8]]);
+    cluster.done(&["prune", "repository", NAME]);
+    cluster.done(&["check", "repository", NAME, "--read-data"]);
+    store.restic(&["check", "--read-data"]);
+    assert!(store.restic(&["dump", &third.id, "/demo.img"]) == expected);
+    assert_eq!(cluster.volume("wal").unwrap().newest_backup, None);
+
+    // Only the snapshot from before the restore stays.
+    cluster.done(&["delete", "repository", NAME]);
+    let snapshots: SnapshotList = cluster.get(&["get", "snapshots"]).unwrap();
+    assert_eq!(snapshots.items.len(), 1, "{snapshots:?}");
+}
+
+#[test]
+fn secrets_are_on_no_disk_in_the_clear_and_their_key_is_only_on_data_nodes() {
+    let (mut cluster, store) = (
+        Cluster::start(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    back_up(&cluster, &[DEMO]);
+    let keys = |cluster: &Cluster, node: Node| {
+        files_under(&cluster.folder().join(node.name()).join("secret-keys"))
+    };
+    assert_eq!(Node::ALL.map(|it| keys(&cluster, it).len()), [1, 1, 0]);
+    let folder = cluster.folder().to_str().unwrap().to_owned();
+    let found = tests::tool::attempt(
+        "grep",
+        &[
+            "-rlF",
+            "-D",
+            "skip",
+            "-e",
+            PASSWORD,
+            "-e",
+            test_s3::SECRET,
+            &folder,
+        ],
+    );
+    assert_eq!((found.status.code(), &found.stdout[..]), (Some(1), &[][..]));
+
+    // One node fetches a lost key from the other. If both lose it, the secrets are entered again.
+    let lose = |cluster: &mut Cluster, nodes: &[Node]| {
+        cluster.kill_at_once(nodes);
+        for node in nodes {
+            keys(cluster, *node)
+                .iter()
+                .for_each(|it| fs::remove_file(it).unwrap());
+            cluster.start_node(*node);
+        }
+    };
+    lose(&mut cluster, &[Node::A1]);
+    wait_until("a1 has the key again", SOON, || {
+        keys(&cluster, Node::A1).pop()
+    });
+    lose(&mut cluster, &[Node::A1, Node::B1]);
+    wait_until("status says how to go on", SOON, || {
+        cluster
+            .domain_ctl(&["status", "-o", "json"])
+            .out
+            .contains("enter the secrets again")
+            .then_some(())
+    });
+    let (keys, password) = (store.file("s3.env"), store.file("password"));
+    cluster.until_done(
+        &[
+            "set",
+            "repository",
+            NAME,
+            "--credentials",
+            &keys,
+            "--password-file",
+            &password,
+        ],
+        SOON,
+    );
+    assert_eq!(backups(&cluster).len(), 1);
+}
