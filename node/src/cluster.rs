@@ -1,7 +1,6 @@
 //! The cluster as this node reaches it: kvdb and its peers behind [`ClusterAccess`].
 
 pub mod errands;
-pub mod images;
 mod pages;
 pub mod placing;
 
@@ -9,7 +8,7 @@ use crate::certificates::signing;
 use crate::diagnostics::Collector;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
-use crate::{diagnosis, repositories, sampling};
+use crate::{diagnosis, images, repositories, sampling};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::telemetry::NodeTelemetry;

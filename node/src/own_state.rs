@@ -14,7 +14,7 @@ use crate::neighbours::Neighbours;
 use crate::secrets::SecretKeys;
 use crate::store::Store;
 use crate::store::space::StoreSpace;
-use crate::transfers::registry::Transfers;
+use crate::transfer_reports::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_advice::telemetry::replica::{self, Moment};

@@ -32,7 +32,7 @@ use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
-use crate::transfers::registry::Transfers;
+use crate::transfer_reports::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
 use crate::visitors;
 use crate::{boot, control, membership, prerequisites};

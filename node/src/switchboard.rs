@@ -2,8 +2,9 @@
 
 use crate::admission::{self, Refused};
 use crate::certificates::signing;
-use crate::cluster::{errands, images, placing};
+use crate::cluster::{errands, placing};
 use crate::diagnostics::Collector;
+use crate::images;
 use crate::links;
 use crate::own_state::OwnState;
 use crate::repositories;

@@ -2,7 +2,7 @@
 
 use crate::own_state::OwnState;
 use crate::repositories::opening;
-use crate::transfers::registry::Transfer;
+use crate::transfer_reports::Transfer;
 use isthmus_catalog::{
     Answer, Catalog, Cause, Command, JobId, JobRecord, RepositoryRecord, Request,
 };

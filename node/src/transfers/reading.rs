@@ -1,7 +1,7 @@
 //! Reads a snapshot for a job: from this node's replica if it has the image, else from another one.
 
 use super::calls::{self, Failure, Question};
-use crate::cluster::images;
+use crate::images;
 use crate::own_state::OwnState;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
