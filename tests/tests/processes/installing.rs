@@ -75,6 +75,7 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
 
     check_the_sandbox(b1);
     move_and_fail_over(a1, b1);
+    back_up_to_a_share(a1, b1);
     drill_over_tls(a1);
     upgrade(a1);
     keep_needrestart_away(a1, a2, folder.path());
@@ -130,6 +131,30 @@ fn check_the_sandbox(b1: &Host) {
     }
     b1.run("systemctl kill -s KILL isthmusd");
     b1.until(HEALTHY);
+}
+
+/// A bind mount stands in for the file server.
+fn back_up_to_a_share(a1: &Host, b1: &Host) {
+    for host in [a1, b1] {
+        host.run("mkdir -p -m 777 /shared/nas; mkdir /mnt/backups; mount --bind /shared/nas /mnt/backups");
+        // The unit's sandbox is made when it starts.
+        host.run("systemctl restart isthmusd");
+        a1.until(HEALTHY);
+    }
+    let create = "echo secret > password; domain-ctl create repository nas --url file:///mnt/backups/isthmus --password-file password";
+    assert!(
+        a1.run(&format!("! ({create}) 2>&1"))
+            .contains("ReadWritePaths")
+    );
+    for host in [a1, b1] {
+        host.run(&page("backups", "share"));
+        a1.until(HEALTHY);
+    }
+    a1.run(create);
+    a1.run("domain-ctl create volume small --size 1MiB; domain-ctl backup volume small --repository nas --wait");
+    a1.run("domain-ctl restore volume copy --repository nas; domain-ctl delete repository nas");
+    a1.until("domain-ctl delete volume small --now");
+    a1.until("domain-ctl delete volume copy --now");
 }
 
 fn upgrade(a1: &Host) {

@@ -157,8 +157,13 @@ pub fn write(
 
 /// The hash of a volume's content.
 pub fn content(cluster: &Cluster, at: Node, volume: &str) -> blake3::Hash {
-    let mut data = vec![0; cluster.volume(volume).unwrap().bytes as usize];
-    let mut session = verify::open(&cluster.nbd(at), volume, SOON);
+    hash_of(cluster, at, volume, cluster.volume(volume).unwrap().bytes)
+}
+
+/// The hash of an export of this size.
+pub fn hash_of(cluster: &Cluster, at: Node, export: &str, bytes: u64) -> blake3::Hash {
+    let mut data = vec![0; bytes as usize];
+    let mut session = verify::open(&cluster.nbd(at), export, SOON);
     for (piece, offset) in data.chunks_mut(MIB).zip((0..).step_by(MIB)) {
         session.read(offset, piece).unwrap();
     }
