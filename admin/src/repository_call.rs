@@ -45,8 +45,10 @@ pub enum RepositoryReply {
         items: Vec<Backup>,
         /// Whether another page follows.
         has_more: bool,
-        /// The restic snapshots that are no backups of volumes.
-        skipped: u64,
+        /// The restic snapshots that other programs wrote.
+        foreign: u64,
+        /// Those that can't be read.
+        unreadable: u64,
     },
     /// Why it failed, and what to do.
     Failed(String),

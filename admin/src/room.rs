@@ -42,6 +42,26 @@ pub async fn for_volume(
     Ok(answering)
 }
 
+/// Refuses new volumes with data if the nodes for the next one are at a limit, or nearly full.
+pub async fn for_data(
+    cluster: &impl ClusterAccess,
+    catalog: &Catalog,
+    error: &str,
+) -> Result<(), HttpError> {
+    let nodes: BTreeSet<NodeId> = catalog
+        .place(1)
+        .into_iter()
+        .flatten()
+        .filter(|it| catalog.in_active_domain(*it))
+        .collect();
+    let (room, space) = tokio::join!(
+        cluster.objections(nodes.clone(), Question::Room),
+        cluster.objections(nodes, Question::Space)
+    );
+    heed(room, error.to_owned())?;
+    heed(space, error.to_owned())
+}
+
 /// Refuses another replica on a node at a limit.
 pub async fn for_replica(
     cluster: &impl ClusterAccess,

@@ -66,8 +66,10 @@ pub struct BackupList {
     pub items: Vec<Backup>,
     /// Why a repository could not be listed, by its name.
     pub problems: BTreeMap<String, String>,
-    /// The number of restic snapshots that are not listed, because another program wrote them or they can't be read.
-    pub skipped: u64,
+    /// The number of restic snapshots that are not listed, because another program wrote them.
+    pub foreign: u64,
+    /// The number of those that are damaged, or need a newer version.
+    pub unreadable: u64,
 }
 
 /// Which backups to list.
@@ -185,7 +187,7 @@ pub struct RestoreBackup {
 pub struct RestoredVolume {
     /// The name of the volume to write.
     pub name: String,
-    /// Its name in the backup. By default the same name, or else the only volume that there is.
+    /// Its name in the backup. By default the same name; for a new volume, else the only one that there is.
     pub from: Option<String>,
 }
 
@@ -202,6 +204,6 @@ pub struct BackupRestoreBegun {
     pub volumes: Vec<String>,
     /// The snapshot that keeps the previous content of volumes that existed.
     pub before: Option<String>,
-    /// The settings in the backup that this cluster can't apply.
+    /// Remarks for people, such as the settings in the backup that this cluster can't apply.
     pub notes: Vec<String>,
 }

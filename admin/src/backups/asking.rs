@@ -73,7 +73,8 @@ pub async fn list<A: ClusterAccess>(
         match listed {
             Ok(list) => {
                 all.items.extend(list.items);
-                all.skipped += list.skipped;
+                all.foreign += list.foreign;
+                all.unreadable += list.unreadable;
             }
             Err(why) if repository.is_some() => return Err(unlisted(&name, &why)),
             Err(why) => _ = all.problems.insert(name, why),
@@ -112,14 +113,15 @@ async fn list_one(
         let RepositoryReply::Backups {
             items,
             has_more,
-            skipped,
+            foreign,
+            unreadable,
         } = ask(cluster, facts, nodes.clone(), call).await?
         else {
             return Err("a node gave an unexpected answer".to_owned());
         };
         let is_last = !has_more || items.is_empty();
         list.items.extend(items);
-        list.skipped = skipped;
+        (list.foreign, list.unreadable) = (foreign, unreadable);
         if is_last {
             return Ok(list);
         }

@@ -24,7 +24,7 @@ impl Handler for endpoints::restore_backup {
         // An earlier try of this very request has created the volumes.
         let is_repeat = earlier(&catalog, call.id).is_some();
         wanted.in_place |= is_repeat;
-        let (plan, answer) = restore::plan(&catalog, &list.items, &wanted)?;
+        let (plan, answer) = restore::plan(&catalog, &list, &wanted)?;
         let existing = plan.volumes.iter().filter_map(|it| match it.destination {
             Destination::Existing(id) if !is_repeat => Some(id),
             _ => None,
@@ -37,6 +37,9 @@ impl Handler for endpoints::restore_backup {
             "nothing was restored".to_owned(),
         )
         .await?;
+        if !is_repeat && existing.len() < plan.volumes.len() {
+            room::for_data(cluster, &catalog, "nothing was restored").await?;
+        }
         for volume in existing.iter().filter(|_| !wanted.force) {
             let name = &catalog.volumes[volume].name;
             let error = ApiError::new(format!("volume {name} was not restored"));

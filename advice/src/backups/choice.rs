@@ -79,6 +79,7 @@ pub fn by_id<'a>(backups: &'a [Backup], prefix: &str) -> Result<&'a Backup, Reje
 /// # Errors
 /// If no backup is eligible.
 pub fn for_restore<'a>(
+    catalog: &Catalog,
     backups: &'a [Backup],
     choice: &BackupChoice,
     wanted: &[RestoredVolume],
@@ -98,9 +99,11 @@ pub fn for_restore<'a>(
     let mut names = Vec::new();
     for volume in wanted {
         let name = volume.from.as_ref().unwrap_or(&volume.name);
+        // An existing volume is never overwritten with another one by a guess.
+        let may_guess = volume.from.is_none() && catalog.volumes.named(name).is_none();
         let only = known
             .first()
-            .filter(|_| (known.len(), wanted.len(), &volume.from) == (1, 1, &None));
+            .filter(|_| may_guess && (known.len(), wanted.len()) == (1, 1));
         names.push(
             *(known.get(name.as_str()).or(only))
                 .ok_or_else(|| unknown_volume(name, choice, &known))?,

@@ -3,7 +3,7 @@
 use super::choice;
 use crate::descriptions;
 use crate::rejection::Rejection;
-use isthmus_api::{ApiError, Backup, BackupRestoreBegun, BackupVolume, RestoreBackup};
+use isthmus_api::{ApiError, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup};
 use isthmus_catalog::{Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume};
 use isthmus_transfer::VolumeDescription;
 
@@ -13,14 +13,21 @@ use isthmus_transfer::VolumeDescription;
 /// If no backup is eligible, or a volume exists and may not be overwritten.
 pub fn plan(
     catalog: &Catalog,
-    backups: &[Backup],
+    list: &BackupList,
     wanted: &RestoreBackup,
 ) -> Result<(IntakePlan, BackupRestoreBegun), Rejection> {
     if wanted.volumes.is_empty() {
         return Err(Rejection::field("volumes", "name at least one volume"));
     }
-    let (backup, sources) = choice::for_restore(backups, &wanted.backup, &wanted.volumes)?;
+    let (backup, sources) =
+        choice::for_restore(catalog, &list.items, &wanted.backup, &wanted.volumes)?;
     let (mut volumes, mut notes) = (Vec::new(), Vec::new());
+    if list.unreadable > 0 && wanted.backup.id.is_none() {
+        notes.push(format!(
+            "{} of the repository's snapshots can't be read, and may be newer backups: run domain-ctl check repository {}",
+            list.unreadable, backup.repository
+        ));
+    }
     for (name, source) in wanted.volumes.iter().map(|it| &it.name).zip(sources) {
         let refusal = |why: String, next: &str| {
             let error = ApiError::new(format!("volume {name} was not restored"));
@@ -46,6 +53,14 @@ pub fn plan(
                 Destination::New(volume)
             }
         };
+        if wanted
+            .volumes
+            .iter()
+            .any(|it| it.name == *name && it.from.is_none())
+            && source.name != *name
+        {
+            notes.push(format!("volume {name} gets the content of {}", source.name));
+        }
         volumes.push(PlannedVolume {
             name_in_source: source.name.clone(),
             bytes: source.bytes,

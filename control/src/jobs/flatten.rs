@@ -100,8 +100,7 @@ pub(super) fn survey(
         && unfinished(catalog, reports, id).next().is_none();
     let is_full = |(node, said): &(NodeId, Option<&ReplicaReport>)| {
         let space = reports.get(node).and_then(|it| it.space);
-        said.is_some_and(|it| it.is_short_of_space)
-            || space.is_some_and(|it| it.free_bytes < reserve(it) / LAST_RESERVE_PARTS)
+        said.is_some_and(|it| it.is_short_of_space) || space.is_some_and(is_nearly_used_up)
     };
     if let Some((node, _)) = unfinished(catalog, reports, id).find(is_full) {
         let failure = Some(format!(
@@ -146,6 +145,11 @@ fn unfinished<'a>(
         let progress = said.and_then(|it| it.flattening);
         progress.is_none_or(|it| it.done_bytes < it.total_bytes)
     })
+}
+
+/// Whether a job that fills this disk has to give up, so that clients can still write.
+pub(super) fn is_nearly_used_up(space: Space) -> bool {
+    space.free_bytes < reserve(space) / LAST_RESERVE_PARTS
 }
 
 fn reserve(space: Space) -> u64 {

@@ -29,6 +29,25 @@ pub(super) fn survey(
     if intake.is_finished {
         return survey;
     }
+    let records = intake
+        .volumes
+        .keys()
+        .filter_map(|id| catalog.volumes.get(id));
+    let is_full = |node: &&_| {
+        (reports.get(node).and_then(|it| it.space)).is_some_and(super::flatten::is_nearly_used_up)
+    };
+    if let Some(node) = records.flat_map(|it| &it.replicas).find(is_full) {
+        let failure = Some(format!(
+            "the disk of {} is nearly full",
+            catalog.node_name(*node)
+        ));
+        survey.steps.push(isthmus_catalog::JobCommand::End {
+            job: id,
+            fence: job.fence,
+            failure,
+        });
+        return survey;
+    }
     survey.is_obstructed |= said.is_some_and(|it| it.obstacle.is_some());
     match intake.source {
         IntakeSource::Backup { ref repository, .. } => {

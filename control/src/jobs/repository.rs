@@ -6,7 +6,9 @@ use isthmus_catalog::{Catalog, JobId, JobRecord, JobStage, RepositoryJob, Reposi
 use isthmus_engine::{NodeId, VolumeId};
 use std::cmp::Reverse;
 
-/// Backups, checks and prunes that run in one repository at once. Each takes memory and a share of the network.
+/// A job that has waited for others this long counts as blocked.
+const QUEUED_MS_MAX: u64 = 24 * 3_600_000;
+/// Backups and checks that run in one repository at once. Each takes memory and a share of the network.
 const RUNNING_MAX: usize = 4;
 
 /// Why a job with a worker can't continue.
@@ -87,41 +89,40 @@ pub fn choose_worker<C: Ord>(
     nodes.min_by_key(rank).ok_or(Obstacle::NoNode)
 }
 
-/// The older job that this one waits for.
+/// The job that this one waits for. A prune needs the repository for itself, and waits for a gap: a queued one holds up no backup.
 pub fn waits_for(catalog: &Catalog, id: JobId, job: &RepositoryJob) -> Option<JobId> {
-    let is_long = |task: &RepositoryTask| {
-        !matches!(
-            task,
-            RepositoryTask::Forget { .. } | RepositoryTask::TakeOver { .. }
+    let before_prune = |prune: JobId| {
+        let mut users =
+            (catalog.jobs.running()).filter(|(_, it)| it.repository() == Some(&job.repository));
+        let found =
+            users.find(|(other, it)| *other < prune || (*other > prune && it.worker.is_some()));
+        found.map(|(other, _)| other)
+    };
+    if job.task == RepositoryTask::Prune {
+        return before_prune(id);
+    }
+    let jobs = || catalog.jobs.in_repository(&job.repository);
+    let prune = jobs().find(|it| it.2.task == RepositoryTask::Prune);
+    if let Some((prune, ..)) =
+        prune.filter(|it| it.1.worker.is_some() || before_prune(it.0).is_none())
+    {
+        return Some(prune);
+    }
+    let is_long = |it: &RepositoryJob| {
+        matches!(
+            it.task,
+            RepositoryTask::Backup(_) | RepositoryTask::Check { .. }
         )
     };
-    let older = catalog.jobs.in_repository(&job.repository);
-    let mut older = older
-        .take_while(|it| it.0 < id)
-        .filter(|it| is_long(&it.2.task));
-    let conflicts = |other: &RepositoryJob| match (job.backup(), other.backup()) {
-        // The later backup builds on the earlier one.
-        (Some(ours), Some(theirs)) => (ours.volumes.iter()).any(|it| theirs.volumes.contains(it)),
-        _ => job.task == RepositoryTask::Prune || other.task == RepositoryTask::Prune,
+    // The later backup of a volume builds on the earlier one.
+    let overlaps = |other: &RepositoryJob| {
+        (job.backup().zip(other.backup()))
+            .is_some_and(|(ours, theirs)| ours.volumes.iter().any(|it| theirs.volumes.contains(it)))
     };
-    if !is_long(&job.task) {
-        let pruning = older.find(|it| it.2.task == RepositoryTask::Prune && it.1.worker.is_some());
-        return pruning.map(|it| it.0);
-    }
-    let mut older = older.enumerate();
-    let found = older.find(|(before, it)| before + 1 >= RUNNING_MAX || conflicts(it.2));
-    let restore = || {
-        let mut others = catalog
-            .jobs
-            .running()
-            .filter(|(_, it)| it.repository_job().is_none());
-        others.find(|(_, it)| it.repository() == Some(&job.repository))
-    };
-    match found {
-        Some((_, (other, ..))) => Some(other),
-        None if job.task == RepositoryTask::Prune => restore().map(|(other, _)| other),
-        None => None,
-    }
+    let older = jobs().take_while(|it| it.0 < id && is_long(job));
+    let mut older = older.filter(|it| is_long(it.2)).enumerate();
+    let found = older.find(|(before, it)| before + 1 >= RUNNING_MAX || overlaps(it.2));
+    found.map(|(_, (other, ..))| other)
 }
 
 /// The job's next worker, or none while it waits for its snapshot or its turn.
@@ -193,10 +194,12 @@ pub(super) fn survey(
             .saturating_add(it.progress.map_or(0, |it| it.done_bytes))
     };
     survey.progress = transfer(reports, id, record).and_then(|it| it.progress);
+    let is_overdue =
+        (reports.values()).any(|it| it.heard_at_ms.saturating_sub(record.begun_ms) > QUEUED_MS_MAX);
     survey.activity = match record.worker {
         Some(_) => transfer(reports, id, record).map_or(0, work),
         // A queue that moves is not blocked.
-        None if waits_for(catalog, id, job).is_some() => (catalog.jobs.running())
+        None if !is_overdue && waits_for(catalog, id, job).is_some() => (catalog.jobs.running())
             .filter(|(_, it)| it.repository() == Some(&job.repository))
             .filter_map(|(id, it)| transfer(reports, id, it))
             .fold(0, |sum, it| work(it).saturating_add(sum)),

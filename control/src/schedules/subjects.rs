@@ -36,7 +36,14 @@ pub fn find<'a>(catalog: &Catalog, subjects: &'a Subjects) -> Result<Found<'a>, 
                 .volumes
                 .live()
                 .filter(|(_, it)| parsed.selects(&it.labels));
-            found.volumes.extend(volumes.map(|(id, _)| *id));
+            // A copy has its original's labels while it is being restored, and can't be snapshotted until then.
+            let is_incomplete = |id: &VolumeId| {
+                let intake = catalog.intake_of(*id);
+                intake.is_some_and(|(_, it)| it.volumes.get(id).is_some_and(|it| it.is_new))
+            };
+            found
+                .volumes
+                .extend(volumes.map(|(id, _)| *id).filter(|id| !is_incomplete(id)));
         }
     }
     Ok(found)

@@ -136,12 +136,18 @@ fn a_prune_runs_alone_and_a_volume_has_one_backup_at_a_time() {
     back_up(&mut catalog, VolumeId(2));
     assert_eq!(
         turn(runner, &mut catalog, &all, 0),
-        [Some(2), None, None, None]
+        [Some(2), None, None, Some(2)]
     );
     finish(&mut catalog, 1);
-    assert_eq!(turn(runner, &mut catalog, &all, 1), [Some(2), None, None]);
+    assert_eq!(
+        turn(runner, &mut catalog, &all, 1),
+        [Some(2), None, Some(2)]
+    );
     finish(&mut catalog, 2);
-    assert_eq!(turn(runner, &mut catalog, &all, 2), [Some(1), None]);
+    assert_eq!(turn(runner, &mut catalog, &all, 2), [None, Some(2)]);
+    finish(&mut catalog, 4);
+    back_up(&mut catalog, DATA);
+    assert_eq!(turn(runner, &mut catalog, &all, 3), [Some(1), None]);
 }
 
 #[test]

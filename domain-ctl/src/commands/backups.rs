@@ -81,8 +81,15 @@ pub fn get(client: &Client, Backups { repository, volume }: Backups) -> Result<(
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     output::print(&list, |list| {
         let mut text = BACKUPS.table(&list.items, now_ms);
-        if list.skipped > 0 {
-            text.push_str(&format!("Not listed: {} restic snapshots that other programs wrote, or that can't be read\n", list.skipped));
+        for (count, why) in [
+            (list.foreign, "other programs wrote"),
+            (list.unreadable, "are damaged or need a newer version"),
+        ] {
+            if count > 0 {
+                text.push_str(&format!(
+                    "Not listed: {count} restic snapshots that {why}\n"
+                ));
+            }
         }
         text
     })?;

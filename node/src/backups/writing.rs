@@ -64,6 +64,7 @@ fn request(attempt: &Attempt, task: &BackupTask) -> Option<BackupRequest<ImageRe
                 .map(|(backup, base)| Parent {
                     backup_id: backup.id.clone(),
                     base_snapshot_id: base.0,
+                    time_ms: backup.at_ms,
                 }),
         })
     });
@@ -71,7 +72,8 @@ fn request(attempt: &Attempt, task: &BackupTask) -> Option<BackupRequest<ImageRe
     let saved = kvdb_recovery::save(catalog, true, snapshot.created_ms).ok();
     let saved = saved.and_then(|it| serde_json::to_vec(&it).ok());
     Some(BackupRequest {
-        token: format!("{}-{}", writer.token, attempt.job.0),
+        // A cluster whose machines were all rolled back uses its job numbers again.
+        token: format!("{}-{}-{}", writer.token, attempt.job.0, snapshot.created_ms),
         time_ms: snapshot.created_ms,
         cluster_name: catalog.cluster_name.clone(),
         snapshot: SnapshotIdentity {

@@ -115,7 +115,8 @@ async fn reply(own: &Arc<OwnState>, call: RepositoryCall) -> Result<RepositoryRe
     Ok(RepositoryReply::Backups {
         items,
         has_more: bytes > PAGE_BYTES_MAX,
-        skipped: (listing.foreign + listing.unreadable) as u64,
+        foreign: listing.foreign as u64,
+        unreadable: listing.unreadable as u64,
     })
 }
 

@@ -153,9 +153,9 @@ impl<I: Image> Run<'_, I> {
         let mut expected = self.request.snapshot.clone();
         expected.snapshot_id = parent.base_snapshot_id;
         // `restic tag` gives a backup another id, so any backup of the base snapshot will do.
-        let candidates = backups
-            .iter()
-            .filter(|it| it.manifest.backup.snapshot == expected);
+        let candidates = backups.iter().filter(|it| {
+            it.manifest.backup.snapshot == expected && it.manifest.backup.time_ms == parent.time_ms
+        });
         let candidates = candidates.filter_map(|stored| {
             let number = stored
                 .manifest
@@ -281,7 +281,7 @@ impl<I: Image> Run<'_, I> {
                     .iter()
                     .map(|it| it.description.clone())
                     .collect(),
-                schedules: request.schedules.clone(),
+                schedules: Arc::new(request.schedules.clone()),
                 read_bytes: counts.read_bytes,
                 stored_bytes: counts.stored_bytes,
                 metadata_bytes: counts.metadata_bytes,

@@ -223,6 +223,7 @@ impl<'a, I: Image> Run<'a, I> {
                 index: &index,
                 grid,
                 zeroes: self.zeroes,
+                accepts_damage: request.accept_damage,
                 present: request.present,
                 meter,
             };

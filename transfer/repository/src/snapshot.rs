@@ -43,14 +43,36 @@ pub struct Backup {
     pub set: Option<String>,
     /// Each is the file `/NAME.img`.
     pub volumes: Vec<VolumeDescription>,
-    /// As given in the request.
-    pub schedules: Value,
+    /// As given in the request. They seldom change, so the backups of a listing share them.
+    #[serde(
+        serialize_with = "serialize_shared",
+        deserialize_with = "deserialize_shared"
+    )]
+    pub schedules: Arc<Value>,
     /// Bytes read from the volumes, including earlier attempts' recorded work.
     pub read_bytes: u64,
     /// Bytes added to the repository, including `metadata_bytes`.
     pub stored_bytes: u64,
     /// Bytes of trees and index files.
     pub metadata_bytes: u64,
+}
+
+fn serialize_shared<S: serde::Serializer>(value: &Arc<Value>, to: S) -> Result<S::Ok, S::Error> {
+    Value::serialize(value, to)
+}
+
+fn deserialize_shared<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Arc<Value>, D::Error> {
+    Value::deserialize(from).map(Arc::new)
+}
+
+/// Replaces a value by an equal one that was seen before.
+fn share(value: &mut Arc<Value>, seen: &mut Vec<Arc<Value>>) {
+    const SEEN_MAX: usize = 256;
+    match seen.iter().find(|it| **it == *value) {
+        Some(equal) => *value = Arc::clone(equal),
+        None if seen.len() < SEEN_MAX => seen.push(Arc::clone(value)),
+        None => {}
+    }
 }
 
 /// The backups in a repository.
@@ -166,11 +188,15 @@ impl Repository {
         ids.retain(|id| id.hex().starts_with(id_prefix.as_bytes()));
         let (mut backups, mut skipped, index) =
             (Vec::new(), Listing::default(), tokio::sync::OnceCell::new());
+        let mut schedules = Vec::new();
         for ids in ids.chunks(8) {
             let reads = Vec::from_iter(ids.iter().map(|id| self.read_backup(*id, &index)));
             for read in join_all(reads).await {
                 match read {
-                    Ok(Some(stored)) => backups.push(stored),
+                    Ok(Some(mut stored)) => {
+                        share(&mut stored.manifest.backup.schedules, &mut schedules);
+                        backups.push(stored);
+                    }
                     Ok(None) => skipped.foreign += 1,
                     Err(Error::Unreadable { .. }) => skipped.unreadable += 1,
                     Err(Error::UnknownBackup(_)) => {}

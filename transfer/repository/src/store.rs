@@ -15,11 +15,15 @@ use bytes::Bytes;
 use folder::Folder;
 use isthmus_repository_key::random;
 use object::{Object, Part, time_for, within};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Seek;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
 
 #[derive(Clone)]
 pub(crate) struct Store {
@@ -198,5 +202,23 @@ async fn on_disk<T: Send + 'static>(
     work: impl FnOnce(&Folder) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     let folder = folder.clone();
-    within(time_for(bytes), blocking(move || work(&folder))).await?
+    let work = async move {
+        let permit = threads_for(&folder.root).acquire_owned().await;
+        blocking(move || {
+            let _permit = permit;
+            work(&folder)
+        })
+        .await
+    };
+    within(time_for(bytes), work).await?
+}
+
+/// The threads that one folder may keep, so that it leaves some to the other repositories.
+fn threads_for(root: &Path) -> Arc<Semaphore> {
+    const THREADS_MAX: usize = 4;
+    static IN_USE: Mutex<BTreeMap<PathBuf, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
+    let mut in_use = IN_USE.lock();
+    in_use.retain(|_, it| Arc::strong_count(it) > 1);
+    let threads = in_use.entry(root.to_owned());
+    Arc::clone(threads.or_insert_with(|| Arc::new(Semaphore::new(THREADS_MAX))))
 }

@@ -128,14 +128,15 @@ impl Restorer<'_> {
     }
 
     fn all(&self, choice: &BackupChoice) -> Result<(), Failure> {
-        let backups = match &choice.id {
-            Some(id) => vec![self.backup(id)?],
+        let (backups, unreadable) = match &choice.id {
+            Some(id) => (vec![self.backup(id)?], 0),
             None => {
                 let query = BackupsQuery {
                     repository: Some(self.repository.to_owned()),
                     volume: None,
                 };
-                self.client.call(&endpoints::list_backups(&query))?.items
+                let list = self.client.call(&endpoints::list_backups(&query))?;
+                (list.items, list.unreadable)
             }
         };
         let (chosen, newest) = self.choose(&backups, choice)?;
@@ -163,6 +164,17 @@ impl Restorer<'_> {
         running.into_iter().for_each(|it| finish(it, &mut restored));
         if let Err(failure) = self.create_schedules(&newest.id, &mut restored) {
             restored.fail(failure);
+        }
+        if unreadable > 0 {
+            let error = ApiError::new("volumes may be missing, or older than their newest backup")
+                .because(format!(
+                    "{unreadable} of the repository's snapshots can't be read"
+                ))
+                .next(format!(
+                    "run domain-ctl check repository {}",
+                    self.repository
+                ));
+            restored.fail(Failure::Refused(error));
         }
         output::print(&restored, |_| String::new())?;
         if restored.failures.is_empty() {

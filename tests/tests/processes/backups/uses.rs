@@ -100,6 +100,48 @@ fn increments_hold_only_changes_and_restic_reads_them_all() {
 }
 
 #[test]
+fn a_cluster_that_was_rolled_back_takes_no_backup_of_its_other_past_for_its_own() {
+    let (mut cluster, store) = (
+        Cluster::start(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    let folder = cluster.folder().display().to_string();
+    for (seed, copy) in [(1, "cp -a $n $n.old"), (2, "rm -r $n; mv $n.old $n")] {
+        cluster.kill_at_once(&Node::ALL);
+        tests::tool::run(
+            "sh",
+            &[
+                "-ec",
+                &format!("cd {folder}; for n in a1 b1 w1; do {copy}; done"),
+            ],
+        );
+        Node::ALL.into_iter().for_each(|it| cluster.start_node(it));
+        write(&cluster, Node::A1, DEMO, (0, MIB), seed);
+        cluster.until_in_sync(SOON);
+        let backup = back_up(&cluster, &[DEMO]);
+        assert_eq!(
+            blake3::hash(&store.restic(&["dump", &backup.id, "/demo.img"])),
+            content(&cluster, Node::A1, DEMO)
+        );
+    }
+    // The repository's only volume is not guessed for one that exists.
+    cluster.done(&[
+        "create",
+        "volume",
+        "other",
+        "--size",
+        "1MiB",
+        "--block-size",
+        "512",
+    ]);
+    assert_says(
+        &cluster.refused(&restore("other", &["--in-place"])),
+        "no backup has a volume other",
+    );
+}
+
+#[test]
 fn secrets_are_on_no_disk_in_the_clear_and_their_key_is_only_on_data_nodes() {
     let (mut cluster, store) = (
         Cluster::start(&Options::with_volume(MIB as u64)),

@@ -49,6 +49,8 @@ pub struct Parent {
     pub backup_id: String,
     /// The snapshot that it was made from.
     pub base_snapshot_id: u64,
+    /// Its time. A cluster that was rolled back uses its snapshots' ids again.
+    pub time_ms: u64,
 }
 
 impl<I: Image> BackupRequest<I> {

@@ -10,7 +10,7 @@ use crate::meter::Meter;
 use crate::repository::Repository;
 use crate::task::blocking;
 use bytes::Bytes;
-use isthmus_transfer::Image;
+use isthmus_transfer::{Image, VolumeError};
 use std::ops::Range;
 
 #[derive(Clone, Copy)]
@@ -43,6 +43,8 @@ pub(super) struct Source<'a, I> {
     pub grid: Grid,
     pub zeroes: Zeroes,
     pub present: Option<&'a I>,
+    /// If so, an earlier attempt may have zeroed any chunk that differs from `present`.
+    pub accepts_damage: bool,
     pub meter: &'a Meter,
 }
 
@@ -51,19 +53,21 @@ impl<I: Image> Source<'_, I> {
         let (grid, zeroes) = (self.grid, self.zeroes);
         let mut differing = Vec::new();
         for chunk in chunks.clone() {
-            let mut old = Bytes::new();
+            let mut old = Some(Bytes::new());
             if let Some(present) = self.present.filter(|_| chunk.is_occupied) {
                 let range = grid.range(chunk.number);
-                old = read_image(
-                    present,
-                    range.start..range.end.min(present.bytes()),
-                    self.meter,
-                )
-                .await?;
-                let hashed = old.clone();
-                if blocking(move || Ok(Id::of(&hashed))).await? == chunk.id {
+                let range = range.start..range.end.min(present.bytes());
+                // A bad block is a good reason for a restore.
+                old = match read_image(present, range, self.meter).await {
+                    Err(Error::Volume(VolumeError::Failed(_))) => None,
+                    read => Some(read?),
+                };
+                if let Some(hashed) = old.clone()
+                    && blocking(move || Ok(Id::of(&hashed))).await? == chunk.id
+                {
                     continue;
                 }
+                old.take_if(|_| self.accepts_damage);
             }
             differing.push((chunk, old));
         }
@@ -79,7 +83,7 @@ impl<I: Image> Source<'_, I> {
                 match fetched.blobs.get(&chunk.id) {
                     _ if chunk.id == zeroes.id(chunk.number) => steps.push(Step::Zero(range)),
                     Some(new) if new.len() as u64 == range.end - range.start => {
-                        compare(range.start, &old, new, &mut steps)
+                        compare(range.start, old.as_deref(), new, &mut steps)
                     }
                     _ => steps.push(Step::Damaged {
                         range,
@@ -97,14 +101,15 @@ impl<I: Image> Source<'_, I> {
     }
 }
 
-/// Adds the steps that turn `old`, followed by zeroes, into `new`.
-fn compare(offset: u64, old: &[u8], new: &Bytes, steps: &mut Vec<Step>) {
+/// Adds the steps that turn `old`, followed by zeroes, into `new`. Without `old`, the content is unknown.
+fn compare(offset: u64, old: Option<&[u8]>, new: &Bytes, steps: &mut Vec<Step>) {
     // None if the block is right already; otherwise whether it has to be zeroed.
     let need = |(number, block): (usize, &[u8])| match old
-        .get(number * BLOCK_BYTES..(number + 1) * BLOCK_BYTES)
+        .map(|it| it.get(number * BLOCK_BYTES..(number + 1) * BLOCK_BYTES))
     {
-        Some(old) => (old != block).then(|| is_zero(block)),
-        None => (!is_zero(block)).then_some(false),
+        None => Some(is_zero(block)),
+        Some(Some(old)) => (old != block).then(|| is_zero(block)),
+        Some(None) => (!is_zero(block)).then_some(false),
     };
     let needs: Vec<Option<bool>> = new.chunks(BLOCK_BYTES).enumerate().map(need).collect();
     let mut start = 0;

@@ -145,6 +145,7 @@ pub fn request<I: Image>(image: I, number: u64, parent: Option<&Backup>) -> Back
     let parent = parent.map(|it| Parent {
         backup_id: it.id.clone(),
         base_snapshot_id: it.snapshot.snapshot_id,
+        time_ms: it.time_ms,
     });
     BackupRequest {
         token: format!("job {number}"),
