@@ -74,6 +74,31 @@ async fn in_place_only_differing_blocks_are_written() {
 }
 
 #[tokio::test]
+async fn in_place_a_chunk_whose_content_is_in_doubt_is_written_whole() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let mut disk = Disk::full(64 * KIB, 1);
+    disk.at(0..4 * KIB).fill(0);
+    let backup = back_up(&repository, &mut disk, 1, None).await;
+    let mut present = disk.clone();
+    noise(2, present.at(8 * KIB..12 * KIB));
+    // First an earlier attempt has accepted damage, then the present content has a bad block.
+    for accept_damage in [true, false] {
+        if !accept_damage {
+            present.hook = Some(Arc::new(|_| Err(VolumeError::Failed("bad block".into()))));
+        }
+        let mut target = Disk::full(64 * KIB, 3);
+        let request = RestoreRequest {
+            present: Some(&present),
+            accept_damage,
+            ..restoring(&backup)
+        };
+        restore(&repository, request, &mut target).await.unwrap();
+        assert!(target.data == disk.data);
+    }
+}
+
+#[tokio::test]
 async fn a_read_only_store_can_be_registered_restored_and_checked_with_few_requests() {
     let site = Site::bucket();
     let mut disk = Disk::full(4 * MIB, 1);
