@@ -142,15 +142,13 @@ fn back_up_to_a_share(a1: &Host, b1: &Host) {
         a1.until(HEALTHY);
     }
     let create = "echo secret > password; domain-ctl create repository nas --url file:///mnt/backups/isthmus --password-file password";
-    assert!(
-        a1.run(&format!("! ({create}) 2>&1"))
-            .contains("ReadWritePaths")
-    );
+    // Until the restarted nodes have found each other, it is refused for that reason.
+    a1.until(&format!("{create} 2>&1 | grep ReadWritePaths"));
     for host in [a1, b1] {
         host.run(&page("backups", "share"));
         a1.until(HEALTHY);
     }
-    a1.run(create);
+    a1.until(create);
     a1.run("domain-ctl create volume small --size 1MiB; domain-ctl backup volume small --repository nas --wait");
     a1.run("domain-ctl restore volume copy --repository nas; domain-ctl delete repository nas");
     a1.until("domain-ctl delete volume small --now");

@@ -113,8 +113,9 @@ fn the_repository_stays_sound_wherever_its_workers_are_killed() {
         );
         let expected = content(&cluster, Node::A1, DEMO);
         let (before, job, begun) = (requests(), begin_backup(&cluster), Instant::now());
+        // A pause would let several requests pass.
         while requests() < before + step && begun.elapsed() < Duration::from_secs(5) {
-            std::thread::sleep(Duration::from_micros(100));
+            std::thread::yield_now();
         }
         cluster.kill_at_once(&Node::DATA);
         store.restic(&["check", "--no-lock"]);
