@@ -2,7 +2,7 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `intakes` (restores from outside), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
@@ -18,6 +18,7 @@ mod generations;
 mod half_restores;
 mod hangs;
 mod images;
+mod intakes;
 mod jobs;
 mod kvdb;
 mod link;
@@ -82,6 +83,8 @@ enum Event {
     Wish(usize),
     /// The operator cancels a job.
     Cancel(isthmus_catalog::JobId),
+    /// The workers of jobs look at what to do.
+    Workers,
     /// kvdb's leader looks at what is to do.
     Control,
     /// What a controller asked for has come to its end.
@@ -202,6 +205,8 @@ pub struct Summary {
     pub jobs_cancelled: u64,
     /// Clones that were made independent.
     pub flattened: u64,
+    /// Restores from outside that succeeded.
+    pub received: u64,
 }
 
 impl Summary {
@@ -249,6 +254,7 @@ impl Summary {
             (&mut self.evacuated, other.evacuated),
             (&mut self.jobs_cancelled, other.jobs_cancelled),
             (&mut self.flattened, other.flattened),
+            (&mut self.received, other.received),
         ] {
             *sum += more;
         }
@@ -275,6 +281,7 @@ pub struct Simulation {
     attachments: attachments::Attachments,
     snapshots: snapshots::Snapshots,
     reader: images::Reader,
+    workers: intakes::Workers,
     settling: Option<Settling>,
     /// Where nothing befalls anybody.
     well_sites: [bool; 2],
@@ -304,6 +311,7 @@ impl Simulation {
         let mut simulation = Simulation {
             snapshots: snapshots::Snapshots::default(),
             reader: images::Reader::new(scenario.seed),
+            workers: intakes::Workers::default(),
             operator: Operator::new(scenario.seed),
             random,
             scenario,
@@ -404,6 +412,7 @@ impl Simulation {
             Event::Client(client) => self.client_looks(client),
             Event::Wish(index) => self.wish(index),
             Event::Cancel(job) => self.cancel_job(job),
+            Event::Workers => self.look_at_workers(),
             Event::Control => self.look_as_leader(),
             Event::Answered(turn) => self.go_on_with(turn),
             Event::Fault(index) => self.fault(index),

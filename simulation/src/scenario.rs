@@ -555,6 +555,8 @@ pub enum Wish {
     RestoreGroup { volume: usize, age: Age },
     /// `domain-ctl hold snapshot`.
     HoldSnapshot { volume: usize, age: Age },
+    /// A restore in place from a backup, which holds one of the volume's images.
+    ReceiveVolume { volume: usize, age: Age },
     /// `domain-ctl cancel job`, of the volume's running restore.
     CancelRestore { volume: usize },
     /// The same, as soon as a restore of the volume begins to write.
@@ -652,6 +654,7 @@ impl Scenario {
                 Wish::EvacuateNode { .. }
                     | Wish::CancelRestore { .. }
                     | Wish::CancelRestoreHalfway { .. }
+                    | Wish::ReceiveVolume { .. }
                     | Wish::DiscardVolume { .. }
                     | Wish::SetSchedule { .. }
                     | Wish::RestoreKvdb { .. }
@@ -692,6 +695,7 @@ impl Scenario {
                 it,
                 Wish::RestoreVolume { .. }
                     | Wish::RestoreUnusedVolume { .. }
+                    | Wish::ReceiveVolume { .. }
                     | Wish::RestoreGroup { .. }
             )
         })

@@ -196,7 +196,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 91] = [
+    pub const ALL: [Mutation; 92] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -286,6 +286,7 @@ impl Mutation {
         Mutation::CancelKeepsRestoring,
         Mutation::ServeHalfRestore,
         Mutation::ServeFailedRestore,
+        Mutation::AdmitStaleWorker,
         Mutation::PruneHeldSnapshots,
         Mutation::PruneDeletedVolumes,
     ];

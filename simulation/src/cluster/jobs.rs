@@ -69,6 +69,8 @@ impl Simulation {
             self.summary.jobs_cancelled += u64::from(end.outcome == JobOutcome::Cancelled);
             let is_flatten = matches!(job.kind, JobKind::Flatten { .. });
             self.summary.flattened += u64::from(is_flatten && end.outcome == JobOutcome::Succeeded);
+            self.summary.received +=
+                u64::from(job.intake().is_some() && end.outcome == JobOutcome::Succeeded);
             self.summary.evacuated += job.evacuation().map_or(0, |it| it.moved.len() as u64);
         }
         for (volume, old) in &before.volumes {
@@ -101,6 +103,7 @@ impl Simulation {
         let mut awaited = None;
         for (id, job) in catalog.jobs.running() {
             let needs_cancel = match &job.kind {
+                JobKind::Export(_) => false,
                 JobKind::Evacuation(it) => self.can_never_empty(&catalog, it.node),
                 JobKind::Flatten { volume } => self.lacks_origin(&catalog, *volume),
                 JobKind::Restore { .. }

@@ -68,6 +68,12 @@ pub(super) enum Input {
         number: u64,
         request: ClientRequest,
     },
+    SubmitForJob {
+        volume: VolumeId,
+        worker: (isthmus_catalog::JobId, u64),
+        number: u64,
+        request: ClientRequest,
+    },
     AskImage {
         image: Image,
         number: u64,
@@ -527,6 +533,12 @@ impl Simulation {
                     &mut outputs,
                 );
             }
+            Input::SubmitForJob {
+                volume,
+                worker,
+                number,
+                request,
+            } => host.submit_for_job(time, volume, worker, number, request, &mut outputs),
             Input::HangUp(volume, connection) => self.on_hang_up(index, (volume, connection)),
             Input::Detach(volume) => host.detach(time, volume, &mut outputs),
             Input::Submit {
@@ -656,7 +668,7 @@ impl Simulation {
     fn reply(&mut self, index: usize, number: u64, outcome: Outcome) {
         self.timeline.mix(number);
         self.check_reply(index, number, &outcome);
-        if !self.reader_hears(number, &outcome) {
+        if !self.reader_hears(number, &outcome) && !self.worker_hears(number, &outcome) {
             self.client_hears(index, number, outcome);
         }
     }

@@ -115,6 +115,7 @@ impl Simulation {
             Wish::CloneVolume { volume, age, to } => self.wish_clone(volume, age, to),
             Wish::RestoreVolume { volume, age } => self.wish_restore(volume, age, true),
             Wish::RestoreUnusedVolume { volume, age } => self.wish_restore(volume, age, false),
+            Wish::ReceiveVolume { volume, age } => self.wish_intake(volume, age),
             Wish::FlattenVolume { volume } => self.wish_flatten(volume),
             Wish::CancelFlatten { volume } => self.cancel_flatten(volume),
             Wish::RestoreGroup { volume, age } => self.wish_group_restore(volume, age),

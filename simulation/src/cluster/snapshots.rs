@@ -151,7 +151,7 @@ impl Simulation {
     }
 
     /// One that has been read, so that the checkers know what a copy of it holds.
-    fn choose_known_image(&self, volume: usize, age: Age) -> Option<Image> {
+    pub(super) fn choose_known_image(&self, volume: usize, age: Age) -> Option<Image> {
         let images = &self.checkers.images;
         self.choose_image(volume, age, |image| images.content(image).is_some())
     }
@@ -235,6 +235,10 @@ impl Simulation {
                 (_, Some(restore)) => {
                     let aims = self.snapshots.aims.entry(*volume).or_default();
                     aims.insert(restore.to);
+                    let intake = after
+                        .intake_of(*volume)
+                        .and_then(|(id, _)| after.jobs.get(id));
+                    aims.extend(intake.and_then(super::intakes::source_of));
                 }
                 (Some(restore), None) => {
                     self.restore_ends(*volume, restore, (before, after), is_forced)
@@ -292,8 +296,10 @@ impl Simulation {
             .jobs
             .restore_of(volume)
             .and_then(|(_, job)| job.end.as_ref());
+        let source =
+            (now.jobs.restore_of(volume)).and_then(|(_, job)| super::intakes::source_of(job));
         let (to, is_done) = match job.map(|end| &end.outcome) {
-            Some(JobOutcome::Succeeded) => (restore.to, true),
+            Some(JobOutcome::Succeeded) => (source.unwrap_or(restore.to), true),
             Some(JobOutcome::Cancelled) => (restore.before, true),
             Some(JobOutcome::Failed(_)) | None => (restore.to, is_done),
         };

@@ -178,6 +178,7 @@ mod searching {
     fn kind_of_seeds(mutation: Mutation) -> Option<&'static str> {
         Some(match mutation {
             Mutation::FinishMoveEarly => "evacuations",
+            Mutation::AdmitStaleWorker => "intakes",
             Mutation::CancelKeepsRestoring => "cancelled-restores",
             Mutation::PurgeBeforeExpiry | Mutation::RemoveDeletedReplicas => "undeletions",
             Mutation::KeepOneTooFew

@@ -65,12 +65,14 @@ pub enum Only {
     FullQueue,
     /// Disks that go back in time.
     Rollbacks,
-    /// Any of the following five.
+    /// Any of the following six.
     Operations,
     /// Evacuations of nodes.
     Evacuations,
     /// Restores of volumes that are cancelled.
     CancelledRestores,
+    /// Restores from outside.
+    Intakes,
     /// Volumes that are deleted and undeleted.
     Undeletions,
     /// A snapshot schedule.
@@ -88,6 +90,7 @@ impl Only {
             Only::CancelledRestores => {
                 scenario.has_wish(|it| matches!(it, Wish::CancelRestoreHalfway { .. }))
             }
+            Only::Intakes => scenario.has_wish(|it| matches!(it, Wish::ReceiveVolume { .. })),
             Only::Undeletions => scenario.has_wish(|it| matches!(it, Wish::UndeleteVolume { .. })),
             Only::Schedules => scenario.has_wish(|it| matches!(it, Wish::SetSchedule { .. })),
             Only::KvdbRestores => scenario.has_wish(|it| matches!(it, Wish::RestoreKvdb { .. })),

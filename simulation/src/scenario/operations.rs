@@ -47,6 +47,7 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
     add_kvdb_restores(scenario, random);
     add_groups_and_holds(scenario, random);
     interrupt_a_restore(scenario, random);
+    add_intakes(scenario);
     scenario.wishes.retain(|planned| planned.at_us < end);
     scenario.wishes.sort_by_key(|planned| planned.at_us);
 }
@@ -205,4 +206,20 @@ fn interrupt_a_restore(scenario: &mut Scenario, random: &mut Random) {
         Wish::DeactivateAcceptingLoss { domain },
     );
     wish(scenario, at + 8 * SECOND, Wish::Activate { domain });
+}
+
+/// In some seeds, restores come from a backup. They keep their cancellations and faults.
+fn add_intakes(scenario: &mut Scenario) {
+    // Numbers of its own, so that the other seeds stay as they are.
+    let mut random = Random::new(scenario.seed ^ 0x69_6e74_616b);
+    if !random.chance(1, 3) {
+        return;
+    }
+    for PlannedWish { wish, .. } in &mut scenario.wishes {
+        if let Wish::RestoreVolume { volume, age } | Wish::RestoreGroup { volume, age } = *wish
+            && random.chance(3, 4)
+        {
+            *wish = Wish::ReceiveVolume { volume, age };
+        }
+    }
 }
