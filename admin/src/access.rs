@@ -79,6 +79,21 @@ pub trait ClusterAccess: Send + Sync + 'static {
         async { None }
     }
 
+    /// Works on an export's job, and returns its stream. The job fails if the stream is dropped before its end.
+    fn export(&self, _order: ExportOrder) -> ByteStream {
+        Box::pin(futures_util::stream::empty())
+    }
+
+    /// Works on an import's job until the stream is written, or the job has failed for the returned reason. It takes as long as the
+    /// stream, but gives up if that stalls.
+    fn import(
+        &self,
+        _job: isthmus_catalog::JobId,
+        _stream: ByteStream,
+    ) -> impl Future<Output = Result<(), String>> + Send {
+        async { Err("this node holds no data".to_owned()) }
+    }
+
     /// Has a node do something about certificates.
     fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;
 
@@ -132,6 +147,23 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// Tells this node to go on in another generation, which it does by starting anew. False when it was told already.
     fn change_generation(&self, change: Change) -> bool;
+}
+
+/// The body of a request or response.
+pub type ByteStream = futures_util::stream::BoxStream<'static, std::io::Result<axum::body::Bytes>>;
+
+/// An export whose job was just begun.
+pub struct ExportOrder {
+    /// The job.
+    pub job: isthmus_catalog::JobId,
+    /// What it reads.
+    pub what: isthmus_catalog::ExportJob,
+    /// The stream's header.
+    pub header: isthmus_transfer::stream::Header,
+    /// Whether data is compressed.
+    pub compresses: bool,
+    /// Keeps the client's connection open, until it is dropped.
+    pub connection: Box<dyn Send>,
 }
 
 /// What is asked.

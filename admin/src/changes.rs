@@ -165,7 +165,7 @@ pub(super) fn durability(wanted: isthmus_api::Durability) -> Durability {
 
 /// Whether the links to where its replicas would be are good enough for a new volume. Not asked by the command itself: what links are like is
 /// measured, not agreed on; and a volume that is created just as its link becomes too slow is one that was created before.
-async fn check_links<A: ClusterAccess>(
+pub(super) async fn check_links<A: ClusterAccess>(
     api: &Api<A>,
     id: RequestId,
     wanted: &CreateVolume,

@@ -42,6 +42,7 @@ pub mod routes;
 mod schedules;
 pub mod server;
 mod snapshots;
+mod streams;
 mod support;
 mod survivors;
 pub mod tokens;

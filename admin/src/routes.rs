@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// How long a request may take. Each step below has its own, shorter bound.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
+/// The one path whose body is a stream. It is guarded, but neither read ahead nor bounded in time: its handler notices a stall.
+const UPLOAD_PATH: &str = endpoints::put_import_stream::PATH;
 
 /// The whole API over a cluster. `client` is a random number of this listener.
 pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance) -> Router {
@@ -29,8 +31,12 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
     let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
     let api = Arc::new(Api::new(cluster, entrance.authority, client));
     let mut router = Router::new();
+    let mut upload = MethodRouter::new();
     for (path, route) in isthmus_api::for_each_endpoint!(route, A) {
-        router = router.route(path, route);
+        match path {
+            UPLOAD_PATH => upload = route,
+            _ => router = router.route(path, route),
+        }
     }
     router
         .fallback(unknown_path)
@@ -44,6 +50,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
             intake::Budget::default(),
             intake::admit,
         ))
+        .route(UPLOAD_PATH, upload.fallback(wrong_method))
         .layer(middleware::from_fn_with_state(guard, guard::admit::<A>))
         .layer(middleware::from_fn(bounded))
         .layer(middleware::from_fn(kubernetes::status::translate))
@@ -74,8 +81,8 @@ impl<E: Handler> Routed for E {
     }
 }
 
-/// Routes endpoints to plain axum handlers, which parse requests and word errors as Kubernetes does.
-macro_rules! kubectl {
+/// Routes endpoints to plain axum handlers: those with streams, and those that parse requests and word errors as Kubernetes does.
+macro_rules! plain {
     ($($endpoint:ident => $handler:path,)+) => {$(
         impl Routed for endpoints::$endpoint {
             fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A> {
@@ -85,7 +92,9 @@ macro_rules! kubectl {
     )+};
 }
 
-kubectl! {
+plain! {
+    export_snapshot => crate::streams::export,
+    put_import_stream => crate::streams::upload,
     kubectl_version => kubernetes::discovery::version,
     kubectl_openapi => kubernetes::schema::openapi,
     kubectl_core => kubernetes::discovery::core,
@@ -122,6 +131,10 @@ async fn wrong_method(request: Request) -> HttpError {
 }
 
 async fn bounded(request: Request, next: Next) -> Response {
+    let path = request.extensions().get::<axum::extract::MatchedPath>();
+    if path.is_some_and(|it| it.as_str() == UPLOAD_PATH) {
+        return next.run(request).await;
+    }
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => response,
         Err(_) => {

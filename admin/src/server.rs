@@ -231,6 +231,9 @@ impl BoundedStream {
         if self.place.is_terminated() || Pin::new(&mut self.place).poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
+        if self.connection.is_streaming() {
+            self.quiet.as_mut().reset(Instant::now() + QUIET_MAX);
+        }
         match self.quiet.as_mut().poll(context) {
             Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
             Poll::Pending => Poll::Pending,

@@ -92,6 +92,7 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
 /// The job's kind, and its state as the catalog records it.
 pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
     let kind = match &job.kind {
+        Kind::Export(_) => JobKind::Export,
         Kind::Evacuation(_) => JobKind::Evacuation,
         Kind::Flatten { .. } => JobKind::Flatten,
         Kind::Repository(it) => backups::jobs::kind(it),
@@ -148,13 +149,14 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
         moves: Vec::new(),
     };
     match &record.kind {
+        Kind::Export(_) => add_worker(reports, (id, record), &mut job),
         Kind::Evacuation(it) => add_evacuation(facts, reports, record, it, &mut job),
         Kind::Repository(it) => backups::jobs::add(facts, reports, (id, record), it, &mut job),
         Kind::Flatten { volume } => add_flatten(facts, reports, *volume, &mut job),
         Kind::Restore { volumes, .. } => add_restore(facts, reports, record, volumes, &mut job),
     }
     if let Some(it) = record.intake() {
-        add_intake(reports, (id, record), it, &mut job);
+        add_intake(&facts.whole_catalog, reports, (id, record), it, &mut job);
     }
     match &record.end {
         Some(end) => {
@@ -287,28 +289,55 @@ fn add_restore(
     };
 }
 
-/// Adds what only the worker knows to the words of [`add_restore`].
-fn add_intake(reports: &Reports, (id, record): (JobId, &JobRecord), it: &Intake, job: &mut Job) {
-    let said = transfer(reports, id, record);
-    let cancel = format!("remove the cause, or undo the job with domain-ctl cancel job {id}");
-    if record.end.is_some() {
-        job.reason.clone_from(&it.note);
-    } else if let Some(why) = &it.failure {
-        if job.reason.is_empty() {
-            job.reason.clone_from(why);
+/// Adds to the words of [`add_restore`].
+fn add_intake(
+    catalog: &Catalog,
+    reports: &Reports,
+    (id, record): (JobId, &JobRecord),
+    it: &Intake,
+    job: &mut Job,
+) {
+    match (&record.end, &it.failure) {
+        (Some(_), None) => {
+            let snapshot =
+                (it.snapshot.as_ref()).map(|name| format!("the result is kept as snapshot {name}"));
+            let remarks = (!it.note.is_empty())
+                .then(|| it.note.clone())
+                .into_iter()
+                .chain(snapshot);
+            job.reason = Vec::from_iter(remarks).join("; ");
         }
-    } else if let Some(obstacle) = said.and_then(|it| it.obstacle.clone()) {
-        (job.reason, job.next) = (obstacle, cancel);
-    } else if said.is_none()
-        && !it.is_finished
-        && (job.reason.is_empty() || record.worker.is_some())
-    {
-        job.reason = match &job.worker {
-            Some(node) => format!("its worker {node} does not report"),
-            None => "it has no worker yet".to_owned(),
-        };
-        job.next = "domain-ctl get nodes".to_owned();
+        (None, Some(why)) if job.reason.is_empty() => job.reason.clone_from(why),
+        // An obstacle at the volume says more than the worker's error.
+        (None, None)
+            if !it.is_finished && restore::obstacle(catalog, reports, record).is_none() =>
+        {
+            add_worker(reports, (id, record), job)
+        }
+        _ => {}
     }
+}
+
+/// Adds the worker's obstacle, or that it is silent.
+fn add_worker(reports: &Reports, (id, record): (JobId, &JobRecord), job: &mut Job) {
+    let cancel = || format!("remove the cause, or run domain-ctl cancel job {id}");
+    let obstacle = transfer(reports, id, record).map(|it| it.obstacle.clone());
+    (job.reason, job.next) = match (obstacle, &job.worker) {
+        _ if record.end.is_some() => return,
+        (Some(Some(obstacle)), _) => (obstacle, cancel()),
+        (Some(None), _) if job.state == JobState::Blocked => {
+            ("it makes no progress".to_owned(), cancel())
+        }
+        (Some(None), _) => return,
+        (None, Some(node)) => (
+            format!("its worker {node} does not report it"),
+            "domain-ctl get nodes".to_owned(),
+        ),
+        (None, None) => (
+            "it has no worker yet".to_owned(),
+            "domain-ctl get nodes".to_owned(),
+        ),
+    };
 }
 
 fn add_flatten(facts: &Facts, reports: &Reports, id: VolumeId, job: &mut Job) {

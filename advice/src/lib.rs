@@ -41,6 +41,7 @@ pub mod schedules;
 pub mod seen;
 pub mod snapshots;
 mod space;
+pub mod streams;
 pub mod telemetry;
 pub mod timeline;
 pub mod verdict;

@@ -11,11 +11,13 @@ mod outcome;
 mod race;
 mod schedule;
 mod security;
+mod streams;
 
 pub use exchange::{REQUEST_ID_HEADER, is_https};
 pub use outcome::{Answer, Cause, ClientError, Miss, Refusal, is_confirmed};
 pub use race::CHECK_PATH;
 pub use security::{AUTHORITY_VARIABLE, Proof, Security, read_text};
+pub use streams::StreamRequest;
 pub use ureq::http::{Method, StatusCode};
 
 use crate::endpoint::{Endpoint, Request};
@@ -188,6 +190,39 @@ impl Client {
         path: &str,
         body: Option<String>,
     ) -> Result<Value, ClientError> {
+        let question = self.question_of_change(method, path, body);
+        match route {
+            Route::AwakeFirst => self.change_at(self.awake_first(), &question),
+            Route::InTurn => self.change_at(self.in_turn(), &question),
+            Route::LastOnly => self.change_at([self.last.load(Ordering::Relaxed)], &question),
+            Route::FirstOnly => self.change_at([0], &question),
+        }
+    }
+
+    /// A request with a stream for the node that answered last.
+    #[must_use]
+    pub fn stream_at_last<T>(&self, request: &Request<T>) -> StreamRequest {
+        self.stream_at(self.last.load(Ordering::Relaxed), request)
+    }
+
+    /// The same for each node, those that are awake first.
+    pub fn stream_at_each<T>(&self, request: &Request<T>) -> impl Iterator<Item = StreamRequest> {
+        self.awake_first()
+            .map(|index| self.stream_at(index, request))
+    }
+
+    fn stream_at<T>(&self, index: usize, request: &Request<T>) -> StreamRequest {
+        StreamRequest {
+            address: self.addresses[index].clone(),
+            question: self.question_of_change(
+                request.method.clone(),
+                &request.path,
+                request.body.clone(),
+            ),
+        }
+    }
+
+    fn question_of_change(&self, method: Method, path: &str, body: Option<String>) -> Question {
         let number = self.changes.fetch_add(1, Ordering::Relaxed);
         let mut question = self.question(path);
         question.change = Some(Change {
@@ -196,12 +231,7 @@ impl Client {
             caller: self.options.caller.clone(),
             body,
         });
-        match route {
-            Route::AwakeFirst => self.change_at(self.awake_first(), &question),
-            Route::InTurn => self.change_at(self.in_turn(), &question),
-            Route::LastOnly => self.change_at([self.last.load(Ordering::Relaxed)], &question),
-            Route::FirstOnly => self.change_at([0], &question),
-        }
+        question
     }
 
     fn change_at(&self, order: impl IntoIterator<Item = usize>, question: &Question) -> Outcome {

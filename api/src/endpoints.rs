@@ -133,6 +133,16 @@ endpoints! {
     /// Restores a volume to one of its snapshots, after taking another
     restore_volume: Admin POST "/v1/volumes/{name}/restore" (name: VOLUME) body(RestoreVolume)
         => RestoreBegun [202 "Started; the volume's `restore` and `last_restore` show the progress"];
+    /// Sends a snapshot, or its changes since an older one, as a difference stream
+    /// A job holds the snapshots meanwhile. The stream is complete only if it ends with its trailer. A client that reads nothing for a
+    /// minute is dropped, and can continue with `offset` at any data node.
+    export_snapshot: Admin POST "/v1/snapshots/{name}/export" (name: SNAPSHOT) body(ExportSnapshot) => DifferenceStream [200 "The stream"];
+    /// Begins to import a difference stream into a new volume, or onto an existing one
+    /// Send the stream to the same node within five seconds, with `PUT /v1/jobs/{id}/stream`. Otherwise the job fails.
+    import_volume: Admin POST "/v1/volumes/{name}/import" (name: VOLUME) body(ImportVolume) => ImportBegun [202 "Started"];
+    /// Delivers the whole stream of an import, with its header
+    /// The job fails if the stream is truncated or damaged, or stalls for a minute. The volume takes clients once the job has succeeded.
+    put_import_stream: Admin PUT "/v1/jobs/{id}/stream" (id: JOB) body(DifferenceStream) => ObservedJob [200 "The stream is written"];
     /// Makes a clone independent of its origin, while clients keep using it
     /// This begins or joins a job. For a volume that was flattened already, it returns that job.
     flatten_volume: Operator POST "/v1/volumes/{name}/flatten" (name: VOLUME) body(FlattenVolume)

@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 pub enum JobKind {
     /// Moves all replicas off a node.
     Evacuation,
-    /// Restores a volume to one of its snapshots.
+    /// Sends a snapshot to a client as a difference stream.
+    Export,
+    /// Restores volumes from a snapshot, a backup or an imported stream.
     Restore,
     /// Makes a clone independent of its origin.
     Flatten,
@@ -128,7 +130,7 @@ pub struct FlattenVolume {
 
 impl JobKind {
     /// All kinds.
-    pub const ALL: [JobKind; 8] = [
+    pub const ALL: [JobKind; 9] = [
         JobKind::Evacuation,
         JobKind::Restore,
         JobKind::Flatten,
@@ -137,6 +139,7 @@ impl JobKind {
         JobKind::Prune,
         JobKind::Forget,
         JobKind::Takeover,
+        JobKind::Export,
     ];
 }
 

@@ -62,6 +62,7 @@ fn operation(
 ) -> Value {
     let is_kubectl = it.id.starts_with("kubectl_");
     let is_change = it.method != Method::GET;
+    let takes_stream = it.id == endpoints::put_import_stream::OPERATION.id;
     let mut parameters = parameters(it, requests);
     if is_change && !is_kubectl {
         let header = |name| json!({"$ref": format!("#/components/parameters/{name}")});
@@ -81,13 +82,18 @@ fn operation(
             Method::PATCH => {
                 json!({"application/merge-patch+json": {"schema": {"type": "object"}}, "application/apply-patch+yaml": schema})
             }
+            _ if takes_stream => json!({crate::STREAM_CONTENT_TYPE: schema}),
             _ => json!({JSON: schema}),
         };
         out["requestBody"] = json!({"required": true, "content": content});
     }
     let mut respond = |status: &dyn ToString, text: &str, schema: Schema| {
         let is_text = schema.get("type").is_some_and(|it| it == "string");
-        let kind = if is_text { "text/plain" } else { JSON };
+        let kind = match schema.get("format") {
+            Some(format) if format == "binary" => crate::STREAM_CONTENT_TYPE,
+            _ if is_text => "text/plain",
+            _ => JSON,
+        };
         out["responses"][status.to_string()] =
             json!({"description": text, "content": {kind: {"schema": schema}}});
     };
@@ -104,7 +110,7 @@ fn operation(
         (is_change || it.query.is_some(), 400, "The request is invalid; the error names the field"),
         (!it.parameters.is_empty(), 404, "Not found; the error names the missing object"),
         (is_change, 409, "Refused by a rule of the cluster; the error says why, and when to retry if waiting helps"),
-        (it.body.is_some(), 415, "The body is not declared as JSON"),
+        (it.body.is_some() && !takes_stream, 415, "The body is not declared as JSON"),
         (is_change, 503, "No majority of kvdb's voters answers; the error says what to do"),
     ];
     let usual = usual.into_iter().filter(|it| it.0).map(|it| (it.1, it.2));

@@ -3,7 +3,7 @@
 //! The leader's [`Runner`] proposes what the surveys ask for. Any node can make the same survey to show a job, so progress needs no
 //! commit. To add a kind, add its survey to [`Runner::survey`].
 //!
-//! Reading order: [`survey`], [`runner`], then the kinds: [`restore`], [`intake`], [`evacuation`], [`flatten`], [`repository`].
+//! Reading order: [`survey`], [`runner`], then the kinds: [`restore`], [`intake`], [`streams`], [`evacuation`], [`flatten`], [`repository`].
 
 pub mod evacuation;
 pub mod flatten;
@@ -11,6 +11,7 @@ pub mod intake;
 pub mod repository;
 pub mod restore;
 pub mod runner;
+pub mod streams;
 pub mod survey;
 
 pub use runner::Runner;

@@ -210,7 +210,7 @@ pub enum Report {
     Failover(Selection),
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     let seconds = isthmus_notation::duration::timeout_seconds(text)
         .ok_or_else(|| format!("'{text}' is not a duration: use e.g. 60s or 5m"))?;
     Some(seconds)

@@ -118,6 +118,11 @@ impl Client {
         })
     }
 
+    /// The cluster's client, for requests with streams. Pass their errors to [`failure`].
+    pub fn for_streams(&self) -> &client::Client {
+        &self.cluster
+    }
+
     fn send<T>(&self, route: Route, request: &Request<T>) -> Result<Value, Failure> {
         let answer = self.cluster.call(route, request);
         let answer = answer.map_err(|error| failure(&request.path, &error))?.json;
@@ -187,7 +192,7 @@ fn parse<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
 }
 
 /// The first error that a node gave, else who was tried.
-fn failure(path: &str, error: &ClientError) -> Failure {
+pub fn failure(path: &str, error: &ClientError) -> Failure {
     let said = match error {
         ClientError::Refused(refusal) => Some(refusal.error.clone()),
         ClientError::Nobody(misses) => misses.iter().find_map(|miss| match &miss.cause {

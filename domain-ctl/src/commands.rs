@@ -13,9 +13,11 @@ mod drill;
 mod evacuation;
 mod events;
 mod explain;
+mod export;
 mod failovers;
 mod flatten;
 mod holds;
+mod import;
 mod jobs;
 mod labels;
 mod latencies;
@@ -217,6 +219,18 @@ pub enum Command {
         /// What to take over.
         #[command(subcommand)]
         what: TakeOver,
+    },
+    /// Write a snapshot, or its changes since an older one, to standard output
+    Export {
+        /// What to export.
+        #[command(subcommand)]
+        what: export::Export,
+    },
+    /// Create or update a volume from an exported stream on standard input
+    Import {
+        /// What to import.
+        #[command(subcommand)]
+        what: import::Import,
     },
     /// Make a clone independent of its origin
     Flatten {
@@ -741,6 +755,8 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Delete {
             what: Delete::Backup { backup, manner },
         } => backups::delete(&client, backup, &manner),
+        Command::Export { what } => export::run(&client, what),
+        Command::Import { what } => import::run(&client, what),
         Command::Flatten { what } => flatten::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),

@@ -16,7 +16,8 @@ use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_admin::access::{
-    Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question,
+    ByteStream, Change, ClusterAccess, ExportOrder, ImageAnswer, ImageQuestion, Objections,
+    Question,
 };
 use isthmusd_admin::certificates::call::{Call, Reply};
 use isthmusd_admin::repository_call::{RepositoryCall, RepositoryReply};
@@ -248,6 +249,14 @@ impl ClusterAccess for Cluster {
         call: RepositoryCall,
     ) -> Option<RepositoryReply> {
         repositories::calls::ask(&self.own, node, call).await
+    }
+
+    fn export(&self, order: ExportOrder) -> ByteStream {
+        crate::transfers::export::begin(Arc::clone(&self.own), order)
+    }
+
+    async fn import(&self, job: isthmus_catalog::JobId, stream: ByteStream) -> Result<(), String> {
+        crate::transfers::import::run(Arc::clone(&self.own), job, stream).await
     }
 
     async fn errand(&self, nodes: Vec<NodeId>, errand: Errand) -> BTreeMap<NodeId, Outcome> {

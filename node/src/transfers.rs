@@ -1,5 +1,8 @@
 //! A node's part in jobs that move volume data out of the cluster or into it.
 
 pub mod calls;
+pub mod export;
+pub mod import;
 pub mod reading;
+mod stream_job;
 pub mod writing;

@@ -1,8 +1,9 @@
 //! Volume data that leaves or enters a cluster.
 //!
-//! Reading order: [`volume`] (how a transfer reads and writes volumes), [`description`].
+//! Reading order: [`volume`] (how a transfer reads and writes volumes), [`description`], [`stream`].
 
 pub mod description;
+pub mod stream;
 pub mod volume;
 
 pub use description::{SnapshotIdentity, VolumeDescription};

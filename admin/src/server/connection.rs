@@ -24,10 +24,14 @@ pub struct Connection {
     /// None while a request is worked on.
     idle_since: Arc<Mutex<Option<Instant>>>,
     lapse: Arc<Mutex<Option<Lapse>>>,
+    is_streaming: Arc<AtomicBool>,
 }
 
 /// Keeps a connection its place.
 pub struct Busy(Connection);
+
+/// Keeps a connection open however quiet it is. The holder bounds its own waits.
+pub struct Streaming(Connection);
 
 impl Connection {
     /// Of a stranger.
@@ -39,6 +43,7 @@ impl Connection {
             trusted: Arc::default(),
             idle_since: Arc::new(Mutex::new(Some(Instant::now()))),
             lapse: Arc::default(),
+            is_streaming: Arc::default(),
         }
     }
 
@@ -55,6 +60,16 @@ impl Connection {
         })
     }
 
+    /// A long body is sent or received.
+    pub fn stream(&self) -> Streaming {
+        self.is_streaming.store(true, Ordering::Relaxed);
+        Streaming(self.clone())
+    }
+
+    pub(super) fn is_streaming(&self) -> bool {
+        self.is_streaming.load(Ordering::Relaxed)
+    }
+
     /// Has the listener reset the connection once `lapse` is true.
     pub fn end_when(&self, lapse: Option<Lapse>) {
         *self.lapse.lock() = lapse;
@@ -69,7 +84,7 @@ impl Connection {
     }
 
     pub(super) fn idle_since(&self) -> Option<Instant> {
-        *self.idle_since.lock()
+        (*self.idle_since.lock()).filter(|_| !self.is_streaming())
     }
 
     pub(super) fn note_write(&self) {
@@ -82,5 +97,12 @@ impl Connection {
 impl Drop for Busy {
     fn drop(&mut self) {
         *self.0.idle_since.lock() = Some(Instant::now());
+    }
+}
+
+impl Drop for Streaming {
+    fn drop(&mut self) {
+        self.0.note_write();
+        self.0.is_streaming.store(false, Ordering::Relaxed);
     }
 }

@@ -4,6 +4,7 @@ use super::outcome::{Cause, ClientError, Outcome, Refusal};
 use super::security::Security;
 use crate::caller::CALLER_HEADER;
 use crate::error::ApiError;
+use std::io::Read;
 use std::time::Duration;
 use ureq::http::{Method, Request, StatusCode};
 
@@ -42,6 +43,13 @@ pub(super) struct Change {
     pub body: Option<String>,
 }
 
+/// Which body is a stream. A request with a stream has no deadline.
+pub(super) enum Streaming<'a> {
+    No,
+    Request(&'a mut dyn Read),
+    Response,
+}
+
 impl Question {
     pub fn within(&self, timeout: Duration) -> Question {
         Question {
@@ -57,6 +65,11 @@ impl Question {
     }
 
     pub fn text(&self, address: &str) -> Result<String, ClientError> {
+        read_text(address, self.open(address, Streaming::No)?)
+    }
+
+    /// The body of a successful response.
+    pub fn open(&self, address: &str, streaming: Streaming<'_>) -> Result<ureq::Body, ClientError> {
         // A plain address gets none, and so never sees a token.
         let security = is_https(address)
             .then(|| {
@@ -66,13 +79,16 @@ impl Question {
             })
             .transpose()
             .map_err(|why| ClientError::no_answer(address, why))?;
-        let (status, text) = self.send(address, security).map_err(|error| match error {
-            ureq::Error::Http(malformed) => ClientError::no_answer(address, malformed),
-            error => ClientError::no_answer(address, error),
-        })?;
+        let (status, body) =
+            self.send(address, security, streaming)
+                .map_err(|error| match error {
+                    ureq::Error::Http(malformed) => ClientError::no_answer(address, malformed),
+                    error => ClientError::no_answer(address, error),
+                })?;
         if status.is_success() {
-            return Ok(text);
+            return Ok(body);
         }
+        let text = read_text(address, body)?;
         let Ok(error) = serde_json::from_str::<ApiError>(&text) else {
             return Err(ClientError::missed(address, Cause::Foreign(status)));
         };
@@ -93,16 +109,19 @@ impl Question {
         &self,
         address: &str,
         security: Option<Security>,
-    ) -> Result<(StatusCode, String), ureq::Error> {
+        streaming: Streaming<'_>,
+    ) -> Result<(StatusCode, ureq::Body), ureq::Error> {
+        let is_stream = !matches!(streaming, Streaming::No);
+        let buffer_bytes = if is_stream { 256 << 10 } else { 16 << 10 };
         let mut config = ureq::Agent::config_builder()
             .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_global(Some(self.timeout))
+            .timeout_global((!is_stream).then_some(self.timeout))
             .http_status_as_error(false)
             .proxy(None)
             .max_redirects(0)
             // Zeroed for each request; the default is eight times as much.
-            .input_buffer_size(16 << 10)
-            .output_buffer_size(16 << 10)
+            .input_buffer_size(buffer_bytes)
+            .output_buffer_size(buffer_bytes)
             .max_response_header_size(8 << 10)
             .user_agent(format!("{}/{}", self.program, env!("CARGO_PKG_VERSION")));
         let mut request = Request::builder().uri(format!("{address}{}", self.path));
@@ -122,16 +141,23 @@ impl Question {
                 .header(CALLER_HEADER, &change.caller);
         }
         let body = self.change.as_ref().and_then(|it| it.body.as_deref());
-        let mut response = match body {
-            Some(body) => agent.run(
+        let response = match (streaming, body) {
+            (Streaming::Request(stream), _) => {
+                let request = request.header("content-type", crate::STREAM_CONTENT_TYPE);
+                agent.run(request.body(ureq::SendBody::from_reader(stream))?)?
+            }
+            (_, Some(body)) => agent.run(
                 request
                     .header("content-type", "application/json")
                     .body(body)?,
             )?,
-            None => agent.run(request.body(())?)?,
+            (_, None) => agent.run(request.body(())?)?,
         };
-        let status = response.status();
-        let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX);
-        Ok((status, body.read_to_string()?))
+        Ok((response.status(), response.into_body()))
     }
+}
+
+fn read_text(address: &str, mut body: ureq::Body) -> Result<String, ClientError> {
+    let text = body.with_config().limit(ANSWER_BYTES_MAX).read_to_string();
+    text.map_err(|error| ClientError::no_answer(address, error))
 }

@@ -1,9 +1,9 @@
 //! A restore whose content comes from outside. Its worker moves the bytes and commits the steps; here it is chosen and observed.
 
 use super::survey::{Survey, transfer};
-use super::{repository, restore};
+use super::{repository, restore, streams};
 use crate::report::{Progress, Reports};
-use isthmus_catalog::{Catalog, Intake, IntakeSource, JobCommand, JobId, JobRecord};
+use isthmus_catalog::{Catalog, Intake, IntakeSource, JobId, JobRecord};
 
 /// The survey of an intake that is not being undone.
 pub(super) fn survey(
@@ -65,21 +65,9 @@ pub(super) fn survey(
             survey.is_obstructed |= chosen.is_err();
             survey.worker = chosen.map_or_else(|it| it.awaited_worker(), Some);
         }
-        // The stream is gone with its request. A job is recorded as blocked only after some seconds.
-        IntakeSource::Stream { node } if said.is_none() => {
-            survey.is_obstructed = true;
-            let failure = Some(format!(
-                "node {}, which received the stream, has stopped or does not answer",
-                catalog.node_name(node)
-            ));
-            let (fence, is_overdue) = (job.fence, job.blocked_since_ms.is_some());
-            (survey.steps).extend(is_overdue.then_some(JobCommand::End {
-                job: id,
-                fence,
-                failure,
-            }));
+        IntakeSource::Stream { .. } => {
+            streams::fail_if_orphaned(catalog, reports, (id, job), &mut survey)
         }
-        IntakeSource::Stream { .. } => {}
     }
     survey
 }

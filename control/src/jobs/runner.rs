@@ -38,6 +38,7 @@ impl Runner {
     /// How a running job stands.
     pub fn survey(catalog: &Catalog, reports: &Reports, id: JobId, job: &JobRecord) -> Survey {
         match &job.kind {
+            JobKind::Export(_) => super::streams::survey_export(catalog, reports, (id, job)),
             JobKind::Evacuation(it) => evacuation::survey(catalog, reports, (id, job), it),
             JobKind::Flatten { volume } => flatten::survey(catalog, reports, (id, job), *volume),
             JobKind::Restore {

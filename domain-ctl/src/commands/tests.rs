@@ -11,7 +11,9 @@ fn words(line: &str) -> Vec<String> {
             letter => words.last_mut().unwrap().push(letter),
         }
     }
-    let end = words.iter().position(|word| word == "|" || word == ">");
+    let end = words
+        .iter()
+        .position(|word| ["|", ">", "<"].contains(&word.as_str()));
     words.truncate(end.unwrap_or(words.len()));
     words
 }

@@ -86,7 +86,9 @@ pub fn say_when_interrupted(text: String) {
 }
 
 /// Measures the rate, and prints the lines.
-struct Meter {
+pub struct Meter {
+    /// Whether standard output carries data, so that lines go to standard error.
+    is_beside_data: bool,
     label: String,
     done_bytes: u64,
     moved_at: Instant,
@@ -99,6 +101,7 @@ struct Meter {
 impl Meter {
     fn new() -> Meter {
         Meter {
+            is_beside_data: false,
             label: String::new(),
             done_bytes: 0,
             moved_at: Instant::now(),
@@ -108,7 +111,16 @@ impl Meter {
         }
     }
 
-    fn show(&mut self, standing: Standing) {
+    /// For a command whose standard output carries data.
+    pub fn beside_data() -> Meter {
+        Meter {
+            is_beside_data: true,
+            ..Meter::new()
+        }
+    }
+
+    /// Shows how far the work is now.
+    pub fn show(&mut self, standing: Standing) {
         let done_bytes = standing
             .progress
             .map_or(self.done_bytes, |it| it.done_bytes);
@@ -136,10 +148,17 @@ impl Meter {
         }
         line.extend(standing.obstacle.map(|it| format!("; {it}")));
         output::show_progress(&line);
-        if !output::is_terminal() && self.reported_at.elapsed() >= self.report_period {
+        let is_shown = match self.is_beside_data {
+            true => std::io::IsTerminal::is_terminal(&std::io::stderr()),
+            false => output::is_terminal(),
+        };
+        if !is_shown && self.reported_at.elapsed() >= self.report_period {
             self.reported_at = Instant::now();
             self.report_period = (self.report_period * 2).min(REPORT_PERIODS.1);
-            output::tell(&(line + "\n"));
+            match self.is_beside_data {
+                true => output::complain(&line),
+                false => output::tell(&(line + "\n")),
+            }
         }
     }
 }

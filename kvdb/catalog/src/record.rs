@@ -39,7 +39,8 @@ pub use intake::{
     Provenance,
 };
 pub use job::{
-    EvacuationJob, JobEnd, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
+    EvacuationJob, ExportJob, JobEnd, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica,
+    Switch,
 };
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};

@@ -11,6 +11,7 @@ pub mod journal;
 pub mod kvdb;
 pub mod nbd;
 pub mod region_map;
+pub mod stream;
 pub mod transport;
 pub mod volume;
 
@@ -30,6 +31,7 @@ pub fn all() -> Vec<Box<dyn Target>> {
         Box::new(host_frames::Frames::new()),
         Box::new(host_recovery::Starts::new()),
         Box::new(region_map::RegionMaps),
+        Box::new(stream::Streams),
         Box::new(transport::Greetings),
         Box::new(transport::Frames),
         Box::new(transport::MixedFrames),

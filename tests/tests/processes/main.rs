@@ -20,6 +20,7 @@ mod diskless;
 mod domains;
 mod evacuation;
 mod events;
+mod export;
 mod founding;
 mod installing;
 mod intake;

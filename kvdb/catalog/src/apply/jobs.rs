@@ -5,10 +5,11 @@
 //!              │  ▲ Advance
 //!              └─ Cancel ──▶ undoing ── End ──▶ cancelled or failed
 //! ```
-//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `flattening`, `restores`, `intakes`, `repositories` and `backups`.
+//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `exports`, `flattening`, `restores`, `intakes`, `repositories` and `backups`.
 
 mod backups;
 mod evacuations;
+mod exports;
 mod flattening;
 mod intakes;
 mod repositories;
@@ -48,6 +49,7 @@ impl Catalog {
         match *command {
             JobCommand::Evacuate { node } => self.begin_evacuation(node, cause),
             JobCommand::Flatten { volume } => self.begin_flatten(volume, cause),
+            JobCommand::Export { what, node } => self.begin_export(what, node, cause),
             JobCommand::Receive { ref plan } => self.begin_intake(plan, cause),
             JobCommand::Received {
                 job,
@@ -92,10 +94,14 @@ impl Catalog {
         );
         if is_forced {
             self.jobs.last_id = self.jobs.last_id.saturating_add(Catalog::IDS_PASSED_OVER);
+            self.release_all_export_holds();
         }
         let mut news = Vec::new();
         for (id, job) in self.jobs.running.clone() {
             let outcome = match &job.kind {
+                JobKind::Export(_) => {
+                    is_forced.then(|| JobOutcome::Failed("a generation was forced".to_owned()))
+                }
                 JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
                 JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
                 JobKind::Restore {
@@ -248,6 +254,9 @@ impl Catalog {
             (JobKind::Repository(_), _) => {
                 return Err(Refusal::Invalid(format!("job {id} is ended by its worker")));
             }
+            (JobKind::Export(_), why) => why.map_or(JobOutcome::Succeeded, |it| {
+                JobOutcome::Failed(it.to_owned())
+            }),
             (JobKind::Evacuation(_), Some(why)) => JobOutcome::Failed(why.to_owned()),
             (JobKind::Evacuation(it), None) => self.finish_evacuation(it.node, completed(job))?,
             (JobKind::Flatten { .. }, Some(why)) => JobOutcome::Failed(why.to_owned()),
@@ -269,6 +278,7 @@ impl Catalog {
         let job = self.running_job(id)?;
         let mut what = format!("cancels job {id} ({})", job.title);
         let undone = match job.kind {
+            JobKind::Export(_) => true,
             JobKind::Evacuation(_) => false,
             JobKind::Restore {
                 intake: Some(_), ..
@@ -294,6 +304,7 @@ impl Catalog {
 
     /// Returns the text for the audit trail.
     fn end_job(&mut self, id: JobId, outcome: JobOutcome, at_ms: u64) -> String {
+        self.release_export_holds(id);
         let outcome = match outcome {
             JobOutcome::Failed(why) => JobOutcome::Failed(cut(&why)),
             outcome => outcome,

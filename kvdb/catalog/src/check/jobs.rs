@@ -17,6 +17,7 @@ impl Catalog {
             rule(job.end.is_none(), "a running job has no end");
             rule(job.stages().contains(&job.stage), "its stage fits its kind");
             match &job.kind {
+                JobKind::Export(_) => rule(job.worker.is_some(), "an export has a worker"),
                 JobKind::Evacuation(it) => rule(
                     self.nodes.contains_key(&it.node)
                         && self.jobs.evacuation_of(it.node).map(|it| it.0) == Some(id),

@@ -291,6 +291,8 @@ forms! {
         Received(job: JobId, fence: u64, step: crate::IntakeStep)
             = [Job(J::Received { job, fence, step })];
         InRepository(command: Box<crate::RepositoryCommand>) = [Repository(command)];
+        Export(what: crate::ExportJob, node: NodeId)
+            = [Job(J::Export { what, node })];
     }
 }
 

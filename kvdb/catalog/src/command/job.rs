@@ -17,6 +17,13 @@ pub enum JobCommand {
         /// The clone.
         volume: VolumeId,
     },
+    /// Begins an export, whose worker ends it with [`JobCommand::End`].
+    Export {
+        /// What it reads.
+        what: crate::ExportJob,
+        /// The node that has the client's request.
+        node: NodeId,
+    },
     /// Begins a restore whose content comes from outside. Answered with the first volume; [`crate::Jobs::restore_of`] finds the job.
     /// The worker gives up with [`JobCommand::End`].
     Receive {

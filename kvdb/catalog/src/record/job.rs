@@ -40,6 +40,8 @@ pub struct JobRecord {
 pub enum JobKind {
     /// Moves all replicas off a node.
     Evacuation(EvacuationJob),
+    /// Holds snapshots while its worker sends a difference stream to a client.
+    Export(ExportJob),
     /// Mirrors the [`crate::Restore`] of some volumes, and ends in the commit that ends the last one.
     Restore {
         /// One volume, or a group that takes clients again only when all are restored.
@@ -73,6 +75,17 @@ pub struct EvacuationJob {
     pub failed: BTreeSet<(VolumeId, NodeId)>,
 }
 
+/// What an export reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExportJob {
+    /// The volume, which may be deleted.
+    pub volume: VolumeId,
+    /// The snapshot that is sent.
+    pub snapshot: isthmus_engine::SnapshotId,
+    /// The older snapshot, if only the changes since then are sent.
+    pub base: Option<isthmus_engine::SnapshotId>,
+}
+
 /// A hand-over of the primary role that an evacuation has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Switch {
@@ -102,6 +115,8 @@ pub enum JobStage {
     Moving,
     /// A cancelled evacuation removes its unfinished copies.
     Withdrawing,
+    /// An export sends its stream.
+    Sending,
     /// A restore takes a snapshot of the volume's present content.
     Snapshotting,
     /// A restore writes the blocks that differ.
@@ -147,6 +162,7 @@ impl JobRecord {
         match (&self.kind, self.cancelled_by.is_some()) {
             (JobKind::Evacuation(_), false) => &[JobStage::Moving],
             (JobKind::Evacuation(_), true) => &[JobStage::Withdrawing],
+            (JobKind::Export(_), _) => &[JobStage::Sending],
             (JobKind::Restore { .. }, false) => &[
                 JobStage::Snapshotting,
                 JobStage::Writing,
@@ -185,7 +201,7 @@ impl JobRecord {
     pub fn evacuation(&self) -> Option<&EvacuationJob> {
         match &self.kind {
             JobKind::Evacuation(evacuation) => Some(evacuation),
-            JobKind::Restore { .. } | JobKind::Flatten { .. } | JobKind::Repository(_) => None,
+            _ => None,
         }
     }
 
@@ -213,6 +229,7 @@ impl fmt::Display for JobStage {
         out.write_str(match self {
             JobStage::Moving => "moving replicas",
             JobStage::Withdrawing => "removing unfinished copies",
+            JobStage::Sending => "sending",
             JobStage::Snapshotting => "saving the present content",
             JobStage::Writing => "writing",
             JobStage::Reverting => "going back to the content before",

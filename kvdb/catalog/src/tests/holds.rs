@@ -63,3 +63,52 @@ fn a_deleted_volume_is_erased_with_its_last_hold() {
     }
     assert!(!cluster.catalog.volumes.contains_key(&DEMO));
 }
+
+#[test]
+fn an_export_holds_its_snapshots_until_it_ends_in_any_way() {
+    use super::jobs::{FIRST, cancel};
+    use crate::{ExportJob, JobCommand};
+    let end = |failure| {
+        Command::Job(JobCommand::End {
+            job: FIRST,
+            fence: 1,
+            failure,
+        })
+    };
+    for command in [
+        Some(end(None)),
+        Some(end(Some("gone".to_owned()))),
+        Some(cancel(FIRST)),
+        None,
+    ] {
+        let mut cluster = Cluster::with_volume();
+        cluster.raise_to_third();
+        let [old, new] = ["old", "new"].map(|it| cluster.snapshot(it, &[DEMO]));
+        let export = |snapshot, base| {
+            let what = ExportJob {
+                volume: DEMO,
+                snapshot,
+                base,
+            };
+            Command::Job(JobCommand::Export {
+                what,
+                node: NodeId(2),
+            })
+        };
+        cluster.refused(export(old, Some(new)));
+        cluster.done(export(new, Some(old)));
+        cluster.refused(delete("old"));
+        cluster.refused(delete("new"));
+        match command {
+            Some(command) => _ = cluster.done(command),
+            None => cluster.force_generation(),
+        }
+        assert_eq!(
+            (
+                cluster.catalog.hold_count(),
+                cluster.catalog.jobs.running().count()
+            ),
+            (0, 0)
+        );
+    }
+}

@@ -1,0 +1,193 @@
+//! Plans exports and imports of difference streams.
+
+use crate::descriptions;
+use crate::rejection::Rejection;
+use crate::snapshots::names;
+use isthmus_api::{ApiError, ExportSnapshot};
+use isthmus_catalog::{
+    Catalog, Destination, DomainRole, ExportJob, IntakePlan, IntakeSource, PlannedVolume,
+    Provenance,
+};
+use isthmus_engine::{BLOCK_BYTES, NodeId, SnapshotId, VolumeId};
+use isthmus_transfer::SnapshotIdentity;
+use isthmus_transfer::stream::{Header, Point};
+
+/// Refuses at a witness, which never sees data, and at a node whose domain is not active (I8).
+///
+/// # Errors
+/// 503, so that a client tries its next node.
+pub fn check_node(catalog: &Catalog, node: NodeId) -> Result<(), Rejection> {
+    let domain = (catalog.domain_of(node)).and_then(|it| catalog.domains.get(&it));
+    let why = match domain {
+        Some(it) if it.role == DomainRole::Witness => "it is a witness".to_owned(),
+        Some(_) if catalog.in_active_domain(node) => return Ok(()),
+        Some(it) => format!("its domain {} is not active", it.name),
+        None => "it has not joined the cluster".to_owned(),
+    };
+    let error = ApiError::new(format!(
+        "node {} can't export or import",
+        catalog.node_name(node)
+    ));
+    Err(Rejection::unavailable(
+        error
+            .because(why)
+            .next("use a node of an active data domain, with --api"),
+    ))
+}
+
+/// What an export of the snapshot `name` reads, and its stream's header.
+///
+/// # Errors
+/// A snapshot is unknown, not ready or not of that volume, or the offset is invalid.
+pub fn export(
+    catalog: &Catalog,
+    name: &str,
+    wanted: &ExportSnapshot,
+) -> Result<(ExportJob, Header), Rejection> {
+    let (snapshot, volume) = names::image_named(catalog, name, wanted.volume.as_deref())?;
+    let base = (wanted.from.as_deref())
+        .map(|it| names::snapshot_of(catalog, volume, it))
+        .transpose()?;
+    let bytes = image_bytes(catalog, snapshot, volume);
+    if wanted.offset > bytes || !wanted.offset.is_multiple_of(BLOCK_BYTES) {
+        return Err(Rejection::field(
+            "offset",
+            format!("use a multiple of {BLOCK_BYTES} up to {bytes}"),
+        ));
+    }
+    let header = Header {
+        volume: descriptions::describe(catalog, volume, bytes).unwrap_or_default(),
+        snapshot: point(catalog, snapshot, volume),
+        base: base.map(|it| point(catalog, it, volume)),
+        offset: wanted.offset,
+        data_bytes: None,
+    };
+    Ok((
+        ExportJob {
+            volume,
+            snapshot,
+            base,
+        },
+        header,
+    ))
+}
+
+/// How the stream with this header is imported as the volume `name` through `node`, and notes on the settings that are dropped.
+///
+/// # Errors
+/// The name is taken and the stream is a full one, or the volume lacks the stream's base.
+pub fn import(
+    catalog: &Catalog,
+    node: NodeId,
+    name: &str,
+    header: &Header,
+    (in_place, force): (bool, bool),
+) -> Result<(IntakePlan, Vec<String>), Rejection> {
+    let refuse = |why: String, next: &str| {
+        Rejection::conflict(
+            ApiError::new(format!("volume {name} was not imported"))
+                .because(why)
+                .next(next),
+        )
+    };
+    if header.offset > 0 {
+        return Err(refuse(
+            "the stream is only the continuation of another one".to_owned(),
+            "export the snapshot again",
+        ));
+    }
+    let (destination, notes) = match (catalog.volumes.named(name), &header.base) {
+        (None, None) => {
+            let (new, notes) = descriptions::new_volume(catalog, name, &header.volume);
+            (Destination::New(new), notes)
+        }
+        (Some(_), None) if !in_place => {
+            let next = "choose another name, or overwrite it with --in-place";
+            return Err(refuse("a volume with this name exists".to_owned(), next));
+        }
+        (Some((_, volume)), None) if volume.block_bytes != header.volume.block_bytes => {
+            let why = format!(
+                "its block size is {} bytes, and the stream's is {}",
+                volume.block_bytes, header.volume.block_bytes
+            );
+            return Err(refuse(why, "import into a new volume"));
+        }
+        (Some((id, _)), None) => (Destination::Existing(id), Vec::new()),
+        (Some((id, _)), Some(base)) if copy_of(catalog, id, base).is_some() => {
+            (Destination::Existing(id), Vec::new())
+        }
+        (found, Some(base)) => {
+            let lack = if found.is_some() {
+                "the volume has no copy of that snapshot"
+            } else {
+                "there is no such volume"
+            };
+            let why = format!(
+                "the stream has only the changes since snapshot {:.63}, and {lack}",
+                base.name.escape_debug().to_string()
+            );
+            return Err(refuse(
+                why,
+                "import the earlier streams first, or a full one",
+            ));
+        }
+    };
+    let plan = IntakePlan {
+        source: IntakeSource::Stream { node },
+        volumes: vec![PlannedVolume {
+            name_in_source: header.volume.name.clone(),
+            bytes: header.volume.bytes,
+            provenance: Some(provenance(&header.snapshot)),
+            destination,
+        }],
+        force,
+        // Otherwise it equals the base.
+        keeps_before: header.base.is_none(),
+        snapshot: Some(header.snapshot.name.clone()),
+    };
+    Ok((plan, notes))
+}
+
+/// The volume's newest snapshot that is this one, or a copy of it.
+#[must_use]
+pub fn copy_of(catalog: &Catalog, volume: VolumeId, point: &Point) -> Option<SnapshotId> {
+    let wanted = provenance(point);
+    let ready = (catalog.snapshots.of(volume)).filter(|(_, it)| it.is_ready() && !it.is_deleted);
+    (ready.map(|(id, _)| id)).rfind(|id| catalog.provenance(*id, volume).is_same_image(&wanted))
+}
+
+/// The size of the volume in the snapshot; 0 if it is not cut.
+#[must_use]
+pub fn image_bytes(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> u64 {
+    let cut = (catalog.snapshots.get(&snapshot)).and_then(|it| it.members.get(&volume)?.cut);
+    cut.map_or(0, |it| it.bytes)
+}
+
+/// The catalog's form of a point.
+#[must_use]
+pub fn provenance(point: &Point) -> Provenance {
+    Provenance {
+        cluster_id: point.identity.cluster_id,
+        lineage: point.identity.lineage.clone(),
+        snapshot_id: point.identity.snapshot_id,
+        volume_id: point.volume_id,
+    }
+}
+
+fn point(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> Point {
+    let Provenance {
+        cluster_id,
+        lineage,
+        snapshot_id,
+        volume_id,
+    } = catalog.provenance(snapshot, volume);
+    Point {
+        name: catalog.snapshot_name(snapshot),
+        identity: SnapshotIdentity {
+            cluster_id,
+            lineage,
+            snapshot_id,
+        },
+        volume_id,
+    }
+}

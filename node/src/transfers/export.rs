@@ -1,0 +1,182 @@
+//! The worker of an export: reads an image, and hands its difference stream to the client's connection.
+
+use super::reading::ImageReader;
+use super::stream_job::{self, STALL_MAX};
+use crate::own_state::OwnState;
+use crate::transfer_reports::Transfer;
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use isthmus_transfer::VolumeError;
+use isthmus_transfer::stream::{Encoder, Header, Record, send};
+use isthmusd_admin::access::{ByteStream, ExportOrder};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+/// The client gets a frame at least this often, so that it can tell a slow node from a dead one.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
+/// The data is counted for this long at most. Without the count, progress is shown by offset.
+const COUNT_WITHIN: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Records that are encoded together, of 1 MiB at most.
+const BATCH_MAX: usize = 8;
+/// An export's worker never changes.
+const FENCE: u64 = 1;
+
+struct Export {
+    header: Header,
+    /// None while a thread uses it.
+    encoder: Option<Encoder>,
+    client: mpsc::Sender<Bytes>,
+    transfer: Transfer,
+    position: u64,
+    data_bytes: u64,
+}
+
+/// Starts the worker, and returns its stream.
+pub fn begin(own: Arc<OwnState>, order: ExportOrder) -> ByteStream {
+    let (client, mut pieces) = mpsc::channel(1);
+    let ExportOrder {
+        job,
+        what,
+        header,
+        compresses,
+        connection,
+    } = order;
+    let image = ImageReader::new(
+        Arc::clone(&own),
+        what.volume,
+        what.snapshot,
+        header.volume.bytes,
+    );
+    let mut export = Export {
+        encoder: Some(Encoder::new(&header, compresses)),
+        position: header.offset,
+        header,
+        client,
+        transfer: own.transfers.begin(job, FENCE),
+        data_bytes: 0,
+    };
+    tokio::spawn(async move {
+        let _connection = connection;
+        let base = what.base.map(|it| it.0);
+        let sent = match export.send_header(&image, base).await {
+            Err(why) => Err(why),
+            Ok(()) => tokio::select! {
+                sent = export.send_frames(&image, base) => sent,
+                why = stream_job::lost(&own, (job, FENCE)) => Err(why),
+            },
+        };
+        // First, so that the holds are gone when the client has its trailer.
+        stream_job::end(&own, (job, FENCE), sent.clone().err()).await;
+        export.send_end(sent).await;
+    });
+    stream::poll_fn(move |context| pieces.poll_recv(context))
+        .map(Ok)
+        .boxed()
+}
+
+impl Export {
+    async fn send_header(&mut self, image: &ImageReader, base: Option<u64>) -> Result<(), String> {
+        if self.header.offset == 0 {
+            let counted = timeout(COUNT_WITHIN, send::data_bytes(image, base)).await;
+            self.header.data_bytes = counted.ok().and_then(Result::ok);
+        }
+        (self.client.send(self.header.encode()).await).map_err(|_| gone())
+    }
+
+    async fn send_frames(&mut self, image: &ImageReader, base: Option<u64>) -> Result<(), String> {
+        let mut read_at = Instant::now();
+        let mut batches = send::records(image, base, self.position).ready_chunks(BATCH_MAX);
+        loop {
+            let batch = match timeout(SIGN_OF_LIFE, batches.next()).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(batch)) => batch,
+                Err(_) => Vec::new(),
+            };
+            let mut error = None;
+            let mut records = Vec::from_iter(
+                batch
+                    .into_iter()
+                    .map_while(|it| it.map_err(|it| error = Some(it)).ok()),
+            );
+            let has_read = !records.is_empty();
+            if !has_read {
+                records.push(Record::Mark(self.position));
+            }
+            self.send(records).await?;
+            if has_read {
+                read_at = Instant::now();
+                self.report();
+            }
+            match error {
+                None => {}
+                Some(VolumeError::Unavailable(why)) if read_at.elapsed() < STALL_MAX => {
+                    self.transfer.update(|it| it.obstacle = Some(why));
+                    batches = send::records(image, base, self.position).ready_chunks(BATCH_MAX);
+                    sleep(RETRY_PAUSE).await;
+                }
+                Some(error) => return Err(error.to_string()),
+            }
+        }
+    }
+
+    async fn send(&mut self, records: Vec<Record>) -> Result<(), String> {
+        let place = timeout(STALL_MAX, self.client.reserve()).await;
+        let place = place
+            .map_err(|_| format!("the client has read nothing for {} s", STALL_MAX.as_secs()))?
+            .map_err(|_| gone())?;
+        let data = records
+            .iter()
+            .filter(|it| matches!(it, Record::Data { .. }));
+        self.data_bytes += data.map(|it| it.range().1).sum::<u64>();
+        let mut encoder = self
+            .encoder
+            .take()
+            .expect("only a cancellation loses the encoder");
+        let encoding = spawn_blocking(move || {
+            let mut frames = Vec::new();
+            records
+                .iter()
+                .for_each(|it| encoder.record(it, &mut frames));
+            (encoder, frames)
+        });
+        let (encoder, frames) = encoding.await.map_err(|error| error.to_string())?;
+        (self.position, self.encoder) = (encoder.position(), Some(encoder));
+        place.send(frames.into());
+        Ok(())
+    }
+
+    async fn send_end(self, sent: Result<(), String>) {
+        let offset = self.position;
+        let (mut encoder, mut frame) = (
+            Encoder::new(
+                &Header {
+                    offset,
+                    ..self.header
+                },
+                false,
+            ),
+            Vec::new(),
+        );
+        match sent {
+            Ok(()) => encoder.trailer(&mut frame),
+            Err(why) => encoder.abort(&why, &mut frame),
+        }
+        // A client that is gone or stalls sees a truncated stream instead.
+        let _ = timeout(STALL_MAX, self.client.send(frame.into())).await;
+    }
+
+    fn report(&self) {
+        self.transfer.update(|it| {
+            (it.done_bytes, it.total_bytes) = self.header.progress(self.position, self.data_bytes);
+            (it.activity, it.obstacle) = (it.activity + 1, None);
+        });
+    }
+}
+
+fn gone() -> String {
+    "the client has disconnected".to_owned()
+}

@@ -1,0 +1,49 @@
+//! What the workers of exports and imports share: how long they wait, how they notice a cancellation, and how they end their job.
+
+use crate::own_state::OwnState;
+use isthmus_catalog::{Cause, Command, JobCommand, JobId, JobOutcome};
+use isthmusd_data_path::clock::now_ms;
+use std::time::Duration;
+
+/// How long a stream may stand still, at its client or at the replicas.
+pub const STALL_MAX: Duration = Duration::from_secs(60);
+
+/// Returns once the worker with this fencing number has lost the job, with the reason.
+pub async fn lost(own: &OwnState, (job, fence): (JobId, u64)) -> String {
+    let mut news = own.kvdb.watch();
+    loop {
+        let catalog = news.newest();
+        if let Some(record) = catalog.jobs.get(job)
+            && let Err(refusal) = catalog.fenced_job(job, fence)
+        {
+            return match (
+                record.end.as_ref().map(|it| &it.outcome),
+                record.intake().and_then(|it| it.failure.clone()),
+            ) {
+                _ if record.cancelled_by.is_some() => format!("job {job} was cancelled"),
+                (Some(JobOutcome::Failed(why)), _) => why.clone(),
+                (_, why) => why.unwrap_or_else(|| refusal.to_string()),
+            };
+        }
+        if news.changed().await.is_err() {
+            return "this node is stopping".to_owned();
+        }
+    }
+}
+
+/// Ends the job. If that is not committed, the leader ends the job once this node no longer reports it.
+pub async fn end(own: &OwnState, (job, fence): (JobId, u64), failure: Option<String>) {
+    let cause = Cause {
+        who: own.name.clone(),
+        why: format!("job {job}"),
+        at_ms: now_ms(),
+    };
+    let command = Command::Job(JobCommand::End {
+        job,
+        fence,
+        failure,
+    });
+    if let Err(error) = own.kvdb.propose_boxed(command, cause).await {
+        tracing::warn!(%job, %error, "could not record the end of a job");
+    }
+}
