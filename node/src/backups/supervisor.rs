@@ -52,7 +52,7 @@ fn is_ours(own: &OwnState, job: &JobRecord) -> bool {
 
 fn start(own: &Arc<OwnState>, id: JobId, job: &JobRecord) -> JoinSet<()> {
     let (worker, mut task) = (Worker::new(own, id, job), JoinSet::new());
-    match runtime::handle() {
+    match runtime::for_jobs() {
         Ok(handle) => task.spawn_on(work(worker), &handle),
         Err(why) => task.spawn(give_up(worker, Error::Invalid(why))),
     };

@@ -54,7 +54,7 @@ async fn run(own: Arc<OwnState>, call: RepositoryCall) -> RepositoryReply {
             return Err("this is no data node".to_owned());
         }
         let permit = CALLS.acquire().await;
-        let task = runtime::handle()?.spawn(async move {
+        let task = runtime::for_calls()?.spawn(async move {
             let _permit = permit;
             timeout(RUNS_WITHIN, reply(&own, call)).await
         });

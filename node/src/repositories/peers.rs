@@ -44,7 +44,7 @@ pub async fn answer(own: Arc<OwnState>, peer: NodeId, request: &[u8]) -> Option<
         Question::FetchKey(id) => Answer::Key(own.secret_keys.get(id)?),
         Question::SeesProbe { url, token } => {
             let look = async move { sees_probe(&url, &token).await };
-            match runtime::handle().ok()?.spawn(look).await.ok()? {
+            match runtime::for_calls().ok()?.spawn(look).await.ok()? {
                 Sighting::Same => Answer::Done,
                 Sighting::OtherFolder => Answer::OtherFolder,
                 Sighting::NoRepository(why) => Answer::Failed(why),
