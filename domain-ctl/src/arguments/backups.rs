@@ -30,6 +30,7 @@ pub struct RepositorySettings {
     #[arg(long)]
     pub url: Option<String>,
     /// The S3 server, unless it is Amazon's, e.g. https://s3.example.com
+    #[allow(rustdoc::bare_urls, reason = "this is help text")]
     #[arg(long, value_name = "URL")]
     pub endpoint: Option<String>,
     /// The S3 region; by default us-east-1
