@@ -5,3 +5,11 @@ mod rounds;
 mod store;
 mod total_loss;
 mod uses;
+
+/// The metrics that only a cluster with backups has.
+pub const SERIES: [&str; 4] = [
+    "isthmus_backup_age_seconds",
+    "isthmus_backup_failed_volumes",
+    "isthmus_repository_unchecked_seconds",
+    "isthmus_repository_damaged",
+];

@@ -153,6 +153,9 @@ fn back_up_to_a_share(a1: &Host, b1: &Host) {
     a1.run("domain-ctl restore volume copy --repository nas; domain-ctl delete repository nas");
     a1.until("domain-ctl delete volume small --now");
     a1.until("domain-ctl delete volume copy --now");
+    for host in [a1, b1] {
+        host.run("rm -r /etc/systemd/system/isthmusd.service.d; systemctl daemon-reload");
+    }
 }
 
 fn upgrade(a1: &Host) {

@@ -70,6 +70,8 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
         names.extend(served(&http::text(own, "/metrics").ok()?));
         // Only a running job has these; the tests of jobs check them.
         names.extend(["isthmus_job_done_bytes", "isthmus_job_size_bytes"].map(str::to_owned));
+        // The tests of backups check these.
+        names.extend(crate::backups::SERIES.map(str::to_owned));
         let missing: BTreeSet<String> = documented().difference(&names).cloned().collect();
         (missing.len() <= 4).then_some(missing)
     });
@@ -197,7 +199,8 @@ fn every_block_of_the_runbook_is_run_by_a_test() {
     let text = fs::read_to_string(binaries::workspace().join("docs/runbook.md")).unwrap();
     let own = binaries::workspace().join("tests/tests/processes/operating.rs");
     let own = fs::read_to_string(own).unwrap();
-    let mut blocks = 0;
+    // `backups::total_loss` runs this one.
+    let mut blocks = text.matches("<!-- total loss -->").count();
     for line in text.lines() {
         if let Some(name) = line.strip_prefix("<!-- tested: ") {
             let name = name.strip_suffix(" -->").unwrap();

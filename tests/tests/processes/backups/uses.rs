@@ -50,7 +50,8 @@ fn increments_hold_only_changes_and_restic_reads_them_all() {
     );
     wait_until("the age is exported", SOON, || {
         let page = http::text(cluster.addresses(Node::W1).api(), "/metrics").ok()?;
-        page.contains("isthmus_backup_age_seconds{").then_some(())
+        let is_served = |name: &&str| page.contains(&format!("{name}{{"));
+        super::SERIES.iter().all(is_served).then_some(())
     });
 
     // Into a new volume, which is thin.
