@@ -1,4 +1,4 @@
-//! What the admin API asks a data node about a repository.
+//! The admin API's questions to a data node about a repository.
 
 use isthmus_api::{Backup, RepositoryAccess};
 use isthmus_catalog::RepositorySettings;

@@ -35,7 +35,7 @@ pub fn check_node(catalog: &Catalog, node: NodeId) -> Result<(), Rejection> {
     ))
 }
 
-/// What an export of the snapshot `name` reads, and its stream's header.
+/// The source of an export of the snapshot `name`, and its stream's header.
 ///
 /// # Errors
 /// A snapshot is unknown, not ready or not of that volume, or the offset is invalid.

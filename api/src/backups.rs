@@ -24,7 +24,7 @@ pub struct Backup {
     pub volumes: Vec<BackupVolume>,
     /// The volume data that was read for it.
     pub read_bytes: u64,
-    /// What it added to the repository.
+    /// The bytes that it added to the repository.
     pub stored_bytes: u64,
     /// The part of `stored_bytes` that is not volume data.
     pub metadata_bytes: u64,

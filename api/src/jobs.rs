@@ -80,7 +80,7 @@ pub struct Job {
     pub reason: String,
     /// What to do about it; empty if no action is needed.
     pub next: String,
-    /// What a job in a repository has done, once it has succeeded.
+    /// The result of a job in a repository, once it has succeeded.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
     /// The ID of the backup that the job has written.

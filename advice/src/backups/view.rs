@@ -118,7 +118,7 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// What is wrong when no node can decrypt a repository's secrets, and what to do.
+/// The warning and the remedy when no node can decrypt a repository's secrets.
 pub fn lost_key(name: &str) -> (String, String) {
     (
         format!("no data node that answers has the key to the secrets of repository {name}"),

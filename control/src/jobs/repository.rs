@@ -62,7 +62,7 @@ pub fn data_nodes(catalog: &Catalog, reports: &Reports) -> Vec<NodeId> {
     Vec::from_iter(nodes.filter(|it| catalog.is_data_node(*it) && catalog.in_active_domain(*it)))
 }
 
-/// Who should work on a job that uses the repository. A worker stays while it can; among the others, the lowest `cost` wins, and then
+/// Chooses the worker of a job that uses the repository. A worker stays while it can; among the others, the lowest `cost` wins, and then
 /// the node with the fewest jobs.
 ///
 /// # Errors

@@ -23,7 +23,7 @@ pub struct Survey {
     pub is_finished: bool,
 }
 
-/// What the job's worker says under the present fencing number.
+/// The report of the job's worker under the present fencing number.
 pub fn transfer<'a>(
     reports: &'a Reports,
     id: JobId,
