@@ -51,7 +51,15 @@ impl<R: Runtime> Kvdb<R> {
         request
             .encode()
             .map_err(|error| KvdbError::TooLarge(error.to_string()))?;
-        match self.shared.ask(Question::Propose(request), within).await? {
+        let (question, mut has_stray) = (Question::Propose(request), false);
+        let mut reply = self.shared.ask(&question, within, &mut has_stray).await?;
+        if has_stray && matches!(reply, Reply::Answer(Answer::Refused(_))) {
+            // kvdb does not remember refusals, so a copy that is still on its way may succeed. A repetition then gets that answer.
+            runtime::sleep::<R>(ATTEMPT_PAUSE).await;
+            let again = self.shared.ask(&question, ATTEMPT_WITHIN, &mut has_stray);
+            reply = again.await.unwrap_or(reply);
+        }
+        match reply {
             Reply::Answer(answer) => Ok(answer),
             other => Err(unexpected(within, &other)),
         }
@@ -71,7 +79,7 @@ impl<R: Runtime> Kvdb<R> {
     /// As [`Kvdb::confirm`].
     pub async fn confirm_within(&self, within: Duration) -> Result<Arc<Catalog>, KvdbError> {
         let deadline = runtime::now::<R>() + within;
-        let index = match self.shared.ask(Question::ReadIndex, within).await? {
+        let index = match (self.shared.ask(&Question::ReadIndex, within, &mut false)).await? {
             Reply::ReadIndex(index) => index,
             other => return Err(unexpected(within, &other)),
         };
@@ -98,19 +106,25 @@ fn unexpected<R: Runtime>(within: Duration, reply: &Reply<R>) -> KvdbError {
 }
 
 impl<R: Runtime> Shared<R> {
-    async fn ask(&self, question: Question, within: Duration) -> Result<Reply<R>, KvdbError> {
+    /// Sets `has_stray` if the question also went to a node whose answer is not the one returned.
+    async fn ask(
+        &self,
+        question: &Question,
+        within: Duration,
+        has_stray: &mut bool,
+    ) -> Result<Reply<R>, KvdbError> {
         let deadline = runtime::now::<R>() + within;
         loop {
             let metrics = self.raft.metrics().borrow_and_update().clone();
             if let Err(fatal) = metrics.running_state {
                 let answered = match fatal {
                     Fatal::Stopped => None,
-                    _ => self.ask_others(&question, deadline).await,
+                    _ => self.ask_others(question, deadline).await,
                 };
                 return answered.ok_or(KvdbError::Stopped(fatal.to_string()));
             }
             let leader = metrics.current_leader;
-            let attempt = self.attempt(&question, deadline);
+            let attempt = self.attempt(question, deadline, has_stray);
             let last = match self.while_led_by(leader, attempt).await {
                 Some(Ok(reply)) => return Ok(reply),
                 Some(Err(reason)) => reason,
@@ -162,7 +176,7 @@ impl<R: Runtime> Shared<R> {
             return None;
         }
         loop {
-            if let Ok(reply) = self.attempt(question, deadline).await {
+            if let Ok(reply) = self.attempt(question, deadline, &mut false).await {
                 return Some(reply);
             }
             let left = deadline.saturating_duration_since(runtime::now::<R>());
@@ -178,6 +192,7 @@ impl<R: Runtime> Shared<R> {
         &self,
         question: &Question,
         deadline: InstantOf<R>,
+        has_stray: &mut bool,
     ) -> Result<Reply<R>, String> {
         self.may_put(question)?;
         let mut leader = None;
@@ -200,12 +215,16 @@ impl<R: Runtime> Shared<R> {
                 continue;
             }
             asked.push(node);
+            let had_stray = std::mem::replace(has_stray, true);
             match self.ask_node(node, question, may_forward, deadline).await {
                 Ok(Reply::NotLeader { leader }) => {
                     last = format!("{node} does not lead, and knows {leader:?}")
                 }
                 Ok(Reply::Failed(reason)) => last = format!("{node}: {reason}"),
-                Ok(reply) => return Ok(reply),
+                Ok(reply) => {
+                    *has_stray = had_stray;
+                    return Ok(reply);
+                }
                 Err(reason) => last = format!("{node}: {reason}"),
             }
         }

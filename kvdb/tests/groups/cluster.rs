@@ -48,6 +48,14 @@ struct Wires {
     cut: BTreeSet<(NodeId, NodeId)>,
     /// How often a node has called another.
     calls: u64,
+    delay: Option<Delay>,
+}
+
+/// The first request with this text gets no answer. It arrives after the second one, and after a command.
+struct Delay {
+    text: &'static str,
+    between: Command,
+    request: Option<(Kvdb, Bytes)>,
 }
 
 /// One node's side of the network.
@@ -66,10 +74,26 @@ impl Peers for InMemory {
             wires.running.get(&to).filter(|_| !is_cut).cloned()
         };
         let from = self.from;
+        let has_text = |it: &mut Delay| {
+            let mut parts = request.windows(it.text.len());
+            parts.any(|part| part == it.text.as_bytes())
+        };
+        let delay = self.wires.lock().delay.take_if(has_text);
         Box::pin(async move {
             let Some(kvdb) = reach else {
                 return Err(io::ErrorKind::NotConnected.into());
             };
+            if let Some(mut delay) = delay {
+                let Some((first, late)) = delay.request.replace((kvdb.clone(), request.clone()))
+                else {
+                    self.wires.lock().delay = Some(delay);
+                    return Err(io::ErrorKind::TimedOut.into());
+                };
+                let answer = kvdb.serve(from, request).await;
+                kvdb.propose(delay.between, cause()).await.unwrap();
+                first.serve(from, late).await;
+                return Ok(answer);
+            }
             let served = tokio::time::timeout(within, kvdb.serve(from, request)).await;
             served.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))
         })
@@ -293,6 +317,15 @@ impl Cluster {
 
     pub(super) fn cut(&self, one: NodeId, other: NodeId) {
         self.wires.lock().cut.insert((one, other));
+    }
+
+    /// See [`Delay`].
+    pub(super) fn delay(&self, text: &'static str, between: Command) {
+        self.wires.lock().delay = Some(Delay {
+            text,
+            between,
+            request: None,
+        });
     }
 
     pub(super) fn calls(&self) -> u64 {

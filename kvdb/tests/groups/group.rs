@@ -2,7 +2,9 @@
 
 use super::cluster::{A, Cluster, NODES, WITHIN, cause, nodes};
 use bytes::Bytes;
-use isthmus_catalog::{Answer, Command, DomainCommand, Request, VolumeCommand, VolumePolicy};
+use isthmus_catalog::{
+    Answer, Cause, Command, DomainCommand, Request, VolumeCommand, VolumePolicy,
+};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_kvdb::KvdbError;
 use std::time::Duration;
@@ -44,6 +46,21 @@ async fn every_node_proposes_and_sees_what_was_applied() {
             .until(node, |catalog| catalog.volumes.len() == 3)
             .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_is_not_reported_if_a_late_copy_of_the_request_succeeds() {
+    let cluster = Cluster::formed().await;
+    let (witness, volume) = (cluster.kvdb(NodeId(3)), VolumeId(1));
+    witness.propose(create("db"), cause()).await.unwrap();
+    let delete = VolumeCommand::Delete { volume, idle: None };
+    cluster.delay("a late copy", Command::Volume(delete));
+    let cause = Cause {
+        why: "a late copy".to_owned(),
+        ..cause()
+    };
+    let answer = witness.propose(create("db"), cause).await.unwrap();
+    assert_eq!(answer, Answer::Volume(VolumeId(2)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
