@@ -232,6 +232,7 @@ impl Cluster {
             .collect();
         config::write(
             folder.path(),
+            config::CLUSTER_ID + u64::from(options.is_second),
             &addresses,
             &options.timing,
             small_journal,
@@ -279,7 +280,7 @@ impl Cluster {
         self.until_registered(&options.workers);
         for arguments in &options.volumes {
             let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-            self.until_done(&words, READY_WITHIN);
+            self.until_created(&words, READY_WITHIN);
         }
         self.until_in_sync(READY_WITHIN);
         // Until then the loss of the first node would be the loss of kvdb's majority.

@@ -155,10 +155,23 @@ impl Cluster {
     /// When it does not succeed within `limit`.
     #[track_caller]
     pub fn until_done(&self, arguments: &[&str], limit: Duration) {
+        self.repeat(arguments, limit, |said| said.code == Some(0));
+    }
+
+    /// The same for `create`. A try that timed out may have taken effect.
+    #[track_caller]
+    pub(crate) fn until_created(&self, arguments: &[&str], limit: Duration) {
+        self.repeat(arguments, limit, |said| {
+            said.code == Some(0) || said.complaints.contains("already exists")
+        });
+    }
+
+    #[track_caller]
+    fn repeat(&self, arguments: &[&str], limit: Duration, is_done: impl Fn(&Said) -> bool) {
         let mut last = None;
         let done = patience::within(limit, || {
             let said = self.domain_ctl(arguments);
-            let done = said.code == Some(0);
+            let done = is_done(&said);
             last = Some(said);
             done.then_some(())
         });

@@ -86,6 +86,7 @@ impl Timing {
 /// The folder can't be written.
 pub fn write(
     folder: &Path,
+    cluster_id: u64,
     addresses: &[Addresses; 3],
     timing: &Timing,
     small_journal: bool,
@@ -97,10 +98,10 @@ pub fn write(
         false => "",
     };
     let tls = folder.join("tls");
-    let authority = Authority::create(&tls, CLUSTER_ID)?;
+    let authority = Authority::create(&tls, cluster_id)?;
     for node in Node::ALL {
         authority.issue(&tls, node.name(), NodeId(node.index() as u32 + 1))?;
-        let mut text = text(node, addresses, timing);
+        let mut text = text(node, cluster_id, addresses, timing);
         text.push_str(journal);
         text.push_str(more);
         members(&mut text, workers);
@@ -109,7 +110,7 @@ pub fn write(
     for worker in workers {
         authority.issue(&tls, &worker.name, NodeId(worker.id))?;
         let own = &worker.addresses;
-        let mut text = with_nbd(&head(&worker.name, false, own, timing), own);
+        let mut text = with_nbd(&head(&worker.name, cluster_id, false, own, timing), own);
         text.push_str(&cluster(addresses));
         text.push_str(journal);
         text.push_str(more);
@@ -218,9 +219,9 @@ pub fn add(folder: &Path, node: Node, tables: &str) -> io::Result<()> {
     file.write_all(tables.as_bytes())
 }
 
-fn text(node: Node, addresses: &[Addresses; 3], timing: &Timing) -> String {
+fn text(node: Node, cluster_id: u64, addresses: &[Addresses; 3], timing: &Timing) -> String {
     let own = &addresses[node.index()];
-    let mut text = head(node.name(), node == Node::A1, own, timing);
+    let mut text = head(node.name(), cluster_id, node == Node::A1, own, timing);
     if node != Node::W1 {
         text = with_nbd(&text, own);
     }
@@ -229,10 +230,10 @@ fn text(node: Node, addresses: &[Addresses; 3], timing: &Timing) -> String {
 }
 
 /// What a node says of itself, without an NBD server.
-fn head(name: &str, bootstrap: bool, own: &Addresses, timing: &Timing) -> String {
+fn head(name: &str, cluster_id: u64, bootstrap: bool, own: &Addresses, timing: &Timing) -> String {
     format!(
         "node = \"{name}\"\ndata_dir = \"{name}\"\nbootstrap = {bootstrap}\n\
-         [cluster]\nname = \"test\"\nid = \"{CLUSTER_ID:016x}\"\n\
+         [cluster]\nname = \"test\"\nid = \"{cluster_id:016x}\"\n\
          [listen]\npeer = \"{}\"\napi = \"{}\"\n\
          [tls]\nauthority = \"tls/ca.pem\"\ncertificate = \"tls/{name}.pem\"\nkey = \"tls/{name}-key.pem\"\n\
          [timing]\nlease_ms = {}\nreplica_timeout_ms = {}\nheartbeat_ms = {}\nelection_timeout_ms = {}\n",

@@ -295,6 +295,7 @@ fn config_check_says_everything_that_is_wrong() {
     let addresses = [config::Addresses::new(loopback, loopback); 3];
     config::write(
         folder.path(),
+        config::CLUSTER_ID,
         &addresses,
         &config::Timing::USUAL,
         false,
