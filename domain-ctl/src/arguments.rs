@@ -18,7 +18,7 @@ mod volumes;
 pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
 pub use drill::Drill;
 pub use flatten::Flatten;
-pub use jobs::NamedJob;
+pub use jobs::{JobManner, NamedJob};
 pub use labels::Label;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};

@@ -1,5 +1,6 @@
 //! The arguments of repositories and backups.
 
+use super::JobManner;
 use super::duration;
 use clap::{ArgGroup, Args, Subcommand};
 use isthmus_api::size;
@@ -121,30 +122,6 @@ pub struct NamedBackup {
     /// Its repository; by default, all are searched
     #[arg(long, value_name = "NAME")]
     pub repository: Option<String>,
-}
-
-/// How a job in a repository is begun and followed.
-#[derive(Debug, Args)]
-pub struct JobManner {
-    /// Return once it has begun
-    #[arg(long)]
-    pub no_wait: bool,
-    /// Wait until it is done, which is the default
-    #[arg(short, long, hide = true, conflicts_with = "no_wait")]
-    wait: bool,
-    /// How long to wait without progress, e.g. 60s or 5m
-    #[arg(long, value_parser = duration, default_value = "5m")]
-    pub timeout: Duration,
-    /// Reason to record in the audit trail
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub reason: String,
-}
-
-impl JobManner {
-    /// How long to wait without progress; none for not at all.
-    pub fn patience(&self) -> Option<Duration> {
-        (!self.no_wait).then_some(self.timeout)
-    }
 }
 
 /// What to check.

@@ -16,3 +16,27 @@ pub struct NamedJob {
     #[arg(long, value_parser = duration, default_value = "5m")]
     pub timeout: Duration,
 }
+
+/// How a job is begun and followed.
+#[derive(Debug, Args)]
+pub struct JobManner {
+    /// Return once it has begun
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Wait until it is done, which is the default
+    #[arg(short, long, hide = true, conflicts_with = "no_wait")]
+    wait: bool,
+    /// How long to wait without progress, e.g. 60s or 5m
+    #[arg(long, value_parser = duration, default_value = "5m")]
+    pub timeout: Duration,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+impl JobManner {
+    /// How long to wait without progress; none for not at all.
+    pub fn patience(&self) -> Option<Duration> {
+        (!self.no_wait).then_some(self.timeout)
+    }
+}

@@ -105,18 +105,8 @@ pub struct RestoreManner {
     /// Disconnect its clients, and end its attachments and its publication
     #[arg(long)]
     pub force: bool,
-    /// Return once it has begun
-    #[arg(long)]
-    pub no_wait: bool,
-    /// Wait until it is done, which is the default
-    #[arg(short, long, hide = true, conflicts_with = "no_wait")]
-    wait: bool,
-    /// How long to wait without progress, e.g. 60s or 5m
-    #[arg(long, value_parser = duration, default_value = "5m")]
-    pub timeout: Duration,
-    /// Reason to record in the audit trail
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub reason: String,
+    #[command(flatten)]
+    pub job: super::JobManner,
 }
 
 /// Which difference to show.

@@ -6,7 +6,8 @@ pub use restoring::restore;
 
 use super::listing::Kind;
 use super::{jobs, labels, some_of};
-use crate::arguments::backups::{BackUp, Backups, JobManner, NamedBackup};
+use crate::arguments::JobManner;
+use crate::arguments::backups::{BackUp, Backups, NamedBackup};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};

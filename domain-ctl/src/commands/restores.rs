@@ -26,12 +26,14 @@ pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
         } => restore_volume(client, &name, snapshot, manner),
         Restore::Volume {
             name: Some(name),
-            manner: RestoreManner { reason, .. },
+            manner,
             ..
         } => {
             let shown = client.call(&endpoints::accept_half_restore(
                 &name,
-                &AcceptHalfRestore { reason },
+                &AcceptHalfRestore {
+                    reason: manner.job.reason,
+                },
             ))?;
             output::print(&shown, |_| {
                 format!("Volume {name} takes clients as it is\n")
@@ -49,20 +51,19 @@ fn restore_group(
     client: &Client,
     snapshot: &str,
     volumes: Vec<String>,
-    manner: RestoreManner,
+    RestoreManner { force, job }: RestoreManner,
 ) -> Result<(), Failure> {
-    let RestoreManner { force, reason, .. } = manner;
     let wanted = RestoreGroup {
         volumes,
         force,
-        reason,
+        reason: job.reason,
     };
     let begun = client.call(&endpoints::restore_group(snapshot, &wanted))?;
     let (volumes, before) = (some_of(&begun.volumes), &begun.before);
     output::tell(&format!(
         "Keeping the present content of {volumes} as snapshot {before}\n"
     ));
-    if manner.no_wait {
+    if job.no_wait {
         return output::print(&begun, |_| {
             let job = jobs::going_on(&begun.job);
             format!("Volumes {volumes} are being restored to snapshot {snapshot}\n{job}\n")
@@ -71,7 +72,7 @@ fn restore_group(
     let error = ApiError::new(format!(
         "volumes {volumes} were not restored to snapshot {snapshot}"
     ));
-    follow_job(client, &begun.job, error, manner.timeout)?;
+    follow_job(client, &begun.job, error, job.timeout)?;
     output::print(&begun, |_| {
         format!("Volumes {volumes} restored to snapshot {snapshot} successfully\n")
     })
@@ -81,19 +82,12 @@ fn restore_volume(
     client: &Client,
     name: &str,
     snapshot: String,
-    manner: RestoreManner,
+    RestoreManner { force, job }: RestoreManner,
 ) -> Result<(), Failure> {
-    let RestoreManner {
-        force,
-        no_wait,
-        timeout,
-        reason,
-        ..
-    } = manner;
     let wanted = RestoreVolume {
         snapshot,
         force,
-        reason,
+        reason: job.reason,
     };
     let begun = client.call(&endpoints::restore_volume(name, &wanted))?;
     let RestoreBegun {
@@ -105,7 +99,7 @@ fn restore_volume(
     output::tell(&format!(
         "Keeping the present content of {volume} as snapshot {before}\n"
     ));
-    if no_wait {
+    if job.no_wait {
         return output::print(&begun, |_| {
             let job = begun.job.as_ref().map(|id| jobs::going_on(id) + "\n");
             format!(
@@ -114,7 +108,7 @@ fn restore_volume(
             )
         });
     }
-    follow(client, &begun, timeout)?;
+    follow(client, &begun, job.timeout)?;
     output::print(&begun, |_| {
         format!("Volume {volume} restored to snapshot {snapshot} successfully\n")
     })

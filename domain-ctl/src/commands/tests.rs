@@ -83,6 +83,6 @@ fn the_output_format_may_stand_anywhere() {
         "domain-ctl get cds -o json",
     ] {
         let CommandLine { arguments, .. } = CommandLine::try_parse_from(words(line)).unwrap();
-        assert_eq!(arguments.output, super::Format::Json, "{line}");
+        assert_eq!(arguments.output, crate::arguments::Format::Json, "{line}");
     }
 }

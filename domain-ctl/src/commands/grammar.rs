@@ -1,0 +1,587 @@
+//! The tree of commands.
+
+use super::{export, holds, import};
+use crate::arguments::backups::{
+    BackUp, Backups, Check, CreateRepository, NamedBackup, NamedRepository, Prune, TakeOver,
+};
+use crate::arguments::{self, *};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use std::path::PathBuf;
+
+/// Operates an Isthmus cluster: cluster domains, volumes, nodes.
+#[derive(Debug, Parser)]
+#[command(
+    name = "domain-ctl",
+    version,
+    propagate_version = true,
+    after_help = "Examples:\n  domain-ctl status\n  domain-ctl get clusterdomainsstatus\n  domain-ctl deactivate clusterdomain site-a --wait"
+)]
+pub struct CommandLine {
+    #[command(flatten)]
+    pub(super) arguments: Arguments,
+    /// What to do.
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+impl CommandLine {
+    /// Those of this process, which ends if they are wrong.
+    pub fn read() -> CommandLine {
+        let matches = CommandLine::command().get_matches();
+        let mut line = CommandLine::from_arg_matches(&matches).unwrap_or_else(|it| it.exit());
+        if line.is_for_kubernetes() {
+            line.arguments.kubernetes_context = line.arguments.context.take();
+        }
+        let arguments = &mut line.arguments;
+        match (matches.value_source("api"), &arguments.context) {
+            (Some(ValueSource::CommandLine), _) | (Some(ValueSource::EnvVariable), None) => {
+                arguments.is_api_given = true;
+            }
+            _ => arguments.api = API_DEFAULT.split(',').map(str::to_owned).collect(),
+        }
+        line
+    }
+
+    /// Whether the command goes to a Kubernetes cluster instead of the admin API.
+    pub fn is_for_kubernetes(&self) -> bool {
+        match &self.command {
+            Command::Get {
+                what: Get::ClusterDomainsStatus(_) | Get::ClusterDomainUpdate(_),
+            }
+            | Command::Activate {
+                what: Activate::ClusterDomain { .. },
+            }
+            | Command::Deactivate {
+                what: Deactivate::ClusterDomain { .. },
+            } => self.arguments.kubeconfig.is_some(),
+            Command::Get { what } => matches!(what, Get::Applications(_)),
+            Command::Create { what } => matches!(what, Create::Applications(_)),
+            Command::Delete { what } => matches!(what, Delete::Applications(_)),
+            Command::Applications(command) => command.schedule().is_none(),
+            Command::Activate { .. } | Command::Deactivate { .. } => true,
+            _ => false,
+        }
+    }
+}
+
+/// What to do.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Show cluster domains, their updates, volumes, snapshots, nodes, links, events, or what fails applications over
+    Get {
+        /// What to show.
+        #[command(subcommand)]
+        what: Get,
+    },
+    /// Let a cluster domain serve again, or start migrated applications
+    Activate {
+        /// What to activate.
+        #[command(subcommand)]
+        what: Activate,
+    },
+    /// Stop a cluster domain from serving, to fail over to the other site; or stop migrated applications
+    Deactivate {
+        /// What to deactivate.
+        #[command(subcommand)]
+        what: Deactivate,
+    },
+    /// Create a volume, a snapshot, a credential, or a pair, policy, migration or schedule in Kubernetes
+    Create {
+        /// What to create.
+        #[command(subcommand)]
+        what: Create,
+    },
+    /// Show everything about a volume, a snapshot or a job
+    Describe {
+        /// What to describe.
+        #[command(subcommand)]
+        what: Describe,
+    },
+    /// Add a replica of a volume: an extra one in a site, or a replacement
+    Add {
+        /// What to add.
+        #[command(subcommand)]
+        what: Add,
+    },
+    /// Remove a replica or a node from the cluster
+    Remove {
+        /// What to remove.
+        #[command(subcommand)]
+        what: Remove,
+    },
+    /// Move all replicas off a node, without losing redundancy
+    Evacuate {
+        /// What to evacuate.
+        #[command(subcommand)]
+        what: Evacuate,
+    },
+    /// Delete a volume, a snapshot, or a policy, migration or schedule in Kubernetes
+    Delete {
+        /// What to delete.
+        #[command(subcommand)]
+        what: Delete,
+    },
+    /// Bring a deleted volume back
+    Undelete {
+        /// What to bring back.
+        #[command(subcommand)]
+        what: Undelete,
+    },
+    /// Keep a snapshot from being deleted, by schedules or by hand
+    Hold {
+        /// What to hold.
+        #[command(subcommand)]
+        what: holds::Hold,
+    },
+    /// End a hold on a snapshot
+    Release {
+        /// What to release.
+        #[command(subcommand)]
+        what: holds::Release,
+    },
+    /// Put volumes back to a snapshot, or restore them from a backup
+    Restore {
+        /// What to restore.
+        #[command(subcommand)]
+        what: Restore,
+    },
+    /// Back up volumes to a repository
+    Backup {
+        /// What to back up.
+        #[command(subcommand)]
+        what: BackUp,
+    },
+    /// Verify a repository of backups
+    Check {
+        /// What to check.
+        #[command(subcommand)]
+        what: Check,
+    },
+    /// Free the space of deleted backups
+    Prune {
+        /// What to prune.
+        #[command(subcommand)]
+        what: Prune,
+    },
+    /// Continue the backups that another cluster has written so far
+    TakeOver {
+        /// What to take over.
+        #[command(subcommand)]
+        what: TakeOver,
+    },
+    /// Write a snapshot, or its changes since an older one, to standard output
+    Export {
+        /// What to export.
+        #[command(subcommand)]
+        what: export::Export,
+    },
+    /// Create or update a volume from an exported stream on standard input
+    Import {
+        /// What to import.
+        #[command(subcommand)]
+        what: import::Import,
+    },
+    /// Make a clone independent of its origin
+    Flatten {
+        /// What to flatten.
+        #[command(subcommand)]
+        what: Flatten,
+    },
+    /// Cancel a job
+    Cancel {
+        /// What to cancel.
+        #[command(subcommand)]
+        what: Cancel,
+    },
+    /// Set or remove a volume's labels
+    Label {
+        /// What to label.
+        #[command(subcommand)]
+        what: Label,
+    },
+    /// Grow a volume at both sites in one step, even while it is in use
+    Expand {
+        /// What to expand.
+        #[command(subcommand)]
+        what: Expand,
+    },
+    /// Choose the correct replica after the scrub has found differences
+    Mend {
+        /// What to mend.
+        #[command(subcommand)]
+        what: Mend,
+    },
+    /// Change the settings of a volume or a repository
+    Set {
+        /// What to change.
+        #[command(subcommand)]
+        what: Set,
+    },
+    /// Move primaries to another site, with no data loss and a pause of milliseconds
+    Relocate {
+        /// What to move.
+        #[command(subcommand)]
+        what: Move,
+    },
+    /// Publish a volume to a node for an orchestrator: clients can connect only there
+    Publish {
+        /// What to publish.
+        #[command(subcommand)]
+        what: Publish,
+    },
+    /// Release a volume from the node it was published to
+    Unpublish {
+        /// What to unpublish.
+        #[command(subcommand)]
+        what: Unpublish,
+    },
+    /// End a machine's attachment of a volume, for example because the machine is lost
+    Detach {
+        /// What to detach.
+        #[command(subcommand)]
+        what: Detach,
+    },
+    /// Prove that a site can serve your volumes, on clones, while production goes on
+    Drill(Drill),
+    /// Show a failover's outcome for each volume: which replicas were in sync, and whether anything
+    /// was lost
+    Report {
+        /// What to report.
+        #[command(subcommand)]
+        what: Report,
+    },
+    /// Those that only Kubernetes has.
+    #[command(flatten)]
+    Applications(arguments::applications::Command),
+    /// Inspect, back up or recover kvdb, which decides which nodes may serve
+    Kvdb {
+        /// What to do.
+        #[command(subcommand)]
+        what: Kvdb,
+    },
+    /// Choose which replica to keep after a forced recovery
+    Recover {
+        /// What to recover.
+        #[command(subcommand)]
+        what: Recover,
+    },
+    /// Mark an unreachable node as off until its next start
+    Fence {
+        /// What is off.
+        #[command(subcommand)]
+        what: Fence,
+    },
+    /// Upgrade the cluster to a new version, node by node
+    Upgrade {
+        /// What to do about it.
+        #[command(subcommand)]
+        what: Upgrade,
+    },
+    /// Show the cluster at a glance: OK, WARNING or DOWN, and what to do next
+    #[command(
+        after_help = "Examples:\n  domain-ctl status\n  domain-ctl status --watch\n  domain-ctl status --check"
+    )]
+    Status {
+        /// Refresh every second until interrupted
+        #[arg(short, long)]
+        watch: bool,
+        /// Print only the verdict, and exit with 0 for OK, 1 for WARNING, 2 for DOWN or no answer
+        #[arg(long, conflicts_with = "watch")]
+        check: bool,
+    },
+    /// Explain why a volume or cluster domain is in its state, and what would change it
+    Explain {
+        /// What to explain.
+        #[command(subcommand)]
+        what: Explain,
+    },
+    /// Collect the state, configuration and recent logs of all nodes in one archive, without secrets
+    SupportBundle(SupportBundle),
+    /// Connect to a cluster over HTTPS, and save the login as a context
+    Login(Login),
+    /// Forget the current context and its token
+    #[command(after_help = "Example:\n  domain-ctl logout")]
+    Logout,
+    /// List saved logins, or switch between them
+    #[command(alias = "contexts")]
+    Context {
+        /// What to do.
+        #[command(subcommand)]
+        action: Option<ContextAction>,
+    },
+    /// Show your name and role, and the fingerprint of the cluster's authority
+    #[command(after_help = "Example:\n  domain-ctl whoami")]
+    Whoami,
+    /// Revoke a holder's tokens and client certificates
+    Revoke(Revoke),
+    /// Replace the certificate authority
+    Rotate {
+        /// What to rotate.
+        #[command(subcommand)]
+        what: Rotate,
+    },
+    /// Print a shell completion script
+    #[command(
+        after_help = "Example:\n  domain-ctl completion bash > /etc/bash_completion.d/domain-ctl"
+    )]
+    Completion {
+        /// Which shell
+        #[arg(value_enum)]
+        shell: isthmus_manual::Shell,
+    },
+    /// Print the manual page for this program or one of its commands, in roff
+    #[command(
+        after_help = "Examples:\n  domain-ctl manual deactivate clusterdomain | man -l -\n  domain-ctl manual --all /usr/share/man/man1"
+    )]
+    Manual {
+        /// The command whose page to print
+        command: Vec<String>,
+        /// Write all pages to this directory, creating it if needed
+        #[arg(long, value_name = "FOLDER", conflicts_with = "command")]
+        all: Option<PathBuf>,
+    },
+}
+
+/// What to show.
+#[derive(Debug, Subcommand)]
+pub enum Get {
+    /// Which domains are active, and whether their replicas are in sync
+    #[command(name = "clusterdomainsstatus", visible_aliases = ["cds", "domainsstatus"])]
+    #[command(
+        after_help = "Examples:\n  domain-ctl get clusterdomainsstatus\n  domain-ctl get cds -o json\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
+    )]
+    ClusterDomainsStatus(Wanted),
+    /// Activations and deactivations
+    #[command(
+        name = "clusterdomainupdate",
+        visible_aliases = ["cdu", "domainupdates"],
+        aliases = ["clusterdomainupdates", "domainupdate"]
+    )]
+    #[command(
+        after_help = "Examples:\n  domain-ctl get clusterdomainupdate\n  domain-ctl get cdu site-a-deactivate-17 -o yaml\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
+    )]
+    ClusterDomainUpdate(Wanted),
+    /// Cluster domains, one per line, including the witness
+    #[command(name = "clusterdomains", visible_aliases = ["cd", "domains"], aliases = ["clusterdomain", "domain"])]
+    #[command(
+        after_help = "Examples:\n  domain-ctl get clusterdomains\n  domain-ctl get clusterdomains --watch"
+    )]
+    ClusterDomains(Wanted),
+    /// Volumes
+    #[command(alias = "volume")]
+    #[command(
+        after_help = "Examples:\n  domain-ctl get volumes\n  domain-ctl get volumes vm1 vm2 -o json\n  domain-ctl get volumes --watch\n  domain-ctl get volumes -l app=shop\n  domain-ctl get volumes --deleted"
+    )]
+    Volumes(Volumes),
+    /// Snapshots, the oldest first
+    #[command(
+        alias = "snapshot",
+        after_help = "Examples:\n  domain-ctl get snapshots\n  domain-ctl get snapshots --volume db -o json"
+    )]
+    Snapshots(Snapshots),
+    /// The ranges of a volume that were written, zeroed or trimmed between two snapshots
+    #[command(
+        after_help = "Examples:\n  domain-ctl get changed-blocks --volume db --from monday --to tuesday\n  domain-ctl get changed-blocks --volume db --to monday -o json"
+    )]
+    ChangedBlocks(ChangedBlocks),
+    /// Nodes
+    #[command(alias = "node", after_help = "Example:\n  domain-ctl get nodes")]
+    Nodes(Wanted),
+    /// NBD connections that have a volume open: who, from where, since when
+    #[command(
+        alias = "client",
+        after_help = "Examples:\n  domain-ctl get clients\n  domain-ctl get clients --volume vm1 -o json"
+    )]
+    Clients {
+        /// Only those of this volume
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+    },
+    /// Schedules of snapshots and backups: what is due, ran, failed or was missed
+    #[command(
+        alias = "schedule",
+        after_help = "Examples:\n  domain-ctl get schedules\n  domain-ctl get schedules nightly -o json"
+    )]
+    Schedules(Wanted),
+    /// Evacuations, restores and backups: those that run, and the last ones that ended
+    #[command(
+        alias = "job",
+        after_help = "Examples:\n  domain-ctl get jobs\n  domain-ctl get jobs 7 -o json"
+    )]
+    Jobs(Wanted),
+    /// Repositories of backups
+    #[command(aliases = ["repository", "repos", "repo"], after_help = "Example:\n  domain-ctl get repositories")]
+    Repositories(Selection),
+    /// Backups, the oldest first
+    #[command(
+        alias = "backup",
+        after_help = "Examples:\n  domain-ctl get backups\n  domain-ctl get backups --repository offsite --volume db -o json"
+    )]
+    Backups(Backups),
+    /// Links between the data domains: round trips, losses, and the action taken on a slow link
+    #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
+    Links,
+    /// Mean latencies of the last six hours: writes, reads, journals and round trips
+    #[command(
+        alias = "latency",
+        after_help = "Examples:\n  domain-ctl get latencies\n  domain-ctl get latencies --volume vm1 -o json"
+    )]
+    Latencies {
+        /// Those of this volume, instead of the nodes' and the links'
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+    },
+    /// Who changed what, when and why
+    #[command(
+        alias = "event",
+        after_help = "Examples:\n  domain-ctl get events\n  domain-ctl get events --follow -o json"
+    )]
+    Events {
+        /// Keep printing new events, one per line, until interrupted
+        #[arg(short, long)]
+        follow: bool,
+    },
+    /// Certificates of nodes, authorities and clients: when they expire, and who renews them
+    #[command(aliases = ["certificate", "certs"], after_help = "Example:\n  domain-ctl get certificates")]
+    Certificates(Selection),
+    /// Tokens and client certificates, with their roles and expiry
+    #[command(aliases = ["credential", "tokens"], after_help = "Example:\n  domain-ctl get credentials")]
+    Credentials(Selection),
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(arguments::applications::Get),
+}
+
+/// What to create.
+#[derive(Debug, Subcommand)]
+pub enum Create {
+    /// A thin volume with a replica in each data domain: empty, or a clone of a snapshot
+    #[command(
+        after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2\n  domain-ctl create volume db-test --from-snapshot monday"
+    )]
+    Volume(CreateVolume),
+    /// A snapshot of one volume, or of several at one point in time
+    #[command(
+        after_help = "Examples:\n  domain-ctl create snapshot monday --volume vm1\n  domain-ctl create snapshot before-upgrade --volume db --volume db-wal\n  domain-ctl create snapshot shop-1 -l app=shop"
+    )]
+    Snapshot(CreateSnapshot),
+    /// A token for the admin API over HTTPS; prints it once
+    Token(CreateToken),
+    /// A client certificate, for NBD over TLS or the admin API
+    Certificate(CreateCertificate),
+    /// A schedule that takes snapshots or backups at set times, and deletes the old ones
+    Schedule(CreateSchedule),
+    /// A repository for backups, in restic's format: a new one, or one that exists at the URL
+    #[command(alias = "repo")]
+    Repository(Box<CreateRepository>),
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(Box<arguments::applications::Create>),
+}
+
+/// What to describe.
+#[derive(Debug, Subcommand)]
+pub enum Describe {
+    /// A schedule of snapshots, and its last runs
+    #[command(
+        alias = "schedules",
+        display_order = 9,
+        after_help = "Example:\n  domain-ctl describe schedule nightly"
+    )]
+    Schedule {
+        /// The schedule's name
+        name: String,
+    },
+    /// A volume, its replicas, and what to do about it
+    #[command(
+        alias = "volumes",
+        after_help = "Example:\n  domain-ctl describe volume vm1"
+    )]
+    Volume {
+        /// The volume's name
+        name: String,
+    },
+    /// A snapshot: its volumes, which replicas hold it, and where to read it
+    #[command(
+        alias = "snapshots",
+        after_help = "Example:\n  domain-ctl describe snapshot monday"
+    )]
+    Snapshot {
+        /// The snapshot's name
+        name: String,
+    },
+    /// A job: its stage and progress, or what it waits for
+    #[command(
+        alias = "jobs",
+        after_help = "Examples:\n  domain-ctl describe job 7\n  domain-ctl describe job 7 --wait"
+    )]
+    Job(NamedJob),
+    /// A backup: its time, its source, and its volumes with their settings
+    #[command(
+        alias = "backups",
+        after_help = "Example:\n  domain-ctl describe backup 3f9c01ab"
+    )]
+    Backup(NamedBackup),
+}
+
+/// What to cancel.
+#[derive(Debug, Subcommand)]
+pub enum Cancel {
+    /// An evacuation or a flatten job, which removes its unfinished copies; or a restore, which goes back to the content before
+    #[command(
+        alias = "jobs",
+        after_help = "Examples:\n  domain-ctl cancel job 7\n  domain-ctl cancel job 7 --wait --reason 'wrong node'"
+    )]
+    Job {
+        /// Which job.
+        #[command(flatten)]
+        job: NamedJob,
+        /// Reason to record in the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
+}
+
+/// What to delete.
+#[derive(Debug, Subcommand)]
+pub enum Delete {
+    /// A volume that no client uses; it can be undeleted for a day, unless its space is needed
+    #[command(
+        after_help = "Examples:\n  domain-ctl delete volume vm1\n  domain-ctl delete volume vm1 --keep 7d\n  domain-ctl delete volume vm1 --now"
+    )]
+    Volume(DeleteVolume),
+    /// A snapshot, for good; its space is freed in the background
+    #[command(
+        after_help = "Examples:\n  domain-ctl delete snapshot monday\n  domain-ctl delete snapshot monday --wait"
+    )]
+    Snapshot(DeleteSnapshot),
+    /// What Kubernetes holds.
+    #[command(flatten)]
+    Applications(arguments::applications::Delete),
+    /// A schedule of snapshots; its snapshots stay
+    #[command(
+        alias = "schedules",
+        after_help = "Example:\n  domain-ctl delete schedule nightly"
+    )]
+    Schedule(NamedSchedule),
+    /// A backup, for good; `prune repository` frees its space
+    #[command(
+        alias = "backups",
+        after_help = "Example:\n  domain-ctl delete backup 3f9c01ab"
+    )]
+    Backup {
+        /// Which backup.
+        #[command(flatten)]
+        backup: NamedBackup,
+        /// How.
+        #[command(flatten)]
+        manner: JobManner,
+    },
+    /// A repository, from this cluster; its backups stay where they are
+    #[command(
+        alias = "repo",
+        after_help = "Example:\n  domain-ctl delete repository offsite"
+    )]
+    Repository(NamedRepository),
+}
