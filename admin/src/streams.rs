@@ -14,6 +14,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures_util::StreamExt;
+use isthmus_advice::jobs::check_level;
 use isthmus_advice::{jobs, streams};
 use isthmus_api::{
     ApiError, CreateVolume, ExportSnapshot, ImportBegun, ObservedJob, STREAM_CONTENT_TYPE,
@@ -39,6 +40,7 @@ pub async fn export<A: ClusterAccess>(
         api.cluster.confirmed(DECIDED_WITHIN).await?,
         api.cluster.this_node(),
     );
+    check_level(&catalog)?;
     let (what, header) = streams::export(&catalog, &name, &wanted)?;
     streams::check_node(&catalog, node)?;
     let connection = Box::new(begin_streaming(&api, &connection)?);
@@ -82,6 +84,7 @@ impl Handler for endpoints::import_volume {
             api.cluster.confirmed(DECIDED_WITHIN).await?,
             api.cluster.this_node(),
         );
+        check_level(&catalog)?;
         streams::check_node(&catalog, node)?;
         let (answer, notes) = match earlier(&catalog, call.id) {
             Some(answer) => (answer.clone(), Vec::new()),

@@ -75,7 +75,11 @@ pub fn gone(
 }
 
 fn held_snapshots(catalog: &Catalog, volume: VolumeId) -> Vec<String> {
-    (catalog.held_snapshots(volume).map(|it| it.name.clone())).collect()
+    let held = catalog.held_snapshots(volume);
+    (held
+        .filter(|it| !catalog.is_only_base(it))
+        .map(|it| it.name.clone()))
+    .collect()
 }
 
 /// A deleted volume and its name. An earlier try of the same request may have erased it, or brought it back.

@@ -129,6 +129,15 @@ impl OwnState {
         }
     }
 
+    /// The cause of a command that this node proposes as the worker of a job.
+    pub fn cause_of(&self, job: isthmus_catalog::JobId) -> isthmus_catalog::Cause {
+        isthmus_catalog::Cause {
+            who: self.name.clone(),
+            why: format!("job {job}"),
+            at_ms: now_ms(),
+        }
+    }
+
     /// The first replicas of the span, open or not, in the order of their volumes' ids.
     fn replicas(&self, state: &DataPathState, span: Span) -> Vec<VolumeRuntime> {
         let (catalog, time, wall_ms) = (self.kvdb.catalog(), state.at, now_ms());

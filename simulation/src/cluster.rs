@@ -2,11 +2,12 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `intakes` (restores from outside), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `intakes` (restores from outside), `backups`, `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
 mod attachments;
+mod backups;
 mod caches;
 mod clients;
 mod clones;
@@ -207,6 +208,10 @@ pub struct Summary {
     pub flattened: u64,
     /// Restores from outside that succeeded.
     pub received: u64,
+    /// Backups that succeeded.
+    pub backed_up: u64,
+    /// Volumes that were backed up from their changes alone.
+    pub increments: u64,
 }
 
 impl Summary {
@@ -255,6 +260,8 @@ impl Summary {
             (&mut self.jobs_cancelled, other.jobs_cancelled),
             (&mut self.flattened, other.flattened),
             (&mut self.received, other.received),
+            (&mut self.backed_up, other.backed_up),
+            (&mut self.increments, other.increments),
         ] {
             *sum += more;
         }
@@ -282,6 +289,7 @@ pub struct Simulation {
     snapshots: snapshots::Snapshots,
     reader: images::Reader,
     workers: intakes::Workers,
+    backups: backups::Backups,
     settling: Option<Settling>,
     /// Where nothing befalls anybody.
     well_sites: [bool; 2],
@@ -312,6 +320,7 @@ impl Simulation {
             snapshots: snapshots::Snapshots::default(),
             reader: images::Reader::new(scenario.seed),
             workers: intakes::Workers::default(),
+            backups: backups::Backups::default(),
             operator: Operator::new(scenario.seed),
             random,
             scenario,

@@ -557,6 +557,12 @@ pub enum Wish {
     HoldSnapshot { volume: usize, age: Age },
     /// A restore in place from a backup, which holds one of the volume's images.
     ReceiveVolume { volume: usize, age: Age },
+    /// `domain-ctl backup volume`.
+    BackUp { volumes: VolumeSet },
+    /// `domain-ctl cancel job`, of the oldest running backup.
+    CancelBackup,
+    /// The snapshots kept for the next backups give way, as on a disk that is nearly full.
+    DropBases { volumes: VolumeSet },
     /// `domain-ctl cancel job`, of the volume's running restore.
     CancelRestore { volume: usize },
     /// The same, as soon as a restore of the volume begins to write.
@@ -655,6 +661,7 @@ impl Scenario {
                     | Wish::CancelRestore { .. }
                     | Wish::CancelRestoreHalfway { .. }
                     | Wish::ReceiveVolume { .. }
+                    | Wish::BackUp { .. }
                     | Wish::DiscardVolume { .. }
                     | Wish::SetSchedule { .. }
                     | Wish::RestoreKvdb { .. }
@@ -684,7 +691,12 @@ impl Scenario {
     /// Whether snapshots of volumes are taken.
     #[must_use]
     pub fn has_snapshots(&self) -> bool {
-        self.has_wish(|it| matches!(it, Wish::TakeSnapshot { .. } | Wish::SetSchedule { .. }))
+        self.has_wish(|it| {
+            matches!(
+                it,
+                Wish::TakeSnapshot { .. } | Wish::SetSchedule { .. } | Wish::BackUp { .. }
+            )
+        })
     }
 
     /// Whether volumes are restored to snapshots.

@@ -233,6 +233,20 @@ fn seeds_with_jobs_schedules_undeletions_and_restores_of_kvdb_break_no_rule() {
     assert!(!reached.contains(&0), "{totals:?}");
 }
 
+#[test]
+fn seeds_with_backups_break_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = (OPERATIONS_FROM..)
+        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
+        .filter(|(_, scenario)| {
+            scenario.has_wish(|it| matches!(it, simulation::scenario::Wish::BackUp { .. }))
+        })
+        .filter(|(_, scenario)| scenario.length() < short_or_long(600, usize::MAX))
+        .take(short_or_long(2, 80))
+        .collect();
+    let totals = run_all(&scenarios);
+    assert!(totals.backed_up > 0 && totals.increments > 0, "{totals:?}");
+}
+
 fn transcripts() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let mut files: Vec<PathBuf> = fs::read_dir(folder)

@@ -76,7 +76,7 @@ pub fn words(facts: &Facts, repository: &str, obstacle: Obstacle) -> (String, St
         ),
         Obstacle::Retrying(node, why) => (
             format!("at {}: {why}", facts.node_name(node)),
-            "it is retried for a few minutes".to_owned(),
+            "the job retries by itself, and fails if this lasts".to_owned(),
         ),
     }
 }

@@ -3,9 +3,12 @@
 use super::choice;
 use crate::descriptions;
 use crate::rejection::Rejection;
-use isthmus_api::{ApiError, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup};
+use isthmus_api::{ApiError, Backup, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup};
 use isthmus_catalog::{Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume};
 use isthmus_transfer::VolumeDescription;
+
+/// Clocks that differ by less count as the same.
+const SKEW_MS: u64 = 60_000;
 
 /// The job's arguments, and the answer that [`begun`] completes.
 ///
@@ -15,6 +18,7 @@ pub fn plan(
     catalog: &Catalog,
     list: &BackupList,
     wanted: &RestoreBackup,
+    now_ms: u64,
 ) -> Result<(IntakePlan, BackupRestoreBegun), Rejection> {
     if wanted.volumes.is_empty() {
         return Err(Rejection::field("volumes", "name at least one volume"));
@@ -28,11 +32,32 @@ pub fn plan(
             list.unreadable, backup.repository
         ));
     }
+    if backup.time_ms > now_ms + SKEW_MS && wanted.backup.id.is_none() {
+        notes.push(format!(
+            "backup {:.8} is dated in the future, so it may not be the newest one: check the clocks, or choose by ID from domain-ctl get backups",
+            backup.id
+        ));
+    }
     for (name, source) in wanted.volumes.iter().map(|it| &it.name).zip(sources) {
         let refusal = |why: String, next: &str| {
             let error = ApiError::new(format!("volume {name} was not restored"));
             Err(Rejection::conflict(error.because(why).next(next)))
         };
+        let ours = format!("{:016x}", catalog.cluster_id);
+        let is_own = |it: &Backup| it.cluster_id == ours && it.volume(&source.name).is_some();
+        if wanted.backup.id.is_none() && !is_own(backup) && list.items.iter().any(is_own) {
+            let why = format!(
+                "backup {:.8} of {} is from cluster {} (id {}), and this cluster has backups of that name too",
+                backup.id, source.name, backup.cluster, backup.cluster_id
+            );
+            if catalog.volumes.named(name).is_some() {
+                return refusal(
+                    why,
+                    "name the backup with --backup; domain-ctl get backups lists them",
+                );
+            }
+            notes.push(why);
+        }
         let destination = match catalog.volumes.named(name) {
             Some(_) if !wanted.in_place => {
                 let next = "choose a new name, or overwrite it with --in-place";

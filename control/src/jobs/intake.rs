@@ -33,8 +33,10 @@ pub(super) fn survey(
         .volumes
         .keys()
         .filter_map(|id| catalog.volumes.get(id));
-    let is_full = |node: &&_| {
-        (reports.get(node).and_then(|it| it.space)).is_some_and(super::flatten::is_nearly_used_up)
+    let is_full = |node: &&isthmus_engine::NodeId| {
+        catalog.in_active_domain(**node)
+            && (reports.get(node).and_then(|it| it.space))
+                .is_some_and(super::flatten::is_nearly_used_up)
     };
     if let Some(node) = records.flat_map(|it| &it.replicas).find(is_full) {
         let failure = Some(format!(

@@ -43,15 +43,15 @@ pub fn surplus_for_all(
     going
 }
 
-/// The backups that no rule names for any of their volumes, by their places in `backups`. That lists the times and the volumes' names,
+/// The backups that no rule names for any of their volumes, by their places in `backups`. That lists the times and the volumes,
 /// oldest first. A volume that later backups lack so keeps its last ones.
 #[must_use]
-pub fn surplus_backups(
+pub fn surplus_backups<V: Ord>(
     keep: Keep,
     calendar: &Calendar,
-    backups: &[(u64, Vec<&str>)],
+    backups: &[(u64, Vec<V>)],
 ) -> Vec<usize> {
-    let mut series: BTreeMap<&str, Vec<(SnapshotId, u64)>> = BTreeMap::new();
+    let mut series: BTreeMap<&V, Vec<(SnapshotId, u64)>> = BTreeMap::new();
     for ((at_ms, volumes), place) in backups.iter().zip(0..) {
         for volume in volumes {
             series

@@ -185,7 +185,7 @@ impl Schedule<'_> {
     fn run(&self, view: &View<'_>, due_ms: u64) -> DueRun {
         let subjects = &self.record.plan.subjects;
         let mut note = String::new();
-        let volumes = subjects::find(view.catalog, subjects).and_then(|found| {
+        let volumes = subjects::find(view.catalog, subjects).and_then(|mut found| {
             if found.volumes.is_empty() {
                 return Err(match subjects {
                     Subjects::Named(_) => {
@@ -199,6 +199,19 @@ impl Schedule<'_> {
                     "without these, which do not exist: {}",
                     found.lacking.join(", ")
                 );
+            }
+            // A restore from outside may take days, and must not leave the other volumes unprotected.
+            let (receiving, others): (BTreeSet<_>, BTreeSet<_>) =
+                (found.volumes.iter()).partition(|it| view.catalog.intake_of(**it).is_some());
+            if !receiving.is_empty() && !others.is_empty() {
+                let names =
+                    Vec::from_iter(receiving.iter().map(|it| &*view.catalog.volumes[it].name));
+                let separator = if note.is_empty() { "" } else { "; " };
+                note = format!(
+                    "{note}{separator}without these, which are being restored: {}",
+                    names.join(", ")
+                );
+                found.volumes = others;
             }
             check_room(view, &found.volumes).map(|()| found.volumes)
         });

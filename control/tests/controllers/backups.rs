@@ -2,14 +2,15 @@
 
 use crate::cluster::{done, look, report, serve, with_volumes};
 use isthmus_catalog::{
-    Catalog, Command, Cut, JobId, Keep, Pace, RepositoryCommand, RepositorySettings,
-    RepositoryTask, SnapshotCommand, TaskResult,
+    Catalog, Command, Cut, Destination, DomainState, IntakePlan, IntakeSource, JobCommand, JobId,
+    JobOutcome, Keep, NewVolume, Pace, PlannedVolume, RepositoryCommand, RepositorySettings,
+    RepositoryTask, SnapshotCommand, Subjects, TaskResult, VolumePolicy,
 };
 use isthmus_control::bases::Bases;
 use isthmus_control::jobs::Runner;
-use isthmus_control::schedules::{Calendar, retention};
-use isthmus_control::{Controller, Reports};
-use isthmus_engine::{NodeId, Position, VolumeId};
+use isthmus_control::schedules::{Calendar, retention, subjects};
+use isthmus_control::{Controller, Reports, Space};
+use isthmus_engine::{DomainId, NodeId, Position, VolumeId};
 
 const DATA: VolumeId = VolumeId(1);
 
@@ -161,6 +162,73 @@ fn a_base_gives_way_when_a_disk_is_nearly_full() {
         turn(&mut Bases, &mut catalog, &all, 1);
         assert_eq!(catalog.snapshots.len(), snapshots);
     }
+}
+
+/// Job 1 restores a new volume with the label `app=shop`.
+pub fn with_restore(name: &str) -> Catalog {
+    let mut catalog = with_repository();
+    let copy = NewVolume {
+        name: name.to_owned(),
+        block_bytes: 512,
+        policy: VolumePolicy::default(),
+        labels: [("app".to_owned(), "shop".to_owned())].into(),
+        replicas_per_domain: 1,
+    };
+    let plan = Box::new(IntakePlan {
+        source: IntakeSource::Backup {
+            repository: "far".to_owned(),
+            backup: "0".repeat(64),
+            accepts_damage: false,
+            bytes_per_second_max: None,
+        },
+        volumes: vec![PlannedVolume {
+            name_in_source: "data".to_owned(),
+            bytes: 4096,
+            provenance: None,
+            destination: Destination::New(copy),
+        }],
+        force: false,
+        keeps_before: false,
+        snapshot: None,
+    });
+    done(&mut catalog, Command::Job(JobCommand::Receive { plan }));
+    catalog
+}
+
+#[test]
+fn a_restore_gives_up_before_it_fills_a_disk() {
+    let (mut catalog, mut all) = (with_restore("copy"), answering(&[1, 2, 3]));
+    for (free_bytes, state, running) in [
+        (50 << 30, DomainState::Active, 1),
+        (1 << 20, DomainState::Inactive, 1),
+        (1 << 20, DomainState::Active, 0),
+    ] {
+        catalog.domains.get_mut(&DomainId(2)).unwrap().state = state;
+        all.get_mut(&NodeId(2)).unwrap().space = Some(Space {
+            total_bytes: 100 << 30,
+            free_bytes,
+        });
+        assert_eq!(
+            turn(&mut Runner::default(), &mut catalog, &all, 0).len(),
+            running
+        );
+    }
+    let end = catalog.jobs.get(JobId(1)).unwrap().end.clone().unwrap();
+    assert!(matches!(end.outcome, JobOutcome::Failed(why) if why.contains("nearly full")));
+    assert!(catalog.volumes.named("copy").is_none());
+}
+
+#[test]
+fn a_selector_skips_a_volume_that_is_still_being_restored() {
+    let (catalog, shop) = (
+        with_restore("copy"),
+        Subjects::Selected("app=shop".to_owned()),
+    );
+    assert_eq!(
+        catalog.volumes.named("copy").unwrap().1.labels["app"],
+        "shop"
+    );
+    assert!(subjects::find(&catalog, &shop).unwrap().volumes.is_empty());
 }
 
 #[test]

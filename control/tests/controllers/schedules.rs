@@ -93,6 +93,20 @@ fn names(catalog: &Catalog) -> Vec<&str> {
         .collect()
 }
 
+#[test]
+fn a_run_goes_on_without_a_volume_that_is_being_restored_from_a_backup() {
+    let mut catalog = crate::backups::with_restore("gone");
+    done(&mut catalog, create(2));
+    turn(&mut catalog, &clocks([0; 3]));
+    run_at(&mut catalog, 60);
+    let runs = &catalog.schedules["often"].runs;
+    assert_eq!(runs[0].state, RunState::Succeeded);
+    assert_eq!(
+        runs[0].note,
+        "without these, which are being restored: gone"
+    );
+}
+
 /// Succeeded, failed, missed.
 fn counts(catalog: &Catalog) -> [u64; 3] {
     let record = &catalog.schedules["often"];

@@ -4,11 +4,10 @@ use crate::own_state::OwnState;
 use crate::repositories::opening;
 use crate::transfer_reports::Transfer;
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, JobId, JobRecord, RepositoryRecord, Request,
+    Answer, Catalog, Command, JobId, JobRecord, RepositoryRecord, RepositoryTask, Request,
 };
 use isthmus_repository::{Error, LockOwner, Meter, Repository, Writer};
 use isthmus_transfer::VolumeError;
-use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -34,6 +33,7 @@ pub struct Worker {
     pub repository: String,
     pub is_restore: bool,
     is_backup: bool,
+    is_prune: bool,
     report: Transfer,
 }
 
@@ -60,6 +60,9 @@ impl Worker {
             repository: job.repository().unwrap_or_default().to_owned(),
             is_restore: job.intake().is_some(),
             is_backup: job.repository_job().is_some_and(|it| it.backup().is_some()),
+            is_prune: job
+                .repository_job()
+                .is_some_and(|it| it.task == RepositoryTask::Prune),
             report: own.transfers.begin(id, job.fence),
         }
     }
@@ -101,11 +104,7 @@ impl Worker {
     pub async fn commit(&self, command: Command) -> Result<(), String> {
         let request = Request {
             id: self.own.kvdb.next_request(),
-            cause: Cause {
-                who: self.own.name.clone(),
-                why: format!("job {}", self.job.0),
-                at_ms: now_ms(),
-            },
+            cause: self.own.cause_of(self.job.0),
             command,
         };
         loop {
@@ -136,6 +135,8 @@ impl Worker {
     fn patience(&self, error: &Error) -> Duration {
         Duration::from_secs(match error {
             _ if !error.is_transient() => 0,
+            // Backups wait for a prune, and could run beside most locks.
+            Error::Locked { .. } if self.is_prune => 15,
             // An abandoned lock of restic expires after 30 minutes.
             Error::Locked { .. } => 35 * 60,
             // A restore has no second worker to fall back on, and giving up undoes all its work.

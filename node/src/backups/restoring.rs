@@ -1,12 +1,11 @@
 //! Writes the volumes of a restore from a backup, one after the other.
 
 use super::attempt::Attempt;
-use super::upkeep::ranges;
 use crate::transfers::reading::ImageReader;
 use crate::transfers::writing::VolumeWriter;
 use isthmus_catalog::{Catalog, IntakeSource, JobStage};
 use isthmus_engine::VolumeId;
-use isthmus_repository::{Error, RestoreRequest};
+use isthmus_repository::{Error, RestoreRequest, ranges_in_words};
 use std::sync::Arc;
 
 /// Ranges of one volume that the job's note names.
@@ -61,10 +60,10 @@ pub async fn run(attempt: &Attempt) -> Result<String, Error> {
             .volumes
             .get(&volume)
             .map_or(&part.name_in_source, |it| &it.name);
-        tracing::warn!(%job, volume = name, ranges = ranges(&lost, usize::MAX), "damaged ranges of a backup were restored as zeroes");
+        tracing::warn!(%job, volume = name, ranges = ranges_in_words(&lost, usize::MAX), "damaged ranges of a backup were restored as zeroes");
         notes.push(format!(
             "volume {name} has zeroes at bytes {}",
-            ranges(&lost, RANGES_MAX)
+            ranges_in_words(&lost, RANGES_MAX)
         ));
         damaged.push(writer);
     }

@@ -3,9 +3,8 @@
 use super::attempt::Attempt;
 use isthmus_api::size;
 use isthmus_catalog::{BackupPoint, TaskResult};
-use isthmus_repository::{CheckReport, Error};
+use isthmus_repository::{Backup, CheckReport, Error, ranges_in_words};
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 /// Volumes whose newest backup one job corrects, so that its command stays small. A later job corrects the rest.
 const MISSING_MAX: usize = 1024;
@@ -19,7 +18,7 @@ pub async fn check(attempt: &Attempt, read_per_mille: u16) -> Result<TaskResult,
         .check(read_per_mille.into(), &attempt.meter)
         .await?;
     for damage in &report.damage {
-        let ranges = ranges(&damage.ranges, usize::MAX);
+        let ranges = ranges_in_words(&damage.ranges, usize::MAX);
         tracing::warn!(
             repository = attempt.name,
             backup = damage.backup_id,
@@ -88,18 +87,16 @@ pub async fn take_over(attempt: &Attempt, set: &str) -> Result<TaskResult, Error
     })
 }
 
-/// `0..4096, 8192..12288 and 3 more`.
-pub fn ranges(ranges: &[Range<u64>], count: usize) -> String {
-    let shown = Vec::from_iter(ranges.iter().take(count).map(|it| format!("{it:?}"))).join(", ");
-    match ranges.len().saturating_sub(count) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error> {
+    Ok(result_with(
+        attempt,
+        summary,
+        &attempt.repository.list().await?.backups,
+    ))
 }
 
-/// A result that also corrects the catalog where a volume's newest backup is gone, whoever deleted it.
-async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error> {
-    let backups = attempt.repository.list().await?.backups;
+/// A result that also corrects the catalog where a volume's newest backup is not among `backups`, whoever deleted it.
+pub fn result_with(attempt: &Attempt, summary: String, backups: &[Backup]) -> TaskResult {
     let ids = BTreeSet::from_iter(backups.iter().map(|it| &it.id));
     let missing = attempt.known.volumes.iter().filter_map(|(volume, known)| {
         let newest = known.newest.as_ref().filter(|it| !ids.contains(&it.id))?;
@@ -117,11 +114,11 @@ async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error>
         });
         Some((*volume, (newest.id.clone(), left)))
     });
-    Ok(TaskResult {
+    TaskResult {
         summary,
         missing: missing.take(MISSING_MAX).collect(),
         ..TaskResult::default()
-    })
+    }
 }
 
 fn damage(report: &CheckReport) -> Option<String> {
@@ -129,7 +126,7 @@ fn damage(report: &CheckReport) -> Option<String> {
         format!(
             "backup {:.8} lacks bytes {} of volume {}",
             it.backup_id,
-            ranges(&it.ranges, RANGES_MAX),
+            ranges_in_words(&it.ranges, RANGES_MAX),
             it.volume
         )
     });

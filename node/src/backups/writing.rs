@@ -1,6 +1,7 @@
 //! Writes a backup, and applies its schedule's keep rules.
 
 use super::attempt::{Attempt, confirmed};
+use super::upkeep;
 use crate::repositories::peers;
 use crate::transfers::reading::ImageReader;
 use isthmus_advice::backups::view::saved_schedules;
@@ -23,15 +24,14 @@ pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Err
     let request = request(attempt, task);
     let request = request.ok_or_else(|| Error::Invalid("the job's snapshot is gone".to_owned()))?;
     let backup = repository.backup(request, &attempt.meter).await?;
-    let mut result = TaskResult {
-        summary: format!(
-            "read {}, stored {}",
-            size::format(backup.read_bytes),
-            size::format(backup.stored_bytes)
-        ),
-        ..TaskResult::default()
-    };
-    match apply_keep_rules(attempt, &backup).await {
+    let summary = format!(
+        "read {}, stored {}",
+        size::format(backup.read_bytes),
+        size::format(backup.stored_bytes)
+    );
+    let backups = repository.list().await?.backups;
+    let mut result = upkeep::result_with(attempt, summary, &backups);
+    match apply_keep_rules(attempt, &backup, backups).await {
         Ok(0) => {}
         Ok(count) => {
             result
@@ -89,11 +89,15 @@ fn request(attempt: &Attempt, task: &BackupTask) -> Option<BackupRequest<ImageRe
 }
 
 /// Returns how many backups were deleted. `newest` never is, even if a clock has gone back.
-async fn apply_keep_rules(attempt: &Attempt, newest: &Backup) -> Result<usize, Error> {
+async fn apply_keep_rules(
+    attempt: &Attempt,
+    newest: &Backup,
+    mut backups: Vec<Backup>,
+) -> Result<usize, Error> {
     let Some(set) = &newest.set else {
         return Ok(0);
     };
-    // The rules may have changed while the backup ran.
+    // The rules may have changed while the backup ran, and restores may have begun.
     let catalog = confirmed(&attempt.own).await?;
     let schedule = catalog.schedules.get(set).filter(|it| {
         !it.is_suspended
@@ -105,22 +109,22 @@ async fn apply_keep_rules(attempt: &Attempt, newest: &Backup) -> Result<usize, E
     };
     let calendar =
         Calendar::new(&schedule.plan.pace, &schedule.plan.time_zone).map_err(Error::Invalid)?;
-    let mut backups = attempt.repository.list().await?.backups;
     backups.retain(|it| {
         it.set == newest.set
             && it.id != newest.id
             && (schedule.has_adopted_set || it.time_ms >= schedule.created_ms)
     });
     backups.push(newest.clone());
-    let series = backups.iter().map(|it| {
-        (
-            it.time_ms,
-            it.volumes.iter().map(|it| it.name.as_str()).collect(),
-        )
+    // A new volume may have the name of a deleted one, and after a rollback its id.
+    let series = backups.iter().map(|backup| {
+        let volumes = backup.volumes.iter();
+        let volumes = volumes.map(|it| (backup.snapshot.cluster_id, it.id, &it.name));
+        (backup.time_ms, volumes.collect())
     });
     let surplus =
         retention::surplus_backups(schedule.plan.keep(), &calendar, &Vec::from_iter(series));
-    let ids = Vec::from_iter(surplus.into_iter().map(|at| backups[at].id.clone()));
+    let mut ids = Vec::from_iter(surplus.into_iter().map(|at| backups[at].id.clone()));
+    ids.retain(|id| catalog.restore_from(id).is_none());
     if !ids.is_empty() {
         attempt.repository.forget(&ids, &attempt.writer()).await?;
     }

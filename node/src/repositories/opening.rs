@@ -100,6 +100,12 @@ pub async fn configure(
         None => Repository::create(&access, &cache).await,
     };
     let (repository, is_new) = opened.map_err(|it| it.to_string())?;
+    if known.is_some() {
+        repository
+            .check_conditions()
+            .await
+            .map_err(|it| it.to_string())?;
+    }
     peers::check_folder(own, (&repository, &settings.url), true).await?;
     if known.is_none() {
         settings.writer = random::number().map_err(|it| it.to_string())?;

@@ -1,8 +1,7 @@
 //! What the workers of exports and imports share: how long they wait, how they notice a cancellation, and how they end their job.
 
 use crate::own_state::OwnState;
-use isthmus_catalog::{Cause, Command, JobCommand, JobId, JobOutcome};
-use isthmusd_data_path::clock::now_ms;
+use isthmus_catalog::{Command, JobCommand, JobId, JobOutcome};
 use std::time::Duration;
 
 /// How long a stream may stand still, at its client or at the replicas.
@@ -33,17 +32,12 @@ pub async fn lost(own: &OwnState, (job, fence): (JobId, u64)) -> String {
 
 /// Ends the job. If that is not committed, the leader ends the job once this node no longer reports it.
 pub async fn end(own: &OwnState, (job, fence): (JobId, u64), failure: Option<String>) {
-    let cause = Cause {
-        who: own.name.clone(),
-        why: format!("job {job}"),
-        at_ms: now_ms(),
-    };
     let command = Command::Job(JobCommand::End {
         job,
         fence,
         failure,
     });
-    if let Err(error) = own.kvdb.propose_boxed(command, cause).await {
+    if let Err(error) = own.kvdb.propose_boxed(command, own.cause_of(job)).await {
         tracing::warn!(%job, %error, "could not record the end of a job");
     }
 }

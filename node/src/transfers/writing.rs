@@ -6,12 +6,9 @@
 use super::calls::{self, Change, Failure, Question};
 use crate::own_state::OwnState;
 use bytes::Bytes;
-use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, IntakeStep, JobCommand, JobId, JobStage, Request,
-};
+use isthmus_catalog::{Answer, Catalog, Command, IntakeStep, JobCommand, JobId, JobStage, Request};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_transfer::{Target, VolumeError};
-use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -253,11 +250,7 @@ pub async fn commit_step(
 ) -> Result<(), VolumeError> {
     let request = Request {
         id: own.kvdb.next_request(),
-        cause: Cause {
-            who: own.name.clone(),
-            why: format!("job {job}"),
-            at_ms: now_ms(),
-        },
+        cause: own.cause_of(job),
         command: Command::Job(JobCommand::Received { job, fence, step }),
     };
     match own.kvdb.propose_request(request, PATIENCE).await {

@@ -188,6 +188,12 @@ pub enum Mutation {
     ServeFailedRestore,
     /// A primary takes writes of a job's worker whose fencing number is stale.
     AdmitStaleWorker,
+    /// A backup's snapshot becomes the base, but the next backup builds on an older one.
+    AdvanceBaseAlone,
+    /// A backup's snapshot is deleted though the next backup needs it.
+    ReleaseNewestBase,
+    /// A base stays after a newer one has replaced it.
+    KeepReplacedBase,
     /// A schedule deletes held snapshots.
     PruneHeldSnapshots,
     /// A schedule deletes the last snapshots of a volume that can still be undeleted.
@@ -196,7 +202,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Mutation; 92] = [
+    pub const ALL: [Mutation; 95] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -287,6 +293,9 @@ impl Mutation {
         Mutation::ServeHalfRestore,
         Mutation::ServeFailedRestore,
         Mutation::AdmitStaleWorker,
+        Mutation::AdvanceBaseAlone,
+        Mutation::ReleaseNewestBase,
+        Mutation::KeepReplacedBase,
         Mutation::PruneHeldSnapshots,
         Mutation::PruneDeletedVolumes,
     ];

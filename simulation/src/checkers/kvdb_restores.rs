@@ -20,7 +20,12 @@ pub fn check(held: &Catalog, newest: &Catalog, restored: &Catalog) -> Result<(),
             ));
         }
     }
-    for (snapshot, _) in held.snapshots.iter() {
+    // A backup's own snapshot goes with its job, which ends, or with its repository, which the saved catalog may lack.
+    for (snapshot, _) in held
+        .snapshots
+        .iter()
+        .filter(|(_, it)| !it.is_only_for_backups())
+    {
         let is_listed = |it: &SnapshotRecord| it.is_ready() && !it.is_deleted;
         let lists = |catalog: &Catalog| catalog.snapshots.get(snapshot).is_some_and(is_listed);
         if lists(held) && lists(newest) && !lists(restored) {

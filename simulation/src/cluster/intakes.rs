@@ -17,10 +17,10 @@ use isthmus_host::{ClientRequest, Outcome};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const REPOSITORY: &str = "far";
+pub(super) const REPOSITORY: &str = "far";
 const LOOK: u64 = 20 * MILLISECOND;
 /// After this time a request or a command is sent again.
-const AGAIN: u64 = 400 * MILLISECOND;
+pub(super) const AGAIN: u64 = 400 * MILLISECOND;
 const STALE_FOR: u64 = 5 * SECOND;
 const PIECE_SECTORS: u64 = 512;
 /// Pieces between two resume offsets.
@@ -96,6 +96,11 @@ impl Simulation {
             snapshot: None,
         });
         self.ask_kvdb(Command::Job(JobCommand::Receive { plan }));
+        self.wake_workers();
+    }
+
+    /// From now on the repository exists, and nodes work on their jobs.
+    pub(super) fn wake_workers(&mut self) {
         if !std::mem::replace(&mut self.workers.is_looked_at, true) {
             self.schedule.after(LOOK, Event::Workers);
         }
@@ -104,6 +109,7 @@ impl Simulation {
     pub(super) fn look_at_workers(&mut self) {
         self.schedule.after(LOOK, Event::Workers);
         self.keep_repository();
+        self.look_at_backups();
         let (now, nodes) = (self.schedule.now(), &self.nodes);
         (self.workers.all).retain(|_, it| {
             nodes[it.node].life == it.life

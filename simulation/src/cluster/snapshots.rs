@@ -5,7 +5,8 @@ use crate::checkers::{Copying, Image};
 use crate::scenario::{Age, VolumeSet};
 use isthmus_advice::snapshots::restoring;
 use isthmus_catalog::{
-    Catalog, Command, JobOutcome, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
+    Catalog, Command, JobOutcome, RepositoryRecord, Restore, SnapshotCommand, SnapshotRecord,
+    SnapshotState,
 };
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,13 +50,18 @@ impl Simulation {
         }
     }
 
-    pub(super) fn wish_snapshot(&mut self, wish: usize, volumes: VolumeSet) {
+    /// Those of these volumes that exist and are not deleted.
+    pub(super) fn live_volumes(&self, volumes: VolumeSet) -> BTreeSet<VolumeId> {
         let volumes = Vec::from(volumes).into_iter();
         let volumes = volumes.filter_map(|index| self.volume_numbered(index));
         let records = &self.kvdb.catalog().volumes;
-        let volumes: BTreeSet<VolumeId> = volumes
+        volumes
             .filter(|volume| records[volume].deletion.is_none())
-            .collect();
+            .collect()
+    }
+
+    pub(super) fn wish_snapshot(&mut self, wish: usize, volumes: VolumeSet) {
+        let volumes = self.live_volumes(volumes);
         if !volumes.is_empty() {
             let name = format!("s{wish}");
             self.ask_for_snapshots(SnapshotCommand::Take { name, volumes });
@@ -199,7 +205,10 @@ impl Simulation {
         for (id, old) in before
             .snapshots
             .iter()
-            .filter(|(_, it)| !it.holds.is_empty() && !is_forced)
+            // The holds of backups have a checker of their own.
+            .filter(|(_, it)| {
+                it.holds.keys().any(|tag| tag != RepositoryRecord::HOLD_TAG) && !is_forced
+            })
         {
             let is_whole = (after.snapshots.get(id))
                 .is_some_and(|it| !it.is_deleted && it.members == old.members);
@@ -260,7 +269,8 @@ impl Simulation {
             let image = Image { volume, snapshot };
             if old.is_none() {
                 self.checkers.keeping.asked(image);
-                match record.schedule.is_some() || self.snapshots.names.contains(&record.name) {
+                let is_automatic = record.schedule.is_some() || record.name.starts_with("backup-");
+                match is_automatic || self.snapshots.names.contains(&record.name) {
                     true => self.checkers.moments.asked(now, image),
                     false => self.checkers.keeping.excuse(|other| *other == image),
                 }

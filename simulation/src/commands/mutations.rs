@@ -179,6 +179,9 @@ mod searching {
         Some(match mutation {
             Mutation::FinishMoveEarly => "evacuations",
             Mutation::AdmitStaleWorker => "intakes",
+            Mutation::AdvanceBaseAlone
+            | Mutation::ReleaseNewestBase
+            | Mutation::KeepReplacedBase => "backups",
             Mutation::CancelKeepsRestoring => "cancelled-restores",
             Mutation::PurgeBeforeExpiry | Mutation::RemoveDeletedReplicas => "undeletions",
             Mutation::KeepOneTooFew

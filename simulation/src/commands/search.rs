@@ -65,7 +65,7 @@ pub enum Only {
     FullQueue,
     /// Disks that go back in time.
     Rollbacks,
-    /// Any of the following six.
+    /// Any of the following seven.
     Operations,
     /// Evacuations of nodes.
     Evacuations,
@@ -73,6 +73,8 @@ pub enum Only {
     CancelledRestores,
     /// Restores from outside.
     Intakes,
+    /// Backups.
+    Backups,
     /// Volumes that are deleted and undeleted.
     Undeletions,
     /// A snapshot schedule.
@@ -91,6 +93,7 @@ impl Only {
                 scenario.has_wish(|it| matches!(it, Wish::CancelRestoreHalfway { .. }))
             }
             Only::Intakes => scenario.has_wish(|it| matches!(it, Wish::ReceiveVolume { .. })),
+            Only::Backups => scenario.has_wish(|it| matches!(it, Wish::BackUp { .. })),
             Only::Undeletions => scenario.has_wish(|it| matches!(it, Wish::UndeleteVolume { .. })),
             Only::Schedules => scenario.has_wish(|it| matches!(it, Wish::SetSchedule { .. })),
             Only::KvdbRestores => scenario.has_wish(|it| matches!(it, Wish::RestoreKvdb { .. })),

@@ -1,6 +1,7 @@
-//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], in many [`rounds`], and after a [`total_loss`].
+//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], with [`keeping`] rules, in many [`rounds`], and after a [`total_loss`].
 
 mod faults;
+mod keeping;
 mod rounds;
 mod store;
 mod total_loss;

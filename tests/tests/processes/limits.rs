@@ -201,7 +201,7 @@ fn stalled_clients_take_neither_all_memory_nor_the_turn_of_others() {
     assert_served(&mut session, 32 << 20);
 }
 
-struct Mounted(PathBuf);
+pub struct Mounted(pub PathBuf);
 
 impl Drop for Mounted {
     fn drop(&mut self) {

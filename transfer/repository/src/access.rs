@@ -1,6 +1,8 @@
 //! Where a repository is, and the secrets that open it.
 
 use crate::error::Error;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use std::path::PathBuf;
 
 /// Everything that is needed to open a repository. It has no `Debug`, because it holds secrets.
@@ -85,11 +87,12 @@ impl Access {
         }
     }
 
-    pub(crate) fn authorities(&self) -> Result<Vec<reqwest::Certificate>, Error> {
+    pub(crate) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         let Some(pem) = &self.authority_pem else {
             return Ok(Vec::new());
         };
-        let found = reqwest::Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default();
+        let found = Result::<Vec<_>, _>::from_iter(CertificateDer::pem_slice_iter(pem.as_bytes()))
+            .unwrap_or_default();
         require(
             !found.is_empty(),
             "the authority is not a certificate in PEM format",

@@ -92,6 +92,7 @@ impl<I: Image> Run<'_, I> {
         if let Some(set) = &request.set {
             repository.check_writer(&set.name, &set.writer).await?;
         }
+        repository.keep_reserve().await?;
         let index = Index::load(repository, meter).await?;
         let plans = self.plan(&index, backups).await?;
         let earlier = self.notes.apply(&plans, &index, meter).await?;

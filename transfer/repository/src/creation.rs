@@ -45,11 +45,9 @@ impl Repository {
         if let Some(config) = read_config(&store).await? {
             let repository = unlock(&store, config, access, cache_dir).await?;
             // A creator that crashed may have left its draft, with a copy of the key file.
-            let tidied = store.delete(DRAFT).await;
-            return match tidied.and(probe_conditions(&store).await) {
-                Err(error) if !error.forbids_writing() => Err(error),
-                _ => Ok((repository, false)),
-            };
+            unless_read_only(store.delete(DRAFT).await)?;
+            unless_read_only(probe_conditions(&store).await)?;
+            return Ok((repository, false));
         }
         let is_new = initialise(&store, access).await?;
         let config = read_config(&store).await?;
@@ -71,6 +69,21 @@ impl Repository {
         }
         Ok(repository)
     }
+
+    /// Refuses a store that ignores conditional writes. A read-only one passes.
+    pub async fn check_conditions(&self) -> Result<(), Error> {
+        unless_read_only(probe_conditions(&self.store).await)
+    }
+}
+
+fn unless_read_only(outcome: Result<(), Error>) -> Result<(), Error> {
+    outcome.or_else(|error| {
+        if error.forbids_writing() {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    })
 }
 
 async fn read_config(store: &Store) -> Result<Option<Bytes>, Error> {
@@ -138,6 +151,26 @@ async fn initialise(store: &Store, access: &Access) -> Result<bool, Error> {
             "config",
             "it is missing, but snapshots exist",
         ));
+    }
+    let (outer, last) = access
+        .url
+        .trim_end_matches('/')
+        .rsplit_once('/')
+        .unwrap_or_default();
+    if ["data", "index", "keys", "locks", "snapshots", "isthmus"].contains(&last) {
+        let url = outer.to_owned();
+        let outer = Store::connect(&Access {
+            url,
+            ..access.clone()
+        })
+        .await;
+        if let Ok(outer) = outer
+            && let Ok(Some(_)) = outer.get("config", FILE_BYTES_MAX).await
+        {
+            return Err(Error::Invalid(
+                "this URL is inside another repository. Choose one beside it".into(),
+            ));
+        }
     }
     store.prepare().await?;
     probe_conditions(store).await?;

@@ -76,7 +76,7 @@ pub enum Error {
         theirs: String,
     },
     /// `ranges` are bytes of the volume. If there are very many, the last one covers the rest.
-    #[error("the backup of volume {volume} is damaged at bytes {}: {why}. Restore another backup, or accept the damage to get zeroes there", shown(.ranges))]
+    #[error("the backup of volume {volume} is damaged at bytes {}: {why}. Restore another backup, or accept the damage to get zeroes there", ranges_in_words(.ranges, 8))]
     Damaged {
         volume: String,
         ranges: Vec<Range<u64>>,
@@ -139,14 +139,12 @@ impl Error {
     }
 }
 
-fn shown(ranges: &[Range<u64>]) -> String {
-    const SHOWN_MAX: usize = 8;
-    let first = ranges.iter().take(SHOWN_MAX);
-    let first: Vec<_> = first
-        .map(|it| format!("{}..{}", it.start, it.end))
-        .collect();
-    match ranges.len() - first.len() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more ranges", first.join(", ")),
+/// The first `count` byte ranges, as in `0..4096, 8192..12288 and 3 more`.
+#[must_use]
+pub fn ranges_in_words(ranges: &[Range<u64>], count: usize) -> String {
+    let shown = Vec::from_iter(ranges.iter().take(count).map(|it| format!("{it:?}"))).join(", ");
+    match ranges.len().saturating_sub(count) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
     }
 }

@@ -224,10 +224,18 @@ async fn keep(held: Weak<Held>) {
     }
 }
 
+/// Outlasts an outage of the store, because restic never ignores a lock by itself.
 async fn remove(repository: Repository, files: Vec<Id>) {
+    const PAUSE: Duration = Duration::from_secs(2);
+    let mut tries = STALE_MS as u64 / 1000 / PAUSE.as_secs();
     for id in files {
-        if let Err(error) = repository.store.delete(&format!("locks/{id}")).await {
+        while let Err(error) = repository.store.delete(&format!("locks/{id}")).await {
             tracing::debug!(%error, "can't remove a lock from a repository");
+            if tries == 0 || !error.is_transient() {
+                break;
+            }
+            tries -= 1;
+            tokio::time::sleep(PAUSE).await;
         }
     }
 }

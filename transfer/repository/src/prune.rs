@@ -40,6 +40,10 @@ pub struct PruneReport {
 impl Repository {
     /// Deletes unused packs under an exclusive lock. Deletes nothing if a snapshot, a tree or an index file is unreadable.
     pub async fn prune(&self, meter: &Meter) -> Result<PruneReport, Error> {
+        self.with_reserve(|| self.try_prune(meter)).await
+    }
+
+    async fn try_prune(&self, meter: &Meter) -> Result<PruneReport, Error> {
         let lock = Lock::exclusive(self).await?;
         let outcome = Box::pin(
             Run {
@@ -84,6 +88,10 @@ impl Run<'_> {
         report.deleted_packs = doomed.len() as u64;
         report.freed_bytes = doomed.iter().map(|it| it.1).fold(0, u64::saturating_add);
         self.meter.planned(report.freed_bytes);
+        let path = |(id, bytes): &(Id, u64)| (pack::path(*id), *bytes);
+        let (unindexed, indexed) = doomed.split_at(index.unindexed.len());
+        // These make room for the new index.
+        self.delete(unindexed.iter().map(path).collect()).await?;
         let replaced = self.rewrite_index(&index, &kept).await?;
         self.delete(
             replaced
@@ -92,13 +100,7 @@ impl Run<'_> {
                 .collect(),
         )
         .await?;
-        self.delete(
-            doomed
-                .iter()
-                .map(|(id, bytes)| (pack::path(*id), *bytes))
-                .collect(),
-        )
-        .await?;
+        self.delete(indexed.iter().map(path).collect()).await?;
         let marks = index.marked.iter().filter(|id| !kept.contains(id));
         let mut leftovers = Vec::from_iter(marks.map(|id| (format!("{DAMAGED}/{id}"), 0)));
         let now_ms = self.lock.confirm().await?;

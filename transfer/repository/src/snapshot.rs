@@ -131,6 +131,10 @@ impl Repository {
         if let Some(id) = ids.iter().find(|id| Id::parse(id).is_none()) {
             return Err(Error::UnknownBackup(id.clone()));
         }
+        self.with_reserve(|| self.try_forget(ids, writer)).await
+    }
+
+    async fn try_forget(&self, ids: &[String], writer: &Writer) -> Result<(), Error> {
         let lock = Lock::shared(self).await?;
         let outcome = async {
             let mut doomed = self.list().await?.backups;

@@ -3,6 +3,7 @@
 mod bucket;
 mod folder;
 pub(crate) mod object;
+mod trust;
 
 pub(crate) use folder::UNFINISHED;
 
@@ -65,6 +66,10 @@ impl Store {
         }
         self.patience = Duration::from_secs(30);
         self
+    }
+
+    pub fn is_folder(&self) -> bool {
+        matches!(self.kind, Kind::Folder(_))
     }
 
     pub async fn prepare(&self) -> Result<(), Error> {

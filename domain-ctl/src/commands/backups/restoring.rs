@@ -24,6 +24,9 @@ struct Restored {
     failures: Vec<String>,
 }
 
+/// Volumes by the IDs of their backups.
+type Chosen<'a> = BTreeMap<&'a str, Vec<RestoredVolume>>;
+
 struct Restorer<'a> {
     client: &'a Client,
     repository: &'a str,
@@ -59,8 +62,8 @@ pub fn restore(
         return restorer.all(&choice);
     };
     let from = from.volume.clone();
-    let begun = restorer.begin(choice, vec![RestoredVolume { name, from }])?;
-    let text = restorer.finish(&begun)?;
+    let mut begun = restorer.begin(choice, vec![RestoredVolume { name, from }])?;
+    let text = restorer.finish(&mut begun)?;
     output::print(&begun, |_| text)
 }
 
@@ -77,7 +80,7 @@ impl Restorer<'_> {
             force: self.manner.force,
             accept_damage: self.from.accept_damage,
             bytes_per_second_max: self.from.limit,
-            reason: self.manner.reason.clone(),
+            reason: self.manner.job.reason.clone(),
         };
         let begun = self
             .client
@@ -100,15 +103,15 @@ impl Restorer<'_> {
     }
 
     /// Follows the job unless that is not wanted, and returns the message for people.
-    fn finish(&self, begun: &BackupRestoreBegun) -> Result<String, Failure> {
-        if self.manner.no_wait {
+    fn finish(&self, begun: &mut BackupRestoreBegun) -> Result<String, Failure> {
+        if self.manner.job.no_wait {
             return Ok(jobs::going_on(&begun.job) + "\n");
         }
         let job = jobs::follow(
             self.client,
             &begun.job,
             Some("Restoring"),
-            self.manner.timeout,
+            self.manner.job.timeout,
         )?
         .job;
         jobs::check_end(&job, JobState::Succeeded)?;
@@ -122,6 +125,7 @@ impl Restorer<'_> {
             return Ok(format!("{noun} {volumes} restored successfully\n"));
         }
         output::complain(&format!("warning: {}", job.reason));
+        begun.notes.push(job.reason);
         Ok(format!(
             "{noun} {volumes} restored, with zeroes where the backup is damaged\n"
         ))
@@ -143,7 +147,7 @@ impl Restorer<'_> {
         let (mut restored, mut running) = (Restored::default(), VecDeque::new());
         let finish =
             |begun: Result<BackupRestoreBegun, Failure>, restored: &mut Restored| match begun
-                .and_then(|it| Ok((self.finish(&it)?, it)))
+                .and_then(|mut it| Ok((self.finish(&mut it)?, it)))
             {
                 Ok((text, begun)) => {
                     output::tell(&text);
@@ -162,8 +166,10 @@ impl Restorer<'_> {
             }
         }
         running.into_iter().for_each(|it| finish(it, &mut restored));
-        if let Err(failure) = self.create_schedules(&newest.id, &mut restored) {
-            restored.fail(failure);
+        for backup in newest {
+            if let Err(failure) = self.create_schedules(&backup.id, &mut restored) {
+                restored.fail(failure);
+            }
         }
         if unreadable > 0 {
             let error = ApiError::new("volumes may be missing, or older than their newest backup")
@@ -186,27 +192,24 @@ impl Restorer<'_> {
         )))
     }
 
-    /// The volumes to restore by the IDs of their backups, and the newest eligible backup.
+    /// The volumes to restore, and each cluster's newest eligible backup, newest first.
     fn choose<'b>(
         &self,
         backups: &'b [Backup],
         choice: &BackupChoice,
-    ) -> Result<(BTreeMap<&'b str, Vec<RestoredVolume>>, &'b Backup), Failure> {
+    ) -> Result<(Chosen<'b>, Vec<&'b Backup>), Failure> {
         let names =
             BTreeSet::from_iter(backups.iter().flat_map(|it| &it.volumes).map(|it| &it.name));
         let existing = self.client.call(&endpoints::list_volumes())?.items;
         let existing = BTreeSet::from_iter(existing.into_iter().map(|it| it.name));
-        let (mut chosen, mut newest) = (BTreeMap::<_, Vec<_>>::new(), None::<&Backup>);
+        let (mut chosen, mut newest) = (Chosen::new(), Vec::new());
         let (mut taken, mut ineligible) = (Vec::new(), Vec::new());
         for name in names.into_iter().cloned() {
             let Some(backup) = choice.by_time(backups, &[&name]) else {
                 ineligible.push(name);
                 continue;
             };
-            newest = newest
-                .into_iter()
-                .chain([backup])
-                .max_by_key(|it| it.time_ms);
+            newest.push(backup);
             match existing.contains(&name) && !self.from.in_place {
                 true => taken.push(name),
                 false => chosen
@@ -216,12 +219,15 @@ impl Restorer<'_> {
             }
         }
         let nothing = ApiError::new("nothing was restored");
-        let Some(newest) = newest else {
+        let mut clusters = BTreeSet::new();
+        newest.sort_by_key(|it| std::cmp::Reverse(it.time_ms));
+        newest.retain(|it| clusters.insert(it.cluster_id.as_str()));
+        if newest.is_empty() {
             let why = format!("no backup in repository {} is eligible", self.repository);
             return Err(Failure::Refused(
                 nothing.because(why).next("see domain-ctl get backups"),
             ));
-        };
+        }
         if !taken.is_empty() && !self.from.skip_existing {
             let error =
                 nothing.because(format!("these volumes already exist: {}", some_of(&taken)));

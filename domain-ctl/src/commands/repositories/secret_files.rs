@@ -109,12 +109,28 @@ fn sections(text: &str) -> BTreeMap<String, Settings> {
         for line in lines {
             if let Some((name, _)) = line.strip_prefix('[').and_then(|it| it.split_once(']')) {
                 section = name.trim().trim_start_matches("profile ");
-            } else if let Some((name, value)) = line.split_once(['=', ':']) {
-                add(section, name.trim_start_matches("export"), value);
+            } else if let Some(rest) = assignments(line) {
+                let words = rest
+                    .split([' ', '\t', ';'])
+                    .take_while(|it| !it.starts_with('#'));
+                (words.filter_map(|it| it.split_once('=')))
+                    .for_each(|(name, value)| add(section, name, value));
+            } else if let Some((name, value)) = line
+                .trim_start_matches("$Env:")
+                .trim_start_matches("$env:")
+                .split_once(['=', ':'])
+            {
+                add(section, name, value.trim_end_matches(';'));
             }
         }
     }
     sections
+}
+
+/// What follows a shell's `export` or `set`.
+fn assignments(line: &str) -> Option<&str> {
+    let (word, rest) = line.split_once(char::is_whitespace)?;
+    (word == "export" || word.eq_ignore_ascii_case("set")).then_some(rest)
 }
 
 /// A value without its quotes, or without a comment behind it.
@@ -171,6 +187,9 @@ mod tests {
             "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=se/c+ret=\n",
             "# keys\r\nexport AWS_ACCESS_KEY_ID='id' # ours\r\nexport AWS_SECRET_ACCESS_KEY=\"se/c+ret=\"\r\n",
             "[other]\naws_access_key_id = no\n[default]\naws_access_key_id = id\naws_secret_access_key = se/c+ret=",
+            "export AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=se/c+ret=;",
+            "SET AWS_ACCESS_KEY_ID=id\r\nSET AWS_SECRET_ACCESS_KEY=se/c+ret=",
+            "$Env:AWS_ACCESS_KEY_ID=\"id\"\n$env:AWS_SECRET_ACCESS_KEY = 'se/c+ret='",
             "[backups]\naccess_key = id\nsecret_key = se/c+ret=",
             "accessKeyID: id\nsecretAccessKey: se/c+ret=",
             r#"{"AccessKey": {"AccessKeyId": "id", "SecretAccessKey": "se/c+ret="}}"#,

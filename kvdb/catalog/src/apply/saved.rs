@@ -86,7 +86,8 @@ impl Catalog {
             // A schedule with older keep rules would delete what the newer ones have kept.
             let plans = |name: &str| [&*self, held].map(|it| Some(&it.schedules.get(name)?.plan));
             (snapshot.schedule).take_if(|name| plans(name)[0] != plans(name)[1]);
-            if snapshot.is_ready() && !snapshot.is_deleted && !snapshots.contains_key(id) {
+            let stays = !snapshot.is_deleted && !snapshot.is_only_for_backups();
+            if snapshot.is_ready() && stays && !snapshots.contains_key(id) {
                 (differences.kept).push(format!("snapshot {}, taken since", snapshot.name));
             }
             self.snapshots.insert(*id, snapshot);

@@ -1,8 +1,10 @@
 //! Backups and restores while nodes and the store fail, and with wrong input.
 
 use super::store::*;
+use crate::limits::Mounted;
 use crate::rounds::{DEMO, SOON};
 use isthmus_api::{Job, JobState, ObservedJob};
+use rustix::mount::{MountFlags, mount};
 use std::fs;
 use tests::cluster::{Cluster, Options};
 use tests::{Node, patience::wait_until};
@@ -108,6 +110,10 @@ fn wrong_input_expired_keys_and_damage_are_named_and_change_nothing() {
     );
     faults().ignore_conditions = false;
     store.add_to(&cluster);
+    faults().ignore_conditions = true;
+    let change = ["set", "repository", NAME, "--limit", "1GiB/s"];
+    assert_says(&cluster.refused(&change), "ignores conditional writes");
+    faults().ignore_conditions = false;
     let wrong = [
         "set",
         "repository",
@@ -150,7 +156,14 @@ fn wrong_input_expired_keys_and_damage_are_named_and_change_nothing() {
     assert_says(&findings(), "repository offsite is damaged");
     // The next backup stores the lost data again, though it has not changed.
     back_up(&cluster, &[DEMO]);
-    cluster.done(&restore("whole", &[]));
+    // A snapshot that can't be read may be the newest backup.
+    let junk = format!("s3/bucket/isthmus/snapshots/{}", "0".repeat(64));
+    fs::write(store.file(&junk), "junk").unwrap();
+    let whole = cluster.domain_ctl(&restore("whole", &[]));
+    assert_says(
+        &(whole.out + &whole.complaints),
+        "1 of the repository's snapshots can't be read",
+    );
     assert_eq!(
         content(&cluster, Node::A1, "whole"),
         content(&cluster, Node::A1, DEMO)
@@ -194,4 +207,15 @@ fn a_folder_must_be_the_same_on_all_nodes_and_stay_mounted() {
     assert_eq!(fs::read_dir(&mounted).unwrap().count(), 0);
     fs::rename(&away, &mounted).unwrap();
     cluster.done(&["describe", "job", "1", "--wait"]);
+
+    // A share without a free byte can still be emptied.
+    fs::rename(&mounted, &away).unwrap();
+    fs::create_dir(&mounted).unwrap();
+    mount("tmpfs", &mounted, "tmpfs", MountFlags::empty(), c"size=12m").unwrap();
+    let share = Mounted(mounted.clone().into());
+    tests::tool::run("cp", &["-aT", &away, &mounted]);
+    fs::write(share.0.join("filler"), vec![1; 12 * MIB]).unwrap_err();
+    cluster.done(&["delete", "backup", &backups(&cluster)[0].id]);
+    cluster.done(&["prune", "repository", NAME]);
+    assert_eq!(files_under(&share.0.join("data")).len(), 0);
 }

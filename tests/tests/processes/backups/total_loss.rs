@@ -84,6 +84,12 @@ fn a_new_cluster_restores_everything_and_takes_the_backups_over() {
             .unwrap();
         assert!(output.status.success(), "{output:?}");
     };
+    // The newest backup is the new cluster's own, which has no schedules.
+    store.add_to(&new);
+    new.done(&["create", "volume", "own", "--size", "4096"]);
+    back_up(&new, &["own"]);
+    new.done(&["delete", "volume", "own", "--now"]);
+    new.done(&["delete", "repository", NAME]);
     run(restoring);
     for volume in [DEMO, "db"] {
         assert_eq!(
@@ -98,6 +104,14 @@ fn a_new_cluster_restores_everything_and_takes_the_backups_over() {
     );
     assert_eq!(db.labels["app"], "shop");
 
+    // Both clusters have a volume of this name.
+    back_up(&new, &[DEMO]);
+    let kept = backups(&old);
+    assert_says(
+        &old.refused(&restore(DEMO, &["--in-place"])),
+        "name the backup with --backup",
+    );
+
     new.done(&["resume", "schedule", "nightly"]);
     let collision = wait_until("the new cluster stops", SOON, || failure(&new));
     assert_eq!(collision.matches("cluster ").count(), 2, "{collision}");
@@ -105,13 +119,9 @@ fn a_new_cluster_restores_everything_and_takes_the_backups_over() {
     run(&format!("#{taking_over}"));
     old.done(&["resume", "schedule", "nightly"]);
     wait_until("the old cluster stops", SOON, || failure(&old));
-    wait_until(
-        "the new cluster's keep rules cover the old backups",
-        SOON,
-        || {
-            let left = backups(&new);
-            (left[0].id == by_hand.id && kept[1..].iter().all(|it| !left.contains(it)))
-                .then_some(())
-        },
-    );
+    let left = wait_until("the new cluster writes the set", SOON, || {
+        Some(backups(&new)).filter(|it| it.len() > kept.len())
+    });
+    assert_eq!(left[0].id, by_hand.id);
+    assert!(left.contains(&kept[kept.len() - 3]), "{left:?}");
 }

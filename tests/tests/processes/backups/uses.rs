@@ -85,9 +85,11 @@ fn increments_hold_only_changes_and_restic_reads_them_all() {
     assert_eq!(content(&cluster, Node::A1, DEMO), blake3::hash(&expected));
 
     // restic deletes the backup that the next one would build on.
-    store.restic(&["forget", "--prune", &second.id]);
+    store.restic(&["forget", "--prune", &first.id, &second.id]);
     let third = back_up(&cluster, &[DEMO]);
-    cluster.done(&["delete", "backup", &first.id[..8]]);
+    assert_eq!(cluster.volume("wal").unwrap().newest_backup, None);
+    let fourth = back_up(&cluster, &["wal"]);
+    cluster.done(&["delete", "backup", &fourth.id[..8]]);
     cluster.done(&["prune", "repository", NAME]);
     cluster.done(&["check", "repository", NAME, "--read-data"]);
     store.restic(&["check", "--read-data"]);

@@ -43,8 +43,11 @@ impl Bucket {
             // A store must not be able to send us to another address.
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(Duration::from_secs(5));
-        if is_plain || access.authority_pem.is_some() {
-            http = http.tls_certs_only(access.authorities()?);
+        if access.authority_pem.is_some() {
+            let settings = super::trust::only(access.authorities()?);
+            http = http.tls_backend_preconfigured(settings.map_err(Error::UntrustedCertificate)?);
+        } else if is_plain {
+            http = http.tls_certs_only([]);
         }
         let http = http
             .build()
@@ -216,6 +219,9 @@ impl Bucket {
     fn explain(&self, error: &object_store::Error) -> Error {
         let Some((status, code)) = status_and_code(error) else {
             return match cause(error) {
+                cause if cause.contains("not valid for name") => Error::Invalid(format!(
+                    "the store's certificate is for another name ({cause}). Use that name in the endpoint"
+                )),
                 cause if cause.contains("certificate") => Error::UntrustedCertificate(cause),
                 cause if cause.contains("redirect") => Error::Invalid(WRONG_REGION.into()),
                 cause => Error::Unreachable(cause),

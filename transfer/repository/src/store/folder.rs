@@ -22,7 +22,13 @@ pub(super) struct Folder {
 impl Folder {
     /// Creates the last component of the root, and restic's folders.
     pub fn prepare(&self) -> Result<(), Error> {
-        make_folder(&self.root).map_err(|error| self.explain(error))?;
+        make_folder(&self.root).map_err(|error| match (error.kind(), self.root.parent()) {
+            (ErrorKind::NotFound, Some(parent)) => Error::Invalid(format!(
+                "the folder {} does not exist. Check that the share is mounted, or create the folder",
+                parent.display()
+            )),
+            _ => self.explain(error),
+        })?;
         for name in ["data", "index", "keys", "locks", "snapshots"] {
             make_folder(&self.root.join(name)).map_err(|error| self.explain(error))?;
         }

@@ -61,7 +61,7 @@ async fn restic_reads_every_volume_and_file_over_s3() {
     );
     assert_restores(&repository, &backup, &disk.data).await;
     assert!(check(&repository, 1000).await.is_ok());
-    assert!(site.files("locks").is_empty() && site.files("isthmus").is_empty());
+    assert!(site.files("locks").is_empty() && site.is_tidy());
 }
 
 #[tokio::test]

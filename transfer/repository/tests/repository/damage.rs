@@ -56,7 +56,7 @@ async fn damage_is_named_and_the_next_backup_repairs_it() {
     assert_eq!(second.read_bytes, 6 * MIB);
     assert_restores(&repository, &first, &disk.data).await;
     assert_eq!(prune(&repository).await.unwrap().deleted_packs, 1);
-    assert!(check(&repository, 1000).await.is_ok() && site.files("isthmus").is_empty());
+    assert!(check(&repository, 1000).await.is_ok() && site.is_tidy());
     site.restic("check --read-data");
 }
 
@@ -168,4 +168,25 @@ async fn a_damaged_cache_is_rebuilt() {
     assert_eq!(entries.len(), 2);
     entries.iter().for_each(|it| corrupt(it, 40));
     assert_restores(&repository, &first, &disk.data).await;
+}
+
+#[tokio::test]
+async fn a_listing_counts_unreadable_snapshots_and_shares_equal_schedules() {
+    let site = Site::folder();
+    let (repository, mut disk) = (site.create().await, Disk::full(4096, 1));
+    for number in 1..=3 {
+        back_up(&repository, &mut disk, number, None).await;
+    }
+    corrupt(&site.files("snapshots")[0], 40);
+    site.clear_cache();
+    let Listing {
+        backups,
+        unreadable,
+        ..
+    } = repository.list().await.unwrap();
+    assert_eq!((backups.len(), unreadable), (2, 1));
+    assert!(std::sync::Arc::ptr_eq(
+        &backups[0].schedules,
+        &backups[1].schedules
+    ));
 }

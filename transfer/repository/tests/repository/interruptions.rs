@@ -171,7 +171,7 @@ async fn another_node_resumes_without_reading_or_uploading_again() {
         .await
         .unwrap();
     assert_eq!((disk.take_moved(), backup.read_bytes), (MIB, 4 * MIB));
-    assert!(meter.stored_bytes.load(Relaxed) < MIB + 32 * KIB && site.files("isthmus").is_empty());
+    assert!(meter.stored_bytes.load(Relaxed) < MIB + 32 * KIB && site.is_tidy());
     assert_restores(&repository, &backup, &disk.data).await;
 
     // A prune between two attempts takes the first one's packs.

@@ -22,6 +22,27 @@ fn age(lock: &PathBuf, minutes: u64) {
 }
 
 #[tokio::test]
+async fn a_lock_is_removed_once_the_share_is_back() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let disk = Disk {
+        hangs_at: Some(MIB),
+        ..Disk::full(2 * MIB, 1)
+    };
+    let (away, meter) = (site.root.with_extension("away"), Meter::default());
+    tokio::select! {
+        _ = repository.backup(request(disk.clone(), 1, None), &meter) => panic!("it hangs"),
+        () = until(|| disk.take_moved() > 0) => fs::rename(&site.root, &away).unwrap(),
+    };
+    // The first removal fails meanwhile.
+    for _ in 0..20 {
+        repository.list().await.unwrap_err();
+    }
+    fs::rename(&away, &site.root).unwrap();
+    until(|| site.files("locks").is_empty()).await;
+}
+
+#[tokio::test]
 async fn a_dropped_backup_releases_its_lock_and_a_killed_one_loses_it() {
     let site = Site::folder();
     let repository = site.create().await;

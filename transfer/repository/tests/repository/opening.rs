@@ -177,7 +177,7 @@ async fn nothing_is_written_to_the_mount_point_of_an_unmounted_share() {
     };
     assert!(matches!(
         Repository::create(&deep, &site.cache()).await,
-        Err(Error::NoRepository(_))
+        Err(Error::Invalid(why)) if why.contains("/a does not exist")
     ));
     assert_eq!(fs::read_dir(&site.root).unwrap().count(), 0);
 }
@@ -281,4 +281,70 @@ async fn a_private_authority_must_be_given() {
     let (repository, mut disk) = (site.create().await, Disk::full(64 * KIB, 1));
     let backup = back_up(&repository, &mut disk, 1, None).await;
     assert_restores(&repository, &backup, &disk.data).await;
+}
+
+#[tokio::test]
+async fn a_self_signed_certificate_counts_only_if_it_is_given_current_and_for_this_server() {
+    let made = |name: &str, year| {
+        let mut parameters = rcgen::CertificateParams::new([name.into()]).unwrap();
+        parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let key = rcgen::KeyPair::generate().unwrap();
+        let certificate_pem = parameters.self_signed(&key).unwrap().pem();
+        Tls {
+            certificate_pem,
+            key_pem: key.serialize_pem(),
+        }
+    };
+    let other = made("127.0.0.1", 4000).certificate_pem;
+    for (tls, given, refusal) in [
+        (made("127.0.0.1", 4000), None, None),
+        (made("127.0.0.1", 4000), Some(other), Some("not trusted")),
+        (made("127.0.0.1", 2000), None, Some("expired")),
+        (made("s3.test", 4000), None, Some("for another name")),
+    ] {
+        let mut site = Site::folder();
+        site.access.authority_pem = given.or(Some(tls.certificate_pem.clone()));
+        site.serve(0, Some(tls));
+        match (site.try_create().await.err(), refusal) {
+            (Some(error), Some(why)) => assert!(error.to_string().contains(why), "{error}"),
+            (error, refusal) => assert_eq!((error, refusal), (None, None)),
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_repository_is_made_inside_another() {
+    let mut site = Site::folder();
+    site.create().await;
+    site.access.url.push_str("/data/");
+    let error = site.try_create().await.unwrap_err();
+    assert!(error.to_string().contains("inside another"), "{error}");
+}
+
+#[test]
+fn a_share_that_hangs_leaves_threads_to_other_repositories() {
+    const THREADS: usize = 8;
+    let (hung, sound) = (Site::folder(), Site::folder());
+    // Opening a named pipe blocks, as a request to a dead file server does.
+    fs::create_dir(&hung.root).unwrap();
+    succeeded(
+        std::process::Command::new("mkfifo")
+            .arg(hung.root.join("config"))
+            .output()
+            .unwrap(),
+    );
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder
+        .enable_all()
+        .max_blocking_threads(THREADS)
+        .build()
+        .unwrap();
+    for _ in 0..2 * THREADS {
+        let (access, cache) = (hung.access.clone(), hung.cache());
+        runtime.spawn(async move { Repository::open(&access, "", &cache).await.map(drop) });
+    }
+    let created = runtime.block_on(sound.try_create());
+    runtime.shutdown_background();
+    created.unwrap();
 }

@@ -147,7 +147,7 @@ async fn a_restore_follows_its_blobs_through_a_restic_prune() {
         restore(&repository, restoring(&second), &mut target).await,
         Ok(vec![])
     );
-    assert!(target.data == disk.data && site.files("isthmus").is_empty());
+    assert!(target.data == disk.data && site.is_tidy());
 }
 
 #[tokio::test]

@@ -100,6 +100,13 @@ impl Site {
         files(&self.root.join(folder))
     }
 
+    /// Whether no notes, marks or unfinished files are left.
+    pub fn is_tidy(&self) -> bool {
+        self.files("isthmus")
+            .iter()
+            .all(|it| it.ends_with("reserve"))
+    }
+
     /// Largest first.
     pub fn packs(&self) -> Vec<PathBuf> {
         let mut packs = self.files("data");

@@ -15,6 +15,7 @@ use crate::record::{
     RepositoryTask, RunState, SnapshotRecord, SnapshotState, VolumeBackups,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bases leave a quarter of the cluster's holds to running jobs and to operators.
@@ -33,6 +34,13 @@ impl Catalog {
         let backups = self.repositories.get(repository)?.volumes.get(&id)?;
         let base = backups.base.filter(|it| self.image(*it, id).is_ok())?;
         Some((backups.newest.as_ref()?, base))
+    }
+
+    /// Whether the snapshot is held only for the next backup, and so goes with its volume.
+    #[must_use]
+    pub fn is_only_base(&self, snapshot: &SnapshotRecord) -> bool {
+        let is_read = (self.jobs.backups()).any(|it| it.snapshot_name == snapshot.name);
+        snapshot.is_only_for_backups() && !is_read
     }
 
     /// The volume's newest backup, with the name of its repository.
@@ -141,9 +149,14 @@ impl Catalog {
         let mut replaced = BTreeSet::new();
         self.edit_backups(name, &task.volumes, |backups| {
             replaced.extend(std::mem::replace(&mut backups.base, base));
-            (backups.newest, backups.failed) = (Some(point.clone()), None);
+            backups.failed = None;
+            if backups.newest.is_none() || !Mutation::AdvanceBaseAlone.is_on() {
+                backups.newest = Some(point.clone());
+            }
         });
-        self.release_backup_snapshots(news, replaced);
+        if !Mutation::KeepReplacedBase.is_on() {
+            self.release_backup_snapshots(news, replaced);
+        }
     }
 
     pub(super) fn note_missing_backups(
@@ -230,7 +243,7 @@ impl Catalog {
             record.volumes = live.collect();
             self.repositories.insert(name, record);
         }
-        let held = self.snapshots.iter().filter(|(_, it)| is_for_backups(it));
+        let held = self.snapshots.iter().filter(|(_, it)| it.is_for_backups());
         self.release_backup_snapshots(what, held.map(|(id, _)| *id).collect());
     }
 
@@ -241,7 +254,7 @@ impl Catalog {
         snapshots: BTreeSet<SnapshotId>,
     ) {
         for id in snapshots {
-            let Some(record) = self.snapshots.get(&id).filter(|it| is_for_backups(it)) else {
+            let Some(record) = self.snapshots.get(&id).filter(|it| it.is_for_backups()) else {
                 continue;
             };
             if self.jobs.backups().any(|it| it.snapshot == Some(id)) {
@@ -251,6 +264,7 @@ impl Catalog {
             let is_base_of = |volume: &VolumeId| {
                 let mut each = self.repositories.values();
                 each.any(|it| it.volumes.get(volume).is_some_and(|it| it.base == Some(id)))
+                    && !Mutation::ReleaseNewestBase.is_on()
             };
             let mut needed = BTreeSet::from_iter(members.iter().copied().filter(is_base_of));
             let is_shared = record.holds.len() > 1 || self.restored_with(id).is_some();
@@ -286,7 +300,15 @@ impl Catalog {
     }
 }
 
-fn is_for_backups(snapshot: &SnapshotRecord) -> bool {
-    let hold = snapshot.holds.get(RepositoryRecord::HOLD_TAG);
-    hold.is_some_and(|it| it.who == HOLDER)
+impl SnapshotRecord {
+    /// Whether backups hold it, and nobody else does. It is then deleted once they no longer need it.
+    #[must_use]
+    pub fn is_only_for_backups(&self) -> bool {
+        self.is_for_backups() && self.holds.len() == 1
+    }
+
+    fn is_for_backups(&self) -> bool {
+        let hold = self.holds.get(RepositoryRecord::HOLD_TAG);
+        hold.is_some_and(|it| it.who == HOLDER)
+    }
 }

@@ -10,7 +10,8 @@ use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
 use crate::command::{Cause, TaskResult};
 use crate::record::{
-    Catalog, JobId, JobKind, JobOutcome, JobStage, RepositoryCheck, RepositoryJob, RepositoryTask,
+    Catalog, Intake, IntakeSource, JobId, JobKind, JobOutcome, JobStage, RepositoryCheck,
+    RepositoryJob, RepositoryTask,
 };
 
 /// Keep rules cause a prune at most this often, because it reads the metadata of all backups.
@@ -19,6 +20,16 @@ const PRUNE_EVERY_MS: u64 = 24 * 3_600_000;
 const BACKUP_ID_BYTES: usize = 64;
 
 impl Catalog {
+    /// A running restore that reads the backup with this id.
+    #[must_use]
+    pub fn restore_from(&self, id: &str) -> Option<JobId> {
+        let reads =
+            |it: &Intake| matches!(&it.source, IntakeSource::Backup { backup, .. } if backup == id);
+        let mut jobs = self.jobs.running();
+        jobs.find(|(_, it)| it.intake().is_some_and(reads))
+            .map(|(job, _)| job)
+    }
+
     pub(in crate::apply) fn begin_task(
         &mut self,
         name: &str,
@@ -32,6 +43,11 @@ impl Catalog {
             } => format!("check repository {name}"),
             RepositoryTask::Prune => format!("prune repository {name}"),
             RepositoryTask::Forget { backup } if backup.len() == BACKUP_ID_BYTES => {
+                if let Some(job) = self.restore_from(backup) {
+                    return Err(Refusal::Invalid(format!(
+                        "job {job} is restoring from backup {backup:.8}: wait for it, or run domain-ctl cancel job {job}"
+                    )));
+                }
                 format!("delete backup {backup:.8} from repository {name}")
             }
             RepositoryTask::TakeOver { set } => {

@@ -1,0 +1,76 @@
+//! Which backups count as the newest, and which ones keep rules spare.
+
+use super::store::*;
+use crate::rounds::{DEMO, SOON};
+use isthmus_api::{Backup, ObservedJob};
+use tests::cluster::{Cluster, Options};
+use tests::{Node, patience::wait_until};
+
+#[test]
+fn keep_rules_spare_a_backup_that_is_being_restored_and_the_last_of_a_deleted_volume() {
+    let cluster = Cluster::start(&Options::with_volume(8 * MIB as u64));
+    let (store, run) = (Store::start(), |line: &str| {
+        cluster.done(&Vec::from_iter(line.split(' ')))
+    });
+    store.add_to(&cluster);
+    write(&cluster, Node::A1, DEMO, (0, 8 * MIB), 1);
+    // Runs the schedule until a backup is written after now. Returns the backups once its keep rules are applied.
+    let back_up_again = || -> Vec<Backup> {
+        let newest = || Some(cluster.volume(DEMO)?.newest_backup?.id);
+        let before = newest();
+        run("resume schedule often");
+        wait_until("a run succeeds", SOON, || {
+            newest().filter(|it| Some(it) != before.as_ref())
+        });
+        run("suspend schedule often");
+        wait_until("no run is left", SOON, || {
+            (!run("get jobs")
+                .lines()
+                .any(|it| it.contains("back up") && !it.contains("Succeeded")))
+            .then_some(())
+        });
+        backups(&cluster)
+    };
+    run("create schedule often --repository offsite --volume demo --every 1s --keep 1");
+    let read = back_up_again().pop().unwrap().id;
+    run(&format!(
+        "restore volume copy --repository offsite --backup {read} --limit 128KiB/s --no-wait"
+    ));
+    assert_says(
+        &cluster.refused(&["delete", "backup", &read]),
+        "is restoring from backup",
+    );
+    let last = back_up_again();
+    assert!(last.len() > 1 && last[0].id == read, "{last:?}");
+
+    cluster.until_done(&["delete", "volume", DEMO, "--now"], SOON);
+    run("create volume demo --size 4096");
+    let left = back_up_again();
+    assert!(left.iter().any(|it| Some(it) == last.last()), "{left:?}");
+}
+
+#[test]
+fn one_fast_clock_does_not_make_an_older_backup_the_latest() {
+    let options = Options {
+        wall_clocks: true,
+        ..Options::with_volume(4096)
+    };
+    let (cluster, store) = (Cluster::start(&options), Store::start());
+    store.add_to(&cluster);
+    cluster.set_wall_clock(Node::W1, 86_400);
+    let api = format!("--api=http://{}", cluster.addresses(Node::W1).api());
+    let older: ObservedJob = cluster
+        .get(&[
+            &api,
+            "backup",
+            "volume",
+            DEMO,
+            "--repository",
+            NAME,
+            "--wait",
+        ])
+        .unwrap();
+    let newer = back_up(&cluster, &[DEMO]).id;
+    let listed = Vec::from_iter(backups(&cluster).into_iter().map(|it| it.id));
+    assert_eq!(listed, [older.job.backup.unwrap(), newer]);
+}
