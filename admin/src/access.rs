@@ -94,6 +94,11 @@ pub trait ClusterAccess: Send + Sync + 'static {
         async { Err("this node holds no data".to_owned()) }
     }
 
+    /// What this node does for peers, and asks of them; none if it can't.
+    fn peering(&self) -> Option<&dyn crate::peering::Peering> {
+        None
+    }
+
     /// Has a node do something about certificates.
     fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;
 
@@ -152,10 +157,12 @@ pub trait ClusterAccess: Send + Sync + 'static {
 /// The body of a request or response.
 pub type ByteStream = futures_util::stream::BoxStream<'static, std::io::Result<axum::body::Bytes>>;
 
-/// An export whose job was just begun.
+/// An export whose job was just begun, or a stream for a peer.
 pub struct ExportOrder {
-    /// The job.
-    pub job: isthmus_catalog::JobId,
+    /// The job. A stream for a peer has none, because its protection keeps the snapshots.
+    pub job: Option<isthmus_catalog::JobId>,
+    /// If set, only these offsets and lengths are sent.
+    pub ranges: Option<Vec<[u64; 2]>>,
     /// What it reads.
     pub what: isthmus_catalog::ExportJob,
     /// The stream's header.

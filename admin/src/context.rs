@@ -18,6 +18,9 @@ use tokio::sync::Semaphore;
 /// Streams of one listener. Each asks all nodes once a second.
 pub const STREAMS_MAX: usize = 32;
 
+/// Streams to peers on one listener. They have places of their own, so that they keep no web page from its events.
+const PEER_STREAMS_MAX: usize = 64;
+
 /// What the handlers share.
 pub struct Api<A> {
     /// The cluster.
@@ -26,6 +29,8 @@ pub struct Api<A> {
     pub authority: PathBuf,
     /// Places for streams of events and for watches.
     pub streams: Arc<Semaphore>,
+    /// Places for streams to peers.
+    pub peer_streams: Arc<Semaphore>,
     /// For each node, its evacuation and the number of finished moves that polling clients were told.
     pub reported_moves: Mutex<BTreeMap<NodeId, (JobId, usize)>>,
     /// Names the requests of clients that give no id.
@@ -40,6 +45,7 @@ impl<A> Api<A> {
             cluster,
             authority,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            peer_streams: Arc::new(Semaphore::new(PEER_STREAMS_MAX)),
             reported_moves: Mutex::default(),
             client,
             requests: AtomicU64::new(1),

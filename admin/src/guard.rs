@@ -73,6 +73,16 @@ pub async fn admit<A: ClusterAccess>(
         browser::check_host(&head.headers)?;
     }
     connection.end_when(None);
+    if roles::is_for_peers(&head) {
+        let found = guard.holders.identify_peer(&head, &connection).await;
+        connection.set_trusted(found.is_ok());
+        let peer = found.map_err(|refused| guard.refuse(&head, &connection, refused))?;
+        head.extensions.insert(peer);
+        let response = next.run(Request::from_parts(head, body)).await;
+        let has_lapsed = move || peer.record(&guard.cluster.local()).is_none();
+        connection.end_when(peer.is_paired.then(|| Arc::new(has_lapsed) as _));
+        return Ok(response);
+    }
     let judged = guard.judge(&head, &connection).await;
     match judged.map_err(|refused| guard.refuse(&head, &connection, refused))? {
         None => body = Body::empty(),

@@ -8,8 +8,9 @@ use crate::handler::{Call, Handler, Reply};
 use axum::response::{IntoResponse, Response};
 use isthmus_api::authority::{anchors, only_certificates};
 use isthmus_api::{ApiEndpoint, ApiEndpointList, ApiError, Identity, endpoints};
-use isthmus_catalog::RotationStep;
+use isthmus_catalog::{Catalog, RotationStep};
 use isthmusd_data_path::pages::Span;
+use std::path::Path;
 use std::sync::Arc;
 
 impl Handler for endpoints::whoami {
@@ -58,7 +59,7 @@ impl Handler for endpoints::get_authority {
 }
 
 /// The authority's certificates, as PEM.
-pub fn authority<A: ClusterAccess>(api: &Api<A>) -> Result<String, HttpError> {
+pub(crate) fn authority<A: ClusterAccess>(api: &Api<A>) -> Result<String, HttpError> {
     bundle(api).map_err(|error| {
         HttpError::unavailable(
             ApiError::new("this node can't read its authority's file")
@@ -68,13 +69,20 @@ pub fn authority<A: ClusterAccess>(api: &Api<A>) -> Result<String, HttpError> {
     })
 }
 
-/// Includes the new authority from the moment that a rotation begins, so that whoever began it learns it in time.
 fn bundle<A: ClusterAccess>(api: &Api<A>) -> std::io::Result<String> {
-    let catalog = api.cluster.local();
+    trusted_authorities(&api.authority, &api.cluster.local())
+}
+
+/// The certificates in the authority's file, as PEM. Includes the new authority from the moment that a rotation begins, so that clients and
+/// peers learn it in time.
+///
+/// # Errors
+/// The file can't be read.
+pub fn trusted_authorities(file: &Path, catalog: &Catalog) -> std::io::Result<String> {
     let rotation = catalog.access.rotation.as_ref();
     let coming =
         rotation.filter(|it| !matches!(it.step, RotationStep::Done | RotationStep::Cancelled));
-    let trusted = std::fs::read_to_string(&api.authority)?;
+    let trusted = std::fs::read_to_string(file)?;
     Ok(only_certificates(
         &(trusted + coming.map_or("", |it| &it.authority)),
     ))

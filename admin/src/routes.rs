@@ -94,6 +94,7 @@ macro_rules! plain {
 
 plain! {
     export_snapshot => crate::streams::export,
+    peering_data => crate::far::serving::data,
     put_import_stream => crate::streams::upload,
     kubectl_version => kubernetes::discovery::version,
     kubectl_openapi => kubernetes::schema::openapi,

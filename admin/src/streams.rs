@@ -60,7 +60,8 @@ pub async fn export<A: ClusterAccess>(
     };
     let compresses = !wanted.uncompressed;
     let stream = api.cluster.export(ExportOrder {
-        job,
+        job: Some(job),
+        ranges: None,
         what,
         header,
         compresses,

@@ -73,6 +73,8 @@ impl From<Refusal> for Rejection {
             | Refusal::UnknownVolume(_)
             | Refusal::UnknownJob(_)
             | Refusal::UnknownRepository(_)
+            | Refusal::UnknownPeer(_)
+            | Refusal::UnknownProtection(_)
             | Refusal::UnknownSnapshot(_) => RejectionKind::NotFound,
             Refusal::Invalid(_) => RejectionKind::Invalid,
             Refusal::NotFormed => RejectionKind::Unavailable,

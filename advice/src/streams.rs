@@ -174,7 +174,7 @@ pub fn provenance(point: &Point) -> Provenance {
     }
 }
 
-fn point(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> Point {
+pub(crate) fn point(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> Point {
     let Provenance {
         cluster_id,
         lineage,

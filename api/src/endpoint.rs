@@ -20,6 +20,8 @@ pub struct Operation {
     pub path: &'static str,
     /// The least role that may call it; `None` if anyone may.
     pub role: Option<AccessRole>,
+    /// Whether only peers may call it, with their own tokens. `role` does not apply then.
+    pub is_for_peers: bool,
     /// The lines of its doc comment: the summary, then any details.
     pub doc: &'static [&'static str],
     /// The path's parameters, each with its description.
@@ -149,6 +151,9 @@ pub fn segment(name: &str) -> String {
 /// Expands the table. See [`endpoints`](crate::endpoints) for the syntax.
 macro_rules! endpoints {
     (@role Anyone) => { None };
+    (@role Peer) => { Some($crate::AccessRole::Admin) };
+    (@peers Peer) => { true };
+    (@peers $role:ident) => { false };
     (@role $role:ident) => { Some($crate::AccessRole::$role) };
     (@schema) => { None };
     (@schema $function:expr) => { Some($function) };
@@ -183,6 +188,7 @@ macro_rules! endpoints {
                     method: ureq::http::Method::$method,
                     path: $path,
                     role: endpoints!(@role $role),
+                    is_for_peers: endpoints!(@peers $role),
                     doc: &[$($doc),+],
                     parameters: &[$($((stringify!($parameter), $about)),+)?],
                     query: endpoints!(@schema $(<$query as schemars::JsonSchema>::json_schema)?),

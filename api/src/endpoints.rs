@@ -22,6 +22,8 @@ const DOMAIN: &str = "The cluster domain's name";
 const JOB: &str = "The job's ID";
 const NODE: &str = "The node's name";
 const OBJECT: &str = "The object's name";
+const PEER: &str = "The peer's name";
+const PROTECTION: &str = "The protection's name";
 const REPOSITORY: &str = "The repository's name";
 const SCHEDULE: &str = "The schedule's name";
 const SNAPSHOT: &str = "The snapshot's name";
@@ -193,6 +195,54 @@ endpoints! {
     get_backup: Viewer GET "/v1/backups/{id}" (id: BACKUP) query(BackupQuery) => Backup [200 "OK"] or [409 "A repository can't be listed"];
     /// Deletes a backup; a prune frees its space
     delete_backup: Admin DELETE "/v1/backups/{id}" (id: BACKUP) query(BackupQuery) => ObservedJob [202 "The job"];
+
+    /// The clusters that this one is paired with
+    list_peers: Viewer GET "/v1/peers" => PeerList [200 "OK"];
+    /// Issues a token with which one other cluster can pair with this one, within an hour
+    /// Each request issues a new token, whatever its request ID.
+    create_peer_token: Admin POST "/v1/peertokens" body(CreatePeerToken) => PeerTokenCreated [201 "Created"];
+    /// Pairs with the cluster that has issued a token
+    create_peer: Admin POST "/v1/peers" body(CreatePeer) => Peer [201 "Created"] or [409 "The other cluster can't be reached, or refuses"];
+    /// Changes the given settings of a peer
+    change_peer: Admin POST "/v1/peers/{name}/settings" (name: PEER) body(ChangePeer) => Peer [200 "Done"];
+    /// Removes a peer; volumes and points stay
+    delete_peer: Admin DELETE "/v1/peers/{name}" (name: PEER) query(ReasonQuery) => PeerDeleted [200 "Done"];
+    /// The groups of volumes that are copied to or from peers
+    list_protections: Viewer GET "/v1/protections" => ProtectionList [200 "OK"];
+    /// Begins to copy a group of volumes to a peer
+    create_protection: Admin POST "/v1/protections" body(CreateProtection) => Protection [201 "Created"] or [404 "No such peer or volume"];
+    /// One protection
+    get_protection: Viewer GET "/v1/protections/{name}" (name: PROTECTION) => Protection [200 "OK"];
+    /// Changes the given settings of a protection, at its source
+    change_protection: Admin POST "/v1/protections/{name}/settings" (name: PROTECTION) body(ChangeProtection) => Protection [200 "Done"];
+    /// Ends a protection at this end; its volumes stay
+    delete_protection: Admin DELETE "/v1/protections/{name}" (name: PROTECTION) query(DeleteProtectionQuery) => ProtectionDeleted [200 "Done"];
+    /// Cuts a point now, at the source
+    sync_protection: Operator POST "/v1/protections/{name}/sync" (name: PROTECTION) body(ProtectionRequest) => SyncBegun [202 "Started"];
+    /// Makes this cluster the source without the peer's help; writes after the point are lost here
+    fail_over_protection: Admin POST "/v1/protections/{name}/failover" (name: PROTECTION) body(FailOverProtection)
+        => RoleChange [200 "Started, or a dry run"];
+    /// Swaps the roles without loss
+    relocate_protection: Admin POST "/v1/protections/{name}/relocate" (name: PROTECTION) body(RelocateProtection) => Protection [202 "Started"];
+    /// Makes this cluster follow a peer that has failed over; writes that only it has are kept as a snapshot
+    reverse_protection: Admin POST "/v1/protections/{name}/reverse" (name: PROTECTION) body(ReverseProtection)
+        => RoleChange [200 "Started, or a dry run"];
+    /// Confirms this end's role after a forced generation or a restore of kvdb, if the peer can't
+    confirm_protection: Admin POST "/v1/protections/{name}/confirm" (name: PROTECTION) body(ProtectionRequest) => Protection [200 "Done"];
+    /// Compares the next part of a point at both ends, by content
+    verify_protection: Operator POST "/v1/protections/{name}/verify" (name: PROTECTION) body(VerifyProtection) => VerifiedPart [200 "OK"];
+
+    /// For a cluster with a peer token: pairs with this one
+    /// The messages of the routes under `/v1/peering` are described in decision 74.
+    peering_pair: Peer POST "/v1/peering/pair" body(Object) => Object [200 "Paired"];
+    /// For a peer: this end's state of the shared protections, once it has changed or a few seconds have passed
+    peering_state: Peer POST "/v1/peering/state" body(Object) => Object [200 "OK"];
+    /// For a peer: the volumes of a point, which is kept from then on until another is asked for
+    peering_point: Peer POST "/v1/peering/point" body(Object) => Object [200 "OK"] or [404 "No such point"];
+    /// For a peer: one volume of a point, or its changes since an older point, as a difference stream
+    peering_data: Peer POST "/v1/peering/data" body(Object) => DifferenceStream [200 "The stream"] or [404 "No such point", 412 "The base is gone"];
+    /// For a peer: hashes of a part of one volume of a point
+    peering_digests: Peer POST "/v1/peering/digests" body(Object) => Object [200 "OK"] or [404 "No such point"];
 
     /// The running jobs, and the last ones that ended
     list_jobs: Viewer GET "/v1/jobs" => JobList [200 "OK"] or [409 "The cluster is below level 3"];

@@ -68,7 +68,10 @@ fn operation(
         let header = |name| json!({"$ref": format!("#/components/parameters/{name}")});
         parameters.extend(["requestId", "caller"].map(header));
     }
-    let role = it.role.map_or(json!("anyone"), |role| json!(role));
+    let role = match it.is_for_peers {
+        true => json!("peer"),
+        false => it.role.map_or(json!("anyone"), |role| json!(role)),
+    };
     let mut out = json!({"operationId": it.id, "summary": it.doc[0].trim(), "x-role": role, "parameters": parameters});
     if it.doc.len() > 1 {
         out["description"] = it.doc[1..].concat().trim().into();

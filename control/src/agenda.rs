@@ -14,6 +14,7 @@ use crate::controller::{Controller, Detail, Findings, View};
 use crate::cuts::Cuts;
 use crate::deletions::Purger;
 use crate::domains::Domains;
+use crate::far::Points;
 use crate::jobs::Runner;
 use crate::jobs::evacuation::switches::Switches;
 use crate::level::Rise;
@@ -80,11 +81,13 @@ pub enum Topic {
     Clones,
     /// [`Bases`].
     Bases,
+    /// [`Points`].
+    Points,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 16] = [
+    pub const ALL: [Topic; 17] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -101,6 +104,7 @@ impl Topic {
         Topic::Returns,
         Topic::Clones,
         Topic::Bases,
+        Topic::Points,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -121,6 +125,7 @@ impl Topic {
             Topic::Switches => Box::new(Switches),
             Topic::Clones => Box::new(Flattener::default()),
             Topic::Bases => Box::new(Bases),
+            Topic::Points => Box::new(Points::default()),
         }
     }
 }

@@ -43,6 +43,7 @@ const OF_OTHER_CLUSTER: &str = "it belongs to another cluster with the same id: 
 /// The cluster as this node reaches it.
 pub struct Cluster {
     own: Arc<OwnState>,
+    peering: crate::far::calls::Calls,
     metrics: Arc<Metrics>,
     diagnostics: Arc<Collector>,
     keep_deleted: Duration,
@@ -60,6 +61,7 @@ impl Cluster {
     ) -> Cluster {
         diagnostics.include(&metrics);
         Cluster {
+            peering: crate::far::calls::Calls(Arc::clone(&own)),
             own,
             metrics,
             diagnostics,
@@ -249,6 +251,10 @@ impl ClusterAccess for Cluster {
         call: RepositoryCall,
     ) -> Option<RepositoryReply> {
         repositories::calls::ask(&self.own, node, call).await
+    }
+
+    fn peering(&self) -> Option<&dyn isthmusd_admin::peering::Peering> {
+        Some(&self.peering)
     }
 
     fn export(&self, order: ExportOrder) -> ByteStream {

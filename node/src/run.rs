@@ -266,6 +266,10 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         diagnostics,
         config.deletion.keep(),
     ));
+    parts.run(
+        "the worker of far copies",
+        crate::far::run(Arc::clone(&own), Arc::clone(&cluster)),
+    );
     let api = api.serve(config.clone(), Arc::clone(&cluster), visitors.clone());
     parts.run("the API", api);
     let mut joining = tokio::spawn(membership::join(

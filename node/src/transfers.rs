@@ -4,5 +4,5 @@ pub mod calls;
 pub mod export;
 pub mod import;
 pub mod reading;
-mod stream_job;
+pub mod stream_job;
 pub mod writing;

@@ -1,8 +1,9 @@
 //! Volume data that leaves or enters a cluster.
 //!
-//! Reading order: [`volume`] (how a transfer reads and writes volumes), [`description`], [`stream`].
+//! Reading order: [`volume`] (how a transfer reads and writes volumes), [`description`], [`stream`], [`digests`].
 
 pub mod description;
+pub mod digests;
 pub mod stream;
 pub mod volume;
 

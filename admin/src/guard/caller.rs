@@ -3,7 +3,7 @@
 use crate::visitors::judgement::Presented;
 use axum::http::StatusCode;
 use isthmus_api::AccessRole;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, Fingerprint, PeerRecord};
 
 /// Who was admitted.
 #[derive(Clone)]
@@ -18,6 +18,22 @@ pub struct Caller {
     pub expires_ms: Option<u64>,
     /// Their token or certificate, if they needed one.
     pub(super) presented: Option<Presented>,
+}
+
+/// Another cluster that was admitted to a route for peers.
+#[derive(Clone, Copy)]
+pub struct CallingPeer {
+    /// What it has presented.
+    pub token: Fingerprint,
+    /// False if that is a token for pairing.
+    pub is_paired: bool,
+}
+
+impl CallingPeer {
+    /// Its name and its record, for as long as its token counts.
+    pub fn record(self, catalog: &Catalog) -> Option<(&String, &PeerRecord)> {
+        (catalog.far.peers.iter()).find(|(_, it)| it.pairing.admits == self.token)
+    }
 }
 
 /// A request that is turned away.

@@ -3,14 +3,17 @@
 //! The node's own catalog decides, so that people get in while kvdb has no majority. If there is a majority, the node first catches up
 //! with it for a credential that it does not know (it may be new) and for a change (it may have been revoked).
 
-use super::caller::{Caller, Refused};
+use super::caller::{Caller, CallingPeer, Refused};
 use crate::access::{ClusterAccess, SHOWN_WITHIN};
 use crate::credentials::shown_role;
 use crate::server::Connection;
 use crate::visitors::judgement::{Denied, Presented};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::endpoints;
 use isthmus_catalog::{Catalog, CredentialKind};
+use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -75,6 +78,52 @@ impl<A: ClusterAccess> Holders<A> {
             }
             judged => judged,
         }
+    }
+
+    /// A peer's token counts on all routes for peers but the one for pairing, and an unused peer token only on that.
+    pub(super) async fn identify_peer(
+        &self,
+        head: &Parts,
+        connection: &Connection,
+    ) -> Result<CallingPeer, Refused> {
+        let is_paired = head.uri.path() != endpoints::peering_pair::PATH;
+        let token = presented(head, connection).filter(|it| it.kind == CredentialKind::Token);
+        let peer = token.map(|it| CallingPeer {
+            token: it.fingerprint,
+            is_paired,
+        });
+        let known = || {
+            let catalog = self.cluster.local();
+            peer.filter(|it| match is_paired {
+                true => it.record(&catalog).is_some(),
+                false => catalog.invitation(it.token, now_ms()).is_some(),
+            })
+        };
+        let is_current = known().is_some() || peer.is_none() || self.catch_up().await;
+        let (status, why, next) = match (known(), is_current, is_paired) {
+            (Some(peer), ..) => return Ok(peer),
+            (_, false, _) => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "this node does not know the token, and reaches no majority to ask",
+                "try another node",
+            ),
+            (_, _, true) => (
+                StatusCode::UNAUTHORIZED,
+                "the caller is not a peer of this cluster, or was removed",
+                "pair the two clusters again",
+            ),
+            (_, _, false) => (
+                StatusCode::UNAUTHORIZED,
+                "the peer token was used, has expired, or is not from this cluster",
+                "create a new one with domain-ctl create peer-token",
+            ),
+        };
+        Err(Refused {
+            status,
+            holder: None,
+            why: why.to_owned(),
+            next,
+        })
     }
 
     /// Whether the node's catalog now holds all that was committed before this call.

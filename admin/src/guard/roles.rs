@@ -16,6 +16,11 @@ pub fn needed(head: &Parts) -> Option<AccessRole> {
     operation(head).map_or(Some(AccessRole::Admin), |it| it.role)
 }
 
+/// Whether the request is for peers, and not for people.
+pub fn is_for_peers(head: &Parts) -> bool {
+    operation(head).is_some_and(|it| it.is_for_peers)
+}
+
 /// Whether the table has this method for this path.
 pub fn is_described(head: &Parts) -> bool {
     operation(head).is_some()

@@ -95,7 +95,7 @@ pub fn checked(
     })
 }
 
-fn pace(every_seconds: Option<u64>, cron: Option<String>) -> Result<Pace, Rejection> {
+pub(crate) fn pace(every_seconds: Option<u64>, cron: Option<String>) -> Result<Pace, Rejection> {
     match (every_seconds.map(u32::try_from), cron) {
         (Some(Ok(seconds @ 1..=EVERY_SECONDS_MAX)), None) => Ok(Pace::Every { seconds }),
         (Some(_), None) => Err(Rejection::field(

@@ -148,7 +148,7 @@ fn unfinished<'a>(
 }
 
 /// Whether a job that fills this disk has to give up, so that clients can still write.
-pub(super) fn is_nearly_used_up(space: Space) -> bool {
+pub(crate) fn is_nearly_used_up(space: Space) -> bool {
     space.free_bytes < reserve(space) / LAST_RESERVE_PARTS
 }
 

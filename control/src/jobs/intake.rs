@@ -51,25 +51,23 @@ pub(super) fn survey(
         return survey;
     }
     survey.is_obstructed |= said.is_some_and(|it| it.obstacle.is_some());
-    match intake.source {
-        IntakeSource::Backup { ref repository, .. } => {
-            // At a primary, the writes cross the link once.
-            let elsewhere = |node| {
-                let primaries = intake
-                    .volumes
-                    .keys()
-                    .map(|id| catalog.volumes.get(id)?.primary);
-                primaries
-                    .filter(|it| it.is_none_or(|it| it.node != node))
-                    .count()
-            };
-            let chosen = repository::choose_worker(catalog, reports, (job, repository), elsewhere);
-            survey.is_obstructed |= chosen.is_err();
-            survey.worker = chosen.map_or_else(|it| it.awaited_worker(), Some);
-        }
+    let key = match &intake.source {
+        IntakeSource::Backup { repository, .. } => repository::key_of(catalog, repository),
+        IntakeSource::Peer { protection, .. } => crate::far::key_of(catalog, protection),
         IntakeSource::Stream { .. } => {
-            streams::fail_if_orphaned(catalog, reports, (id, job), &mut survey)
+            streams::fail_if_orphaned(catalog, reports, (id, job), &mut survey);
+            return survey;
         }
-    }
+    };
+    // At a primary, the writes cross the link once.
+    let elsewhere = |node| {
+        let primaries = (intake.volumes.keys()).map(|id| catalog.volumes.get(id)?.primary);
+        primaries
+            .filter(|it| it.is_none_or(|it| it.node != node))
+            .count()
+    };
+    let chosen = repository::choose_worker(catalog, reports, (job, key), elsewhere);
+    survey.is_obstructed |= chosen.is_err();
+    survey.worker = chosen.map_or_else(|it| it.awaited_worker(), Some);
     survey
 }

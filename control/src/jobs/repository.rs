@@ -43,7 +43,19 @@ pub fn able_nodes(
     reports: &Reports,
     name: &str,
 ) -> Result<Vec<NodeId>, Obstacle> {
-    let key = (catalog.repositories.get(name)).map(|it| it.settings.secrets.key);
+    nodes_with_key(catalog, reports, key_of(catalog, name))
+}
+
+/// The id of the key to the repository's secrets.
+pub(super) fn key_of(catalog: &Catalog, name: &str) -> Option<u64> {
+    (catalog.repositories.get(name)).map(|it| it.settings.secrets.key)
+}
+
+fn nodes_with_key(
+    catalog: &Catalog,
+    reports: &Reports,
+    key: Option<u64>,
+) -> Result<Vec<NodeId>, Obstacle> {
     let mut nodes = data_nodes(catalog, reports);
     if nodes.is_empty() {
         return Err(Obstacle::NoNode);
@@ -62,7 +74,7 @@ pub fn data_nodes(catalog: &Catalog, reports: &Reports) -> Vec<NodeId> {
     Vec::from_iter(nodes.filter(|it| catalog.is_data_node(*it) && catalog.in_active_domain(*it)))
 }
 
-/// Chooses the worker of a job that uses the repository. A worker stays while it can; among the others, the lowest `cost` wins, and then
+/// Chooses the worker of a job that needs the secret key with this id. A worker stays while it can; among the others, the lowest `cost` wins, and then
 /// the node with the fewest jobs.
 ///
 /// # Errors
@@ -70,7 +82,7 @@ pub fn data_nodes(catalog: &Catalog, reports: &Reports) -> Vec<NodeId> {
 pub fn choose_worker<C: Ord>(
     catalog: &Catalog,
     reports: &Reports,
-    (job, repository): (&JobRecord, &str),
+    (job, key): (&JobRecord, Option<u64>),
     cost: impl Fn(NodeId) -> C,
 ) -> Result<NodeId, Obstacle> {
     // A worker that misses one report has not died, and would lose work if it were replaced.
@@ -81,7 +93,7 @@ pub fn choose_worker<C: Ord>(
     {
         return Err(Obstacle::Silent(worker));
     }
-    let nodes = able_nodes(catalog, reports, repository)?.into_iter();
+    let nodes = nodes_with_key(catalog, reports, key)?.into_iter();
     let rank = |node: &NodeId| {
         let load = reports[node].transfers.len();
         (job.worker != Some(*node), cost(*node), load)
@@ -158,7 +170,13 @@ fn worker(
             led,
         )
     };
-    choose_worker(catalog, reports, (record, &job.repository), cost).map(Some)
+    choose_worker(
+        catalog,
+        reports,
+        (record, key_of(catalog, &job.repository)),
+        cost,
+    )
+    .map(Some)
 }
 
 /// The obstacle of a running job, if one is known.

@@ -129,7 +129,7 @@ impl Calendar {
     }
 
     /// To the second.
-    pub(super) fn local(&self, at_ms: u64) -> Option<Zoned> {
+    pub(crate) fn local(&self, at_ms: u64) -> Option<Zoned> {
         Some(instant(at_ms)?.to_zoned(self.zone.clone()))
     }
 }

@@ -39,7 +39,9 @@ pub fn find<'a>(catalog: &Catalog, subjects: &'a Subjects) -> Result<Found<'a>, 
             // A copy has its original's labels while it is being restored, and can't be snapshotted until then.
             let is_incomplete = |id: &VolumeId| {
                 let intake = catalog.intake_of(*id);
-                intake.is_some_and(|(_, it)| it.volumes.get(id).is_some_and(|it| it.is_new))
+                // A far copy has them too, and is being written most of the time.
+                catalog.volumes[id].is_standby
+                    || intake.is_some_and(|(_, it)| it.volumes.get(id).is_some_and(|it| it.is_new))
             };
             found
                 .volumes

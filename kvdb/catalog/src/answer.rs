@@ -243,6 +243,12 @@ pub enum Refusal {
     /// The request is well-formed, but the cluster's state is against it. Level 3.
     #[error("{0}")]
     Conflict(String),
+    /// No such peer.
+    #[error("peer {0} does not exist: see domain-ctl get peers")]
+    UnknownPeer(String),
+    /// No such protection.
+    #[error("protection {0} does not exist: see domain-ctl get protections")]
+    UnknownProtection(String),
 }
 
 impl Refusal {

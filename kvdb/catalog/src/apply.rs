@@ -5,7 +5,7 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `losses` (members that lost their caches), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `jobs`, `access` (credentials, the authority), and `audit`.
+//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `far`, `jobs`, `access` (credentials, the authority), and `audit`.
 
 mod access;
 mod adoption;
@@ -18,6 +18,7 @@ mod deletions;
 mod dispatch;
 mod domains;
 mod failovers;
+mod far;
 mod fencing;
 mod generations;
 mod half_restores;
@@ -86,6 +87,7 @@ impl Catalog {
         };
         self.end_moves_without_goal();
         let audit = self.follow_jobs(request, audit);
+        let audit = self.follow_protections(&request.cause, audit);
         self.revision += 1;
         if let Some(what) = audit {
             self.record_audit(&request.cause, &what);
@@ -95,6 +97,19 @@ impl Catalog {
             self.answers.pop_front();
         }
         answer
+    }
+
+    /// Whether the command would change anything now.
+    ///
+    /// # Errors
+    /// Its refusal.
+    pub fn would_change(&self, command: Command, cause: crate::Cause) -> Result<bool, Refusal> {
+        let id = crate::RequestId {
+            client: 0,
+            number: 0,
+        };
+        let outcome = self.clone().execute(&Request { id, cause, command })?;
+        Ok(!matches!(outcome, Outcome::Unchanged(_)))
     }
 
     fn execute(&mut self, request: &Request) -> Result<Outcome, Refusal> {
@@ -129,6 +144,7 @@ impl Catalog {
             Command::Access(command) => self.on_access(command, &request.cause),
             Command::Job(command) => self.on_job(command, &request.cause),
             Command::Repository(command) => self.on_repository(command, &request.cause),
+            Command::Far(command) => self.on_far(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

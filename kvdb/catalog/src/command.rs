@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod domain;
+mod far;
 mod job;
 mod node;
 mod replica;
@@ -14,6 +15,7 @@ mod volume;
 pub use access::AccessCommand;
 pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
+pub use far::{FarCommand, PeerCommand, ProtectionCommand};
 pub use job::{IntakeStep, JobCommand, MoveStep};
 pub use node::{NodeCommand, Start};
 pub use replica::{ReplicaCommand, Sighting};
@@ -71,6 +73,8 @@ pub enum Command {
     Job(JobCommand),
     /// About a repository of backups.
     Repository(Box<RepositoryCommand>),
+    /// About a peer or a protection.
+    Far(Box<FarCommand>),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }

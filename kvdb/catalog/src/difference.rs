@@ -33,6 +33,7 @@ impl Catalog {
             unheard_images: _,
             schedules: _,
             repositories: _,
+            far: _,
             jobs,
             cluster_name: _,
             revision: _,

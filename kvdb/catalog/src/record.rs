@@ -1,5 +1,5 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `repository`, `job` (found through `jobs`),
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `repository`, `peer`, `protection` and `standing` (far copies), `job` (found through `jobs`),
 //! `access` (who may reach the cluster), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
@@ -13,12 +13,15 @@ mod intake;
 mod job;
 mod jobs;
 mod node;
+mod peer;
+mod protection;
 mod replica;
 mod repository;
 mod restore;
 mod schedule;
 mod snapshot;
 mod snapshots;
+mod standing;
 mod unheard;
 mod volume;
 mod volumes;
@@ -44,6 +47,11 @@ pub use job::{
 };
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
+pub use peer::{Contact, Far, Invitation, Pairing, PeerChange, PeerLimit, PeerRecord};
+pub use protection::{
+    Announcement, Membership, PointId, PointRecord, ProtectionPlan, ProtectionRecord,
+    ProtectionState, RelocationRequest, TransferFigures, TransferRecord,
+};
 pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
 pub use repository::{
     BackupPoint, BackupTask, RepositoryCheck, RepositoryJob, RepositoryRecord, RepositorySettings,
@@ -55,6 +63,7 @@ pub use schedule::{
 };
 pub use snapshot::{Cut, Hold, Origin, SnapshotMember, SnapshotRecord, SnapshotState};
 pub use snapshots::Snapshots;
+pub use standing::{Direction, Relation, Role, Standing};
 pub use unheard::{Inventory, UnheardImages};
 pub use volume::{
     Deletion, Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,

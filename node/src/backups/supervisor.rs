@@ -4,11 +4,11 @@ use super::attempt::{Attempt, Worker};
 use super::{restoring, upkeep, writing};
 use crate::own_state::OwnState;
 use crate::repositories::{opening, peers, runtime};
+use crate::tasks;
 use isthmus_catalog::{
     Catalog, Command, IntakeStep, JobCommand, JobId, JobRecord, RepositoryCommand, RepositoryTask,
 };
 use isthmus_repository::Error;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -18,28 +18,16 @@ const KEYS_PERIOD: Duration = Duration::from_secs(2);
 
 /// Runs until it is dropped, which ends all tasks.
 pub async fn run(own: Arc<OwnState>) {
-    tokio::join!(follow_jobs(&own), follow_repositories(&own));
-}
-
-async fn follow_jobs(own: &Arc<OwnState>) {
-    // A set aborts its one task when it is dropped.
-    let mut tasks: BTreeMap<(JobId, u64), JoinSet<()>> = BTreeMap::new();
-    let mut news = own.kvdb.watch();
-    loop {
-        let (catalog, mut before) = (news.newest(), std::mem::take(&mut tasks));
-        for (id, job) in catalog.jobs.running().filter(|(_, it)| is_ours(own, it)) {
-            let key = (id, job.fence);
-            tasks.insert(
-                key,
-                before.remove(&key).unwrap_or_else(|| start(own, id, job)),
-            );
-        }
-        drop(before);
-        if news.changed().await.is_err() {
-            // kvdb has stopped here, so the jobs get other workers.
-            return;
-        }
-    }
+    let wanted = |catalog: &Catalog| {
+        let ours = catalog.jobs.running().filter(|(_, it)| is_ours(&own, it));
+        Vec::from_iter(ours.map(|(id, job)| (id, job.fence)))
+    };
+    let start =
+        |catalog: &Catalog, (id, _): &(JobId, u64)| Some(start(&own, *id, catalog.jobs.get(*id)?));
+    tokio::join!(
+        tasks::follow(&own, wanted, start),
+        follow_repositories(&own)
+    );
 }
 
 fn is_ours(own: &OwnState, job: &JobRecord) -> bool {
@@ -134,6 +122,9 @@ async fn follow_repositories(own: &Arc<OwnState>) {
         }
         for record in catalog.repositories.values() {
             peers::key(own, record.settings.secrets.key).await;
+        }
+        for record in catalog.far.peers.values() {
+            peers::key(own, record.pairing.token.key).await;
         }
         let ids = repository_ids(&catalog);
         if cached

@@ -5,8 +5,10 @@ use super::stream_job::{self, STALL_MAX};
 use crate::own_state::OwnState;
 use crate::transfer_reports::Transfer;
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, stream};
 use isthmus_transfer::VolumeError;
+use isthmus_transfer::digests::Chosen;
 use isthmus_transfer::stream::{Encoder, Header, Record, send};
 use isthmusd_admin::access::{ByteStream, ExportOrder};
 use std::sync::Arc;
@@ -30,7 +32,7 @@ struct Export {
     /// None while a thread uses it.
     encoder: Option<Encoder>,
     client: mpsc::Sender<Bytes>,
-    transfer: Transfer,
+    transfer: Option<Transfer>,
     position: u64,
     data_bytes: u64,
 }
@@ -40,6 +42,7 @@ pub fn begin(own: Arc<OwnState>, order: ExportOrder) -> ByteStream {
     let (client, mut pieces) = mpsc::channel(1);
     let ExportOrder {
         job,
+        ranges,
         what,
         header,
         compresses,
@@ -51,26 +54,30 @@ pub fn begin(own: Arc<OwnState>, order: ExportOrder) -> ByteStream {
         what.snapshot,
         header.volume.bytes,
     );
+    let image = Chosen { image, ranges };
     let mut export = Export {
         encoder: Some(Encoder::new(&header, compresses)),
         position: header.offset,
         header,
         client,
-        transfer: own.transfers.begin(job, FENCE),
+        transfer: job.map(|it| own.transfers.begin(it, FENCE)),
         data_bytes: 0,
     };
     tokio::spawn(async move {
         let _connection = connection;
         let base = what.base.map(|it| it.0);
+        let lost = OptionFuture::from(job.map(|it| stream_job::lost(&own, (it, FENCE))));
         let sent = match export.send_header(&image, base).await {
             Err(why) => Err(why),
             Ok(()) => tokio::select! {
                 sent = export.send_frames(&image, base) => sent,
-                why = stream_job::lost(&own, (job, FENCE)) => Err(why),
+                Some(why) = lost => Err(why),
             },
         };
         // First, so that the holds are gone when the client has its trailer.
-        stream_job::end(&own, (job, FENCE), sent.clone().err()).await;
+        if let Some(job) = job {
+            stream_job::end(&own, (job, FENCE), sent.clone().err()).await;
+        }
         export.send_end(sent).await;
     });
     stream::poll_fn(move |context| pieces.poll_recv(context))
@@ -79,7 +86,11 @@ pub fn begin(own: Arc<OwnState>, order: ExportOrder) -> ByteStream {
 }
 
 impl Export {
-    async fn send_header(&mut self, image: &ImageReader, base: Option<u64>) -> Result<(), String> {
+    async fn send_header(
+        &mut self,
+        image: &Chosen<ImageReader>,
+        base: Option<u64>,
+    ) -> Result<(), String> {
         if self.header.offset == 0 {
             let counted = timeout(COUNT_WITHIN, send::data_bytes(image, base)).await;
             self.header.data_bytes = counted.ok().and_then(Result::ok);
@@ -87,7 +98,11 @@ impl Export {
         (self.client.send(self.header.encode()).await).map_err(|_| gone())
     }
 
-    async fn send_frames(&mut self, image: &ImageReader, base: Option<u64>) -> Result<(), String> {
+    async fn send_frames(
+        &mut self,
+        image: &Chosen<ImageReader>,
+        base: Option<u64>,
+    ) -> Result<(), String> {
         let mut read_at = Instant::now();
         let mut batches = send::records(image, base, self.position).ready_chunks(BATCH_MAX);
         loop {
@@ -114,7 +129,9 @@ impl Export {
             match error {
                 None => {}
                 Some(VolumeError::Unavailable(why)) if read_at.elapsed() < STALL_MAX => {
-                    self.transfer.update(|it| it.obstacle = Some(why));
+                    if let Some(transfer) = &self.transfer {
+                        transfer.update(|it| it.obstacle = Some(why));
+                    }
                     batches = send::records(image, base, self.position).ready_chunks(BATCH_MAX);
                     sleep(RETRY_PAUSE).await;
                 }
@@ -170,7 +187,10 @@ impl Export {
     }
 
     fn report(&self) {
-        self.transfer.update(|it| {
+        let Some(transfer) = &self.transfer else {
+            return;
+        };
+        transfer.update(|it| {
             (it.done_bytes, it.total_bytes) = self.header.progress(self.position, self.data_bytes);
             (it.activity, it.obstacle) = (it.activity + 1, None);
         });

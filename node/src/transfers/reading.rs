@@ -54,6 +54,12 @@ impl ImageReader {
         }
     }
 
+    /// The same for an image whose size this node's catalog has.
+    pub fn of(own: &Arc<OwnState>, volume: VolumeId, snapshot: SnapshotId) -> ImageReader {
+        let bytes = isthmus_advice::streams::image_bytes(&own.kvdb.catalog(), snapshot, volume);
+        ImageReader::new(Arc::clone(own), volume, snapshot, bytes)
+    }
+
     /// The nodes to ask, best first.
     fn holders(&self, catalog: &Catalog) -> Result<Vec<NodeId>, VolumeError> {
         let me = self.own.store.node;

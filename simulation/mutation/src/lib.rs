@@ -198,10 +198,35 @@ pub enum Mutation {
     PruneHeldSnapshots,
     /// A schedule deletes the last snapshots of a volume that can still be undeleted.
     PruneDeletedVolumes,
+    /// A relocation hands over before the peer has the last point.
+    HandOverEarly,
+    /// A receiver takes the role before the source has given it up.
+    TakeRoleEarly,
+    /// A source keeps serving after it has heard of the peer's failover.
+    IgnoreFarFailover,
+    /// Keep rules delete the point that both ends have.
+    PruneCommonPoint,
+    /// A peer's keep rule overrides the minimum retention.
+    IgnoreFarRetention,
+    /// A receiver takes a point that is older than its newest.
+    ReceiveOlderPoint,
+    /// A forced generation serves protected volumes without a confirmation.
+    TrustForcedRole,
 }
 
 impl Mutation {
-    /// All of them.
+    /// Those that take two clusters to show.
+    pub const FAR: [Mutation; 7] = [
+        Mutation::HandOverEarly,
+        Mutation::TakeRoleEarly,
+        Mutation::IgnoreFarFailover,
+        Mutation::PruneCommonPoint,
+        Mutation::IgnoreFarRetention,
+        Mutation::ReceiveOlderPoint,
+        Mutation::TrustForcedRole,
+    ];
+
+    /// All that one cluster shows.
     pub const ALL: [Mutation; 95] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,

@@ -236,7 +236,7 @@ impl<R> Replica<R> {
     /// Whether clients may come here, as far as an orchestrator has said where the volume is used.
     fn is_let_in(&self, catalog: &Catalog, came_to: NodeId) -> bool {
         catalog.lets_in(self.volume, self.engine.me().node, came_to)
-            && (catalog.volumes.get(&self.volume)).is_none_or(|it| !it.is_closed_by_restore())
+            && (catalog.volumes.get(&self.volume)).is_none_or(|it| !it.is_closed())
     }
 
     /// Why a client can't come, if that is known to last.
@@ -302,6 +302,9 @@ impl<R> Replica<R> {
                 "choose which replica of {} to keep: a new generation of the cluster was forced, or all in-sync replicas were declared off or went back in time. Run `domain-ctl recover volume {}`",
                 record.name, record.name
             ));
+        }
+        if let Some(refusal) = catalog.standby_refusal(self.volume) {
+            return Some(refusal);
         }
         if record.is_half_restored() {
             return Some(record.half_restore_refusal());

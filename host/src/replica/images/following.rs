@@ -74,6 +74,7 @@ impl<R> Replica<R> {
             .and_then(|it| it.restore);
         let restore = receiving.or(record.and_then(|it| it.restore_to_write()));
         self.on_restore(context, restore, receiving.is_some());
+        self.on_standby(context, record.is_some_and(|it| it.is_standby));
         let cutting = catalog.snapshots.cutting(volume);
         self.images.cutting.keep_only(cutting.map(|(id, _)| id));
         let needs_primary =

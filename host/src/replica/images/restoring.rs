@@ -33,6 +33,8 @@ pub(super) struct Restoring {
     wanted: Option<Restore>,
     /// Whether a job's worker writes the content, and this primary only keeps clients out.
     is_receiving: bool,
+    /// Whether a protection keeps clients out.
+    is_standby: bool,
     run: Option<Run>,
     not_before: Time,
     /// All before this place is restored.
@@ -95,6 +97,7 @@ impl Restoring {
         *self = Restoring {
             wanted: self.wanted,
             is_receiving: self.is_receiving,
+            is_standby: self.is_standby,
             is_short_of_space: self.is_short_of_space && self.wanted.is_some(),
             ..Restoring::default()
         };
@@ -140,9 +143,17 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Whether a client may still write: that belongs into the snapshot before the restore, and not on top of it.
+    /// Sends the clients away when the volume's protection stops serving here (decision 74).
+    pub(super) fn on_standby(&mut self, context: &mut Context<'_, R>, is_standby: bool) {
+        let was_standby = std::mem::replace(&mut self.images.restoring.is_standby, is_standby);
+        if is_standby && !was_standby && self.attachment.clients() > 0 {
+            context.outputs.demoted.push(self.volume);
+        }
+    }
+
+    /// Whether a client may still write: that belongs into the snapshot before the restore, or into a relocation's last point.
     pub(super) fn restore_waits_for_clients(&self) -> bool {
-        self.images.restoring.wanted.is_some()
+        (self.images.restoring.wanted.is_some() || self.images.restoring.is_standby)
             && (self.attachment.clients() > 0
                 || self.requests.count() > 0
                 || !self.barrier.is_empty())

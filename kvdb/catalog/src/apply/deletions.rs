@@ -40,6 +40,7 @@ impl Catalog {
         let why = format!("volume {} was deleted", self.volume_names(&[id]).concat());
         self.fail_snapshots_of(id, &why);
         self.forget_backups_of(id);
+        self.leave_protection(id);
         // A clock that is behind must not make it expire early.
         let at_ms = match self.access.agreed_ms {
             agreed_ms if at_ms < agreed_ms => agreed_ms.saturating_add(AGREED_AGE_MS_MAX),

@@ -131,6 +131,7 @@ impl Catalog {
         | VolumeCommand::Publish { volume, .. }
         | VolumeCommand::Attach { volume, .. } = command
         {
+            self.check_not_standby(*volume)?;
             self.check_not_restoring(self.volume(*volume)?)?;
         }
         match command {
@@ -253,13 +254,19 @@ impl Catalog {
                 snapshot,
                 before,
                 force,
-            } => self.restore_volumes(&[*volume].into(), *snapshot, before, *force, at_ms),
+            } => {
+                self.check_not_standby(*volume)?;
+                self.restore_volumes(&[*volume].into(), *snapshot, before, *force, at_ms)
+            }
             SnapshotCommand::RestoreGroup {
                 volumes,
                 snapshot,
                 before,
                 force,
-            } => self.restore_volumes(volumes, *snapshot, before, *force, at_ms),
+            } => {
+                (volumes.iter()).try_for_each(|it| self.check_not_standby(*it))?;
+                self.restore_volumes(volumes, *snapshot, before, *force, at_ms)
+            }
             SnapshotCommand::AcceptHalfRestore { volume } => self.accept_half_restore(*volume),
             SnapshotCommand::NoteCut {
                 snapshot,

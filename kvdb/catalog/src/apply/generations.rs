@@ -71,6 +71,7 @@ impl Catalog {
             self.volumes.len()
         );
         self.give_up_restores_and_cuts(&mut what);
+        self.doubt_protections();
         Ok(Outcome::Audited(Answer::Done, what))
     }
 

@@ -50,7 +50,14 @@ impl Catalog {
             JobCommand::Evacuate { node } => self.begin_evacuation(node, cause),
             JobCommand::Flatten { volume } => self.begin_flatten(volume, cause),
             JobCommand::Export { what, node } => self.begin_export(what, node, cause),
-            JobCommand::Receive { ref plan } => self.begin_intake(plan, cause),
+            JobCommand::Receive { ref plan } => {
+                for planned in &plan.volumes {
+                    if let crate::Destination::Existing(id) = planned.destination {
+                        self.check_not_standby(id)?;
+                    }
+                }
+                self.begin_intake(plan, cause)
+            }
             JobCommand::Received {
                 job,
                 fence,
@@ -114,7 +121,12 @@ impl Catalog {
                     self.follow_repository_job((id, it), is_forced, request.cause.at_ms)
                 }
             };
-            news.extend(outcome.map(|it| self.end_job(id, it, request.cause.at_ms)));
+            let Some(outcome) = outcome else { continue };
+            let what = self.end_job(id, outcome, request.cause.at_ms);
+            match self.end_transfer(id, request.cause.at_ms) {
+                true => _ = self.jobs.ended.pop_back(),
+                false => news.push(what),
+            }
         }
         if is_forced {
             self.release_orphaned_bases(&mut String::new());
@@ -217,7 +229,7 @@ impl Catalog {
         let news = match (job.blocked_since_ms.is_some(), is_blocked) {
             (false, true) => Some("is blocked".to_owned()),
             (true, false) => Some(format!("continues: {stage}")),
-            _ if job.repository_job().is_some() => None,
+            _ if job.repository_job().is_some() || job.protection().is_some() => None,
             _ => (job.stage != stage).then(|| format!("is now {stage}")),
         };
         let what = news.map(|news| format!("job {id} ({}) {news}", job.title));
@@ -298,6 +310,7 @@ impl Catalog {
         if undone {
             let end = self.end_job(id, JobOutcome::Cancelled, cause.at_ms);
             what.push_str(&format!("; {end}"));
+            self.end_transfer(id, cause.at_ms);
         }
         Ok(Outcome::Audited(Answer::Done, what))
     }

@@ -43,7 +43,7 @@ impl Catalog {
     }
 
     /// Refuses too many, and those that are not spelled as Kubernetes wants it.
-    fn check_labels(labels: &BTreeMap<String, String>) -> Result<(), Refusal> {
+    pub(super) fn check_labels(labels: &BTreeMap<String, String>) -> Result<(), Refusal> {
         let bytes: usize = labels
             .iter()
             .map(|(key, value)| key.len() + value.len())

@@ -68,15 +68,25 @@ impl Catalog {
                 )));
             }
             self.check_room_for_job()?;
-            if !force {
-                self.check_unattached(volume, |_, _| true)?;
-                self.check_unpublished(volume)?;
-            }
-            let users =
-                (volume.attachments.keys().copied()).chain(volume.published.map(|it| it.node));
-            for node in users {
-                what.push_str(&format!("; taken from {}", self.node_name(node)));
-            }
+            self.check_unheld_by_clients(*id, force, what)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a volume that is attached or published. With `force`, its users are added to the text for the audit trail instead.
+    pub(super) fn check_unheld_by_clients(
+        &self,
+        id: VolumeId,
+        force: bool,
+        what: &mut String,
+    ) -> Result<(), Refusal> {
+        let volume = self.volume(id)?;
+        if !force {
+            self.check_unattached(volume, |_, _| true)?;
+            self.check_unpublished(volume)?;
+        }
+        for node in (volume.attachments.keys().copied()).chain(volume.published.map(|it| it.node)) {
+            what.push_str(&format!("; taken from {}", self.node_name(node)));
         }
         Ok(())
     }

@@ -56,6 +56,8 @@ impl Catalog {
         self.level = self.level.max(held.level);
         // Jobs describe work on that data. Forcing the generation ends those that are running.
         self.jobs = held.jobs.clone();
+        // Roles and points describe that data too, and the peers know only the newer credentials.
+        self.far = held.far.clone();
         self.keep_nodes_of(held, differences);
         let volumes = std::mem::take(&mut self.volumes);
         let snapshots = std::mem::take(&mut self.snapshots);

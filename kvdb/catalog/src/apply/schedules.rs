@@ -238,7 +238,7 @@ impl ScheduleRecord {
 
 impl SchedulePlan {
     /// Checks the bounds. Whether its texts mean anything, the node that takes the request has checked.
-    fn check(&self) -> Result<(), Refusal> {
+    pub(super) fn check(&self) -> Result<(), Refusal> {
         let mut texts = vec![&self.time_zone];
         match &self.pace {
             Pace::Every { seconds: 0 } => {

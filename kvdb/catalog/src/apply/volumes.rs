@@ -295,6 +295,7 @@ impl Catalog {
         idle: Option<Epoch>,
     ) -> Result<&VolumeRecord, Refusal> {
         let volume = self.volume(id)?;
+        self.check_not_a_copy(id)?;
         self.check_unattached(volume, |_, _| true)?;
         // A restore admits no clients, and may never end.
         let is_idle = (volume.opened && idle == Some(volume.epoch)) || volume.restore.is_some();

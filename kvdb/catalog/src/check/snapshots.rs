@@ -93,6 +93,13 @@ impl Catalog {
             );
         }
         rule(
+            volume.is_standby
+                == self.protection_of(id).is_some_and(|(_, it)| {
+                    !it.serves() || it.members[&id] == crate::Membership::Former
+                }),
+            "a protected volume takes clients only at its serving source",
+        );
+        rule(
             volume.restore.is_some() || volume.restore_course == RestoreCourse::Forward,
             "only a running restore has a course",
         );

@@ -62,6 +62,10 @@ struct ThirdLevel {
     provenances: BTreeMap<SnapshotId, BTreeMap<VolumeId, crate::Provenance>>,
     repositories: BTreeMap<String, RepositoryRecord>,
     adopted_sets: BTreeSet<String>,
+    invitations: BTreeMap<crate::Fingerprint, crate::Invitation>,
+    peers: BTreeMap<String, crate::PeerRecord>,
+    protections: BTreeMap<String, crate::ProtectionRecord>,
+    standby: BTreeMap<VolumeId, ()>,
 }
 
 impl Additions {
@@ -135,6 +139,10 @@ impl Additions {
                     .filter(|(_, it)| it.has_adopted_set)
                     .map(|(name, _)| name.clone())
                     .collect(),
+                invitations: catalog.far.invitations.clone().into_iter().collect(),
+                peers: catalog.far.peers.clone().into_iter().collect(),
+                protections: catalog.far.protections.clone().into_iter().collect(),
+                standby: column(volumes, |it| it.is_standby.then_some(())),
             },
         }
     }
@@ -156,6 +164,11 @@ impl Additions {
         catalog.unheard_images.heard = self.third.heard_images;
         catalog.jobs = Jobs::of(self.third.jobs, self.third.last_job);
         catalog.repositories = self.third.repositories.into_iter().collect();
+        catalog.far = crate::Far {
+            invitations: self.third.invitations.into_iter().collect(),
+            peers: self.third.peers.into_iter().collect(),
+            protections: self.third.protections.into_iter().collect(),
+        };
         catalog.schedules = self.schedules.into_iter().collect();
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);
@@ -187,6 +200,7 @@ impl Additions {
             volume.loss_accepted = self.third.accepted_losses.remove(id);
             volume.restore_course = self.third.restore_courses.remove(id).unwrap_or_default();
             volume.half_restores = self.third.half_restores.remove(id).unwrap_or_default();
+            volume.is_standby = self.third.standby.contains_key(id);
             volume.last_restore = self.last_restores.remove(id);
             (*id, volume)
         });

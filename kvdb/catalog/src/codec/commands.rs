@@ -4,7 +4,7 @@
 //! it. So whatever the released version knows is written as it reads it, and the form tells the level that a command needs.
 
 use crate::command::Command::{
-    self, Access, Cluster, Domain, Job, Node, Replica, Repository, Schedule, Snapshot, Volume,
+    self, Access, Cluster, Domain, Far, Job, Node, Replica, Repository, Schedule, Snapshot, Volume,
 };
 use crate::command::{
     AccessCommand as A, ClusterCommand as C, DomainCommand as D, DueRun, JobCommand as J, MoveStep,
@@ -293,6 +293,7 @@ forms! {
         InRepository(command: Box<crate::RepositoryCommand>) = [Repository(command)];
         Export(what: crate::ExportJob, node: NodeId)
             = [Job(J::Export { what, node })];
+        AboutFarCopies(command: Box<crate::FarCommand>) = [Far(command)];
     }
 }
 

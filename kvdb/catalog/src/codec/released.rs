@@ -102,6 +102,7 @@ impl Released {
             unheard_images: crate::UnheardImages::default(),
             schedules: imbl::OrdMap::new(),
             repositories: Default::default(),
+            far: crate::Far::default(),
             jobs: crate::Jobs::default(),
             generation: self.generation,
             lineage: self.lineage,

@@ -52,6 +52,8 @@ pub struct Catalog {
     pub schedules: OrdMap<String, ScheduleRecord>,
     /// Repositories of backups by name.
     pub repositories: OrdMap<String, super::RepositoryRecord>,
+    /// Peers and protections.
+    pub far: super::Far,
     /// Running jobs, and the last ones that ended.
     pub jobs: super::Jobs,
     /// Who may reach the cluster.

@@ -43,6 +43,13 @@ pub enum IntakeSource {
         /// The rate limit.
         bytes_per_second_max: Option<u64>,
     },
+    /// A point of a peer (decision 74).
+    Peer {
+        /// The protection's name.
+        protection: String,
+        /// The point.
+        point: super::PointId,
+    },
 }
 
 /// One volume's part in an intake.
@@ -134,6 +141,7 @@ impl IntakeSource {
         match self {
             IntakeSource::Stream { .. } => "imported",
             IntakeSource::Backup { .. } => "restored from a backup",
+            IntakeSource::Peer { .. } => "received from a peer",
         }
     }
 }

@@ -196,6 +196,15 @@ impl JobRecord {
         }
     }
 
+    /// The name of the protection whose point it receives.
+    #[must_use]
+    pub fn protection(&self) -> Option<&str> {
+        match &self.intake()?.source {
+            crate::IntakeSource::Peer { protection, .. } => Some(protection),
+            _ => None,
+        }
+    }
+
     /// Its state, if it is an evacuation.
     #[must_use]
     pub fn evacuation(&self) -> Option<&EvacuationJob> {

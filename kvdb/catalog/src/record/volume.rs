@@ -92,6 +92,8 @@ pub struct VolumeRecord {
     pub half_restores: BTreeMap<NodeId, HalfRestore>,
     /// The epoch at which an operator last gave up records that its only member had lost. Empty below level 3.
     pub loss_accepted: Option<Epoch>,
+    /// Whether its protection keeps clients out (decision 74). False below level 3.
+    pub is_standby: bool,
 }
 
 /// When a volume was deleted, and until when it is kept, in ms of wall-clock time since 1970.

@@ -78,7 +78,7 @@ impl Catalog {
         })
     }
 
-    pub(super) fn begin_intake(
+    pub(in crate::apply) fn begin_intake(
         &mut self,
         plan: &IntakePlan,
         cause: &Cause,
@@ -121,6 +121,10 @@ impl Catalog {
                 return Err(Refusal::UnknownNode(*node));
             }
             IntakeSource::Stream { node } => (format!("import {named}"), Some(*node)),
+            IntakeSource::Peer { protection, point } => (
+                format!("receive point {} of protection {protection}", point.number),
+                None,
+            ),
             IntakeSource::Backup {
                 repository, backup, ..
             } => {
@@ -228,7 +232,7 @@ impl Catalog {
         Ok((id, part))
     }
 
-    fn unused_snapshot_name(&self, wanted: &str) -> String {
+    pub(in crate::apply) fn unused_snapshot_name(&self, wanted: &str) -> String {
         let numbered = (2..).map(|number| format!("{wanted:.52}-{number}"));
         let mut names = std::iter::once(format!("{wanted:.63}"))
             .chain(numbered.take(Catalog::SNAPSHOTS_MAX + 1));
@@ -291,7 +295,7 @@ impl Catalog {
     }
 
     /// [`Catalog::follow_intake`] undoes the job in the same commit.
-    pub(super) fn fail_intake(&mut self, id: JobId, why: &str) -> Outcome {
+    pub(in crate::apply) fn fail_intake(&mut self, id: JobId, why: &str) -> Outcome {
         let mut is_new = false;
         self.edit_intake(id, |intake| {
             is_new = intake.failure.is_none();
@@ -469,7 +473,7 @@ impl Catalog {
         ))
     }
 
-    fn edit_intake(&mut self, id: JobId, change: impl FnOnce(&mut Intake)) {
+    pub(in crate::apply) fn edit_intake(&mut self, id: JobId, change: impl FnOnce(&mut Intake)) {
         self.jobs.edit(id, |job| {
             if let JobKind::Restore {
                 intake: Some(intake),

@@ -9,7 +9,11 @@ use isthmus_engine::VolumeId;
 
 impl Catalog {
     /// Gives the volume's restore a job, if it has none. Returns the text for the audit trail.
-    pub(super) fn begin_restore_job(&mut self, id: VolumeId, cause: &Cause) -> Option<String> {
+    pub(in crate::apply) fn begin_restore_job(
+        &mut self,
+        id: VolumeId,
+        cause: &Cause,
+    ) -> Option<String> {
         self.mark_restoring(id);
         let restore = self.live_volume(id).ok()?.restore?;
         if self.running_restore(id).is_some() || self.check_room_for_job().is_err() {

@@ -1,0 +1,9 @@
+//! Far copies (decision 74): [`wire`] (what peers send each other), [`plan`] (an operator's settings), [`transfer`] (what a point consists
+//! of, and where it goes), [`roles`] (failover and reverse), [`view`] and `problems` (what people see).
+
+pub mod plan;
+mod problems;
+pub mod roles;
+pub mod transfer;
+pub mod view;
+pub mod wire;

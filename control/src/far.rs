@@ -1,0 +1,212 @@
+//! The leader cuts each protection's points when they are due (decision 74). The catalog does the rest: it keeps and deletes them.
+
+use crate::controller::{Controller, Detail, Findings, View};
+use crate::schedules::calendar::{Calendar, run_name};
+use isthmus_catalog::{
+    Catalog, Command, FarCommand, Pace, PeerRecord, PointId, ProtectionCommand, ProtectionRecord,
+    Role, Subjects,
+};
+use isthmus_engine::{Time, VolumeId};
+use isthmus_notation::Selector;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A `sync` or a relocation is noticed within this time.
+const PERIOD: Duration = Duration::from_millis(250);
+/// A point that can't be cut is tried again after this time.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A point that is dated further in the future was cut by a wrong clock, and must not hold up the next.
+const SKEW_MS: u64 = 60_000;
+
+/// Cuts points.
+#[derive(Debug, Default)]
+pub struct Points {
+    /// When a point was last asked for, by protection.
+    tried: BTreeMap<String, Time>,
+}
+
+impl Controller for Points {
+    fn needs(&self, catalog: &Catalog) -> Option<Detail> {
+        let mut all = catalog.far.protections.values();
+        all.any(|it| it.standing.role.sends())
+            .then_some(Detail::Nodes)
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Findings {
+        let (catalog, mut findings) = (view.catalog, Findings::again_after(PERIOD));
+        self.tried.retain(|_, at| view.now.since(*at) < RETRY_PAUSE);
+        for (name, record) in &catalog.far.protections {
+            if !record.standing.role.sends()
+                || record.is_doubted
+                || record.cutting.is_some()
+                || self.tried.contains_key(name)
+            {
+                continue;
+            }
+            let is_due = next_ms(catalog, record, view.now_ms).is_some_and(|it| it <= view.now_ms);
+            let command = match full_disk(view, record) {
+                // A relocation needs its points.
+                Some(why) if record.serves() => ProtectionCommand::Yield(why),
+                _ if is_due => cut(catalog, name, record, view.now_ms),
+                _ => continue,
+            };
+            self.tried.insert(name.clone(), view.now);
+            let command = Command::Far(Box::new(FarCommand::Protection(name.clone(), command)));
+            findings
+                .commands
+                .push((command, format!("protection {name}")));
+        }
+        findings
+    }
+}
+
+/// When the source's next point is due; it may be in the past.
+#[must_use]
+pub fn next_ms(catalog: &Catalog, record: &ProtectionRecord, now_ms: u64) -> Option<u64> {
+    let newest = catalog.points(record).next_back().map(|it| it.id);
+    let theirs = record.heard.as_ref().and_then(|it| it.newest);
+    // The receiver takes only a higher number than its own.
+    let is_behind = |it: PointId| {
+        it.number < record.wanted_number
+            || theirs.is_some_and(|theirs| theirs != it && theirs.number >= it.number)
+    };
+    match (record.standing.role, newest.filter(|it| !is_behind(*it))) {
+        (Role::Source | Role::Relocating { .. }, None) => Some(now_ms),
+        (Role::Source, Some(newest)) if newest.at_ms > now_ms.saturating_add(SKEW_MS) => {
+            Some(now_ms)
+        }
+        (Role::Source, Some(newest)) => Calendar::new(&record.plan.pace, &record.plan.time_zone)
+            .ok()?
+            .next_after(newest.at_ms),
+        _ => None,
+    }
+}
+
+/// The volumes that the protection `name` would cover now, and a note on those that are left out.
+#[must_use]
+pub fn group(
+    catalog: &Catalog,
+    name: &str,
+    subjects: &Subjects,
+) -> (BTreeSet<VolumeId>, Option<String>) {
+    let mut left_out = Vec::new();
+    let mut volumes = match subjects {
+        Subjects::Named(names) => {
+            let lacking = names
+                .iter()
+                .filter(|it| catalog.volumes.named(it).is_none());
+            left_out.extend(lacking.map(|it| format!("{it} does not exist")));
+            BTreeSet::from_iter(
+                names
+                    .iter()
+                    .filter_map(|it| Some(catalog.volumes.named(it)?.0)),
+            )
+        }
+        Subjects::Selected(selector) => {
+            let selector = selector.parse::<Selector>().ok();
+            let selected = (catalog.volumes.live()).filter(|(_, it)| {
+                selector
+                    .as_ref()
+                    .is_some_and(|selector| selector.selects(&it.labels))
+            });
+            selected.map(|(id, _)| *id).collect()
+        }
+    };
+    volumes.retain(|id| {
+        let volume = &catalog.volumes[id];
+        let why = match catalog.protection_of(*id) {
+            Some((own, it))
+                if own == name && it.members[id] == isthmus_catalog::Membership::Current =>
+            {
+                return true;
+            }
+            // A copy has its original's labels.
+            Some(_) if volume.is_standby && matches!(subjects, Subjects::Selected(_)) => {
+                return false;
+            }
+            Some((own, _)) if own == name => "is a former copy".to_owned(),
+            Some((other, _)) => format!("belongs to protection {other}"),
+            None if volume.is_closed() => "is being restored".to_owned(),
+            None => return true,
+        };
+        left_out.push(format!("{} {why}", volume.name));
+        false
+    });
+    let note = (!left_out.is_empty())
+        .then(|| format!("volumes are left out: {:.400}", left_out.join(", ")));
+    (volumes, note)
+}
+
+/// This cluster's own rate limit for the peer now.
+#[must_use]
+pub fn own_limit(peer: &PeerRecord, now_ms: u64) -> Option<u64> {
+    peer.limits.first()?;
+    let time = Calendar::new(&Pace::Every { seconds: 1 }, &peer.time_zone)
+        .ok()?
+        .local(now_ms)?;
+    let minute =
+        u16::from(time.hour().unsigned_abs()) * 60 + u16::from(time.minute().unsigned_abs());
+    let applies = |[from, to]: [u16; 2]| match from < to {
+        true => (from..to).contains(&minute),
+        false => !(to..from).contains(&minute),
+    };
+    let hourly = peer
+        .limits
+        .iter()
+        .find(|it| it.minutes.is_some_and(applies));
+    let limit = hourly.or_else(|| peer.limits.iter().find(|it| it.minutes.is_none()))?;
+    Some(limit.bytes_per_second_max).filter(|it| *it > 0)
+}
+
+/// The lower of both ends' limits.
+#[must_use]
+pub fn limit(peer: &PeerRecord, now_ms: u64) -> Option<u64> {
+    let announced = peer.announced_limit.filter(|it| *it > 0);
+    own_limit(peer, now_ms).into_iter().chain(announced).min()
+}
+
+/// The id of the key to the token for the protection's peer.
+pub(crate) fn key_of(catalog: &Catalog, protection: &str) -> Option<u64> {
+    let (_, peer) = catalog
+        .far
+        .peer_with_id(catalog.far.protections.get(protection)?.peer)?;
+    Some(peer.pairing.token.key)
+}
+
+fn cut(catalog: &Catalog, name: &str, record: &ProtectionRecord, now_ms: u64) -> ProtectionCommand {
+    match group(catalog, name, &record.plan.subjects) {
+        (volumes, note) if volumes.is_empty() => ProtectionCommand::Problem(
+            note.unwrap_or_else(|| "no volume matches its selector".to_owned()),
+        ),
+        (volumes, note) => ProtectionCommand::Cut {
+            after: record.last_number,
+            snapshot: run_name(name, now_ms),
+            volumes,
+            note,
+        },
+    }
+}
+
+/// Points give way before clients' writes fail for lack of space.
+fn full_disk(view: &View<'_>, record: &ProtectionRecord) -> Option<String> {
+    let has_replica = |node| {
+        (record
+            .members
+            .keys()
+            .filter_map(|id| view.catalog.volumes.get(id)))
+        .any(|it| it.replicas.contains(node))
+    };
+    let is_full = |report: &crate::Report| {
+        report
+            .space
+            .is_some_and(crate::jobs::flatten::is_nearly_used_up)
+    };
+    let mut reports = view.reports.iter();
+    let (node, _) = reports.find(|(node, it)| {
+        is_full(it) && view.catalog.in_active_domain(**node) && has_replica(*node)
+    })?;
+    Some(format!(
+        "the disk of {} is nearly full",
+        view.catalog.node_name(*node)
+    ))
+}

@@ -1,0 +1,239 @@
+//! What this cluster tells a peer, and what it does with the peer's answer. A peer is not trusted: all that it says is bounded, and none of
+//! it deletes data.
+
+use crate::answer::{Answer, Refusal};
+use crate::apply::{Outcome, cut};
+use crate::command::Cause;
+use crate::record::{
+    Announcement, Catalog, Direction, Far, Lineage, PeerRecord, ProtectionRecord, ProtectionState,
+    Relation, Role, Standing,
+};
+
+/// A higher number of a point would leave too few for later ones.
+const NUMBER_MAX: u64 = 1 << 52;
+
+impl Catalog {
+    /// What this cluster tells the peer, without its rate limit and the progress of its transfers.
+    #[must_use]
+    pub fn announcement(&self, peer: &PeerRecord) -> Announcement {
+        let shared = self.far.shared_with(peer.pairing.cluster_id);
+        let ended =
+            (peer.ended.iter()).map(|id| (*id, "the protection was deleted there".to_owned()));
+        Announcement {
+            generation: self.lineage.clone(),
+            heard_generation: peer.generation.clone(),
+            bytes_per_second_max: None,
+            protections: shared
+                .map(|(name, it)| (name.clone(), self.protection_state(it)))
+                .collect(),
+            refused: peer.refused.clone().into_iter().chain(ended).collect(),
+        }
+    }
+
+    fn protection_state(&self, record: &ProtectionRecord) -> ProtectionState {
+        ProtectionState {
+            id: record.id,
+            plan: record.plan.clone(),
+            standing: record.standing.clone(),
+            is_doubted: record.is_doubted,
+            newest: self.points(record).next_back().map(|it| it.id),
+            newest_received: self
+                .points(record)
+                .rfind(|it| it.received_ms.is_some())
+                .map(|it| it.id),
+            receiving: record.transfer.map(|it| it.point),
+            progress: None,
+            last_transfer: record.last_transfer,
+            request: record.request,
+            answer: record.answer.clone(),
+            problem: record.problem.clone(),
+        }
+    }
+
+    pub(super) fn hear(
+        &mut self,
+        peer_name: &str,
+        cluster_id: u64,
+        said: &Announcement,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        said.check()?;
+        let peer = self.paired_mut(peer_name, cluster_id)?;
+        if peer
+            .generation
+            .as_ref()
+            .is_some_and(|it| it.descends_from(&said.generation))
+        {
+            return Err(Refusal::Conflict(
+                "it has answered from an earlier generation of its cluster".to_owned(),
+            ));
+        }
+        (peer.generation, peer.announced_limit, peer.unreachable) = (
+            Some(said.generation.clone()),
+            said.bytes_per_second_max,
+            None,
+        );
+        peer.refused.clear();
+        peer.ended
+            .retain(|id| said.protections.values().any(|it| it.id == *id));
+        let (ended, mut news) = (peer.ended.clone(), Vec::new());
+        for (name, state) in &said.protections {
+            let is_known = (self.far.shared_with(cluster_id)).any(|(_, it)| it.id == state.id);
+            if is_known || ended.contains(&state.id) || !state.standing.role.sends() {
+                continue;
+            }
+            let standing = Standing {
+                role: Role::Receiver,
+                direction: state.standing.direction.clone(),
+            };
+            match self.add_protection(
+                name,
+                (state.id, cluster_id),
+                &state.plan,
+                standing,
+                cause.at_ms,
+            ) {
+                Ok(()) => news.push(format!("receives protection {name} from peer {peer_name}")),
+                Err(refusal) => {
+                    _ = (self.paired_mut(peer_name, cluster_id)?.refused)
+                        .insert(state.id, cut(&refusal.to_string()))
+                }
+            }
+        }
+        let knows_generation = said.heard_generation.as_ref() == Some(&self.lineage);
+        for (name, id) in Vec::from_iter(
+            self.far
+                .shared_with(cluster_id)
+                .map(|(name, it)| (name.clone(), it.id)),
+        ) {
+            let state = said.protections.get(&name).filter(|it| it.id == id);
+            self.edit_protection(&name, |it| {
+                if state.is_none() || it.heard.is_none() {
+                    it.refusal = said.refused.get(&id).cloned();
+                }
+                it.heard = state.cloned();
+            });
+            if let Some(state) = state {
+                news.extend(self.hear_protection(&name, state, knows_generation, cause.at_ms)?);
+            }
+        }
+        Ok(match news.is_empty() {
+            true => Outcome::done(true),
+            false => Outcome::Audited(Answer::Done, news.join("; ")),
+        })
+    }
+
+    /// Returns the text for the audit trail.
+    fn hear_protection(
+        &mut self,
+        name: &str,
+        theirs: &ProtectionState,
+        knows_generation: bool,
+        at_ms: u64,
+    ) -> Result<Option<String>, Refusal> {
+        let record = self.protection(name)?.clone();
+        let is_idle = record.transfer.is_none() && record.restore.is_none();
+        let here = self
+            .points(&record)
+            .next_back()
+            .filter(|it| is_idle && it.received_ms.is_some());
+        let there = theirs
+            .newest
+            .filter(|it| !theirs.is_doubted && self.point(&record, *it).is_some());
+        let standing = record.standing.after_hearing(
+            &theirs.standing,
+            [here.map(|it| it.id.number), there.map(|it| it.number)],
+        );
+        let is_agreed = standing.direction.relation(&theirs.standing.direction) == Relation::Same;
+        let follows = is_agreed && standing.role == Role::Receiver && theirs.standing.role.sends();
+        let leads = is_agreed
+            && standing.role == Role::Source
+            && matches!(
+                theirs.standing.role,
+                Role::Receiver | Role::HandedOver { .. }
+            );
+        let mut news = (standing.role != record.standing.role).then(|| match standing.role {
+            Role::Source => {
+                format!("this cluster is now the source of protection {name}, by a relocation")
+            }
+            Role::HandedOver { .. } => format!("handed protection {name} over to its peer"),
+            Role::Superseded => format!(
+                "the peer has failed protection {name} over; its volumes take no clients here"
+            ),
+            _ => format!("this cluster is now the receiver of protection {name}"),
+        });
+        if let Some(transfer) = record
+            .transfer
+            .filter(|_| standing.role == Role::Superseded)
+        {
+            self.fail_intake(transfer.job, "the peer has gone on without this cluster");
+        }
+        self.edit_protection(name, |it| {
+            it.last_number = it.last_number.max(
+                theirs
+                    .newest
+                    .max(theirs.receiving)
+                    .map_or(0, |it| it.number),
+            );
+            // The peer ignores earlier generations once it knows this one, so no late hand-over of theirs can take effect.
+            it.is_doubted &= !(knows_generation && (follows || leads));
+            if follows {
+                it.plan = theirs.plan.clone();
+            }
+            if let Some((turn, refusal)) = &theirs.answer
+                && it.request.take_if(|it| it.turn == *turn).is_some()
+            {
+                it.refusal = refusal
+                    .as_ref()
+                    .map(|why| cut(&format!("the source does not relocate: {why}")));
+            }
+        });
+        self.set_standing(name, standing, at_ms);
+        let is_unanswered = |turn| {
+            record.answer.as_ref().is_none_or(|it| it.0 != turn)
+                && !record.standing.direction.0.contains(&turn)
+        };
+        if let Some(request) = theirs.request.filter(|it| leads && is_unanswered(it.turn)) {
+            let refusal = self
+                .relocate_protection(name, request, at_ms)
+                .err()
+                .map(|it| cut(&it.to_string()));
+            news = news.or(refusal
+                .is_none()
+                .then(|| format!("relocates protection {name}, as its peer has asked")));
+            self.edit_protection(name, |it| it.answer = Some((request.turn, refusal)));
+        }
+        self.prune_points(name, at_ms);
+        Ok(news)
+    }
+}
+
+impl Announcement {
+    fn check(&self) -> Result<(), Refusal> {
+        let is_short = |text: &String| text.len() <= Catalog::TEXT_BYTES_MAX;
+        let is_valid = |(name, it): (&String, &ProtectionState)| {
+            is_short(name)
+                && it.plan.check().is_ok()
+                && it
+                    .newest
+                    .max(it.receiving)
+                    .is_none_or(|it| it.number <= NUMBER_MAX)
+                && (1..=Direction::TURNS_MAX).contains(&it.standing.direction.0.len())
+                && it
+                    .problem
+                    .iter()
+                    .chain(it.answer.iter().flat_map(|it| &it.1))
+                    .all(is_short)
+        };
+        let is_bounded = self.generation.0.len() <= Lineage::MAX
+            && self.protections.len() <= Far::PROTECTIONS_MAX
+            && self.protections.iter().all(is_valid)
+            && self.refused.values().all(is_short);
+        match is_bounded {
+            true => Ok(()),
+            false => Err(Refusal::Invalid(
+                "its answer is beyond this version's limits: upgrade this cluster".to_owned(),
+            )),
+        }
+    }
+}

@@ -1,0 +1,470 @@
+//! Changes of a role by an operator's word: failover, relocation, reverse, and the doubt after a forced generation.
+
+use crate::answer::{Answer, Refusal};
+use crate::apply::{Outcome, cut};
+use crate::command::Cause;
+use crate::record::{
+    Catalog, JobId, JobOutcome, Membership, PointRecord, ProtectionRecord, Relation,
+    RelocationRequest, Role, Standing,
+};
+use isthmus_engine::VolumeId;
+use isthmus_mutation::Mutation;
+use std::collections::BTreeSet;
+
+impl Catalog {
+    /// The point that a failover goes back to: the one with this number, or else the newest. None if the volumes keep their content.
+    ///
+    /// # Errors
+    /// Why this end can't fail over.
+    pub fn failover_point(
+        &self,
+        name: &str,
+        number: Option<u64>,
+    ) -> Result<Option<PointRecord>, Refusal> {
+        let record = self.protection(name)?;
+        let why = match (record.standing.role, number) {
+            (Role::Source, _) if record.is_doubted => format!(
+                "this cluster was the source already: run domain-ctl confirm protection {name}"
+            ),
+            (Role::Source, _) => {
+                "this cluster is the source: fail over at the peer, or relocate".to_owned()
+            }
+            (Role::Relocating { .. }, _) => format!(
+                "this cluster is still the source: run domain-ctl relocate protection {name} --cancel"
+            ),
+            (Role::FailingOver { .. }, _) => "a failover is under way".to_owned(),
+            (Role::Superseded | Role::HandedOver { .. }, None) => return Ok(None),
+            _ => match self
+                .points(record)
+                .rfind(|it| number.is_none_or(|number| it.id.number == number))
+            {
+                Some(point) => return Ok(Some(point)),
+                None if number.is_some() => format!(
+                    "this cluster does not have that point: see domain-ctl describe protection {name}"
+                ),
+                None => "no complete point has arrived".to_owned(),
+            },
+        };
+        Err(Refusal::Conflict(format!(
+            "protection {name} can't fail over, because {why}"
+        )))
+    }
+
+    /// The point that a reverse goes back to, if there is a common one.
+    ///
+    /// # Errors
+    /// Why this end can't follow the peer.
+    pub fn reverse_point(&self, name: &str) -> Result<Option<PointRecord>, Refusal> {
+        let record = self.protection(name)?;
+        let theirs = record
+            .peer_state()
+            .filter(|(it, _)| it.standing.role.sends());
+        let why = match (record.standing.role, theirs.map(|it| it.1)) {
+            (Role::Superseded, _)
+                if record
+                    .members
+                    .keys()
+                    .any(|it| self.volumes.get(it).is_some_and(|it| it.restore.is_some())) =>
+            {
+                "one of its volumes is being restored: wait for that, see domain-ctl get jobs"
+            }
+            (Role::Superseded, Some(Relation::Same))
+            | (Role::Superseded | Role::Source, Some(Relation::Behind | Relation::Diverged)) => {
+                return Ok(self.common_point(record));
+            }
+            (Role::Receiver, _) => "this cluster is the receiver already",
+            (Role::Superseded, _) => "the peer is no source: fail over at one of the two ends",
+            _ => {
+                "this cluster has not heard that the peer has failed over: run this at the old source, once it reaches the new one"
+            }
+        };
+        Err(Refusal::Conflict(format!(
+            "protection {name} can't be reversed, because {why}"
+        )))
+    }
+
+    pub(super) fn fail_over(
+        &mut self,
+        name: &str,
+        number: Option<u64>,
+        turn: u64,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let point = self.failover_point(name, number)?;
+        let record = self.protection(name)?.clone();
+        if let Some(transfer) = record.transfer {
+            self.fail_intake(transfer.job, "the protection fails over");
+        }
+        let what = match point {
+            Some(point) => {
+                let role = Role::FailingOver {
+                    point: point.id.number,
+                    turn,
+                };
+                self.set_standing(
+                    name,
+                    Standing {
+                        role,
+                        ..record.standing
+                    },
+                    at_ms,
+                );
+                format!(
+                    "fails protection {name} over to snapshot {}",
+                    self.snapshot_name(point.snapshot)
+                )
+            }
+            None => self.become_source(name, turn, at_ms),
+        };
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn relocate_protection(
+        &mut self,
+        name: &str,
+        request: RelocationRequest,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let record = self.protection(name)?.clone();
+        let is_reached = self
+            .far
+            .peer_with_id(record.peer)
+            .is_some_and(|(_, it)| it.unreachable.is_none());
+        let theirs = record
+            .peer_state()
+            .filter(|(it, relation)| *relation == Relation::Same && !it.is_doubted);
+        let why = match (record.standing.role, theirs.map(|it| it.0.standing.role)) {
+            (Role::Relocating { .. }, _) | (Role::Receiver, Some(Role::Relocating { .. })) => {
+                return Ok(Outcome::done(false));
+            }
+            _ if !is_reached => {
+                "its peer can't be reached; if the source is lost, fail over at the receiver"
+            }
+            _ if record.is_doubted => "this cluster's role is not confirmed",
+            (Role::Receiver, Some(Role::Source)) => {
+                self.edit_protection(name, |it| {
+                    (it.request, it.refusal) = (it.request.or(Some(request)), None)
+                });
+                return Ok(Outcome::Audited(
+                    Answer::Done,
+                    format!("asks the source to relocate protection {name}"),
+                ));
+            }
+            (Role::Source, Some(Role::Receiver)) => {
+                let mut what = format!("relocates protection {name} to its peer");
+                for id in record.volumes(Membership::Current) {
+                    self.check_not_restoring(self.volume(id)?)?;
+                    self.check_unheld_by_clients(id, request.force, &mut what)?;
+                }
+                let last = record.last_number.saturating_add(1);
+                self.edit_protection(name, |it| it.wanted_number = last);
+                self.set_standing(
+                    name,
+                    Standing {
+                        role: Role::Relocating {
+                            last,
+                            turn: request.turn,
+                        },
+                        ..record.standing
+                    },
+                    at_ms,
+                );
+                return Ok(Outcome::Audited(Answer::Done, what));
+            }
+            _ => "one end must be the source, and the other its receiver",
+        };
+        Err(Refusal::Conflict(format!(
+            "protection {name} can't be relocated: {why}; see domain-ctl describe protection {name}"
+        )))
+    }
+
+    pub(super) fn cancel_relocation(&mut self, name: &str, at_ms: u64) -> Result<Outcome, Refusal> {
+        let record = self.protection(name)?.clone();
+        let is_begun = record
+            .heard
+            .as_ref()
+            .is_some_and(|it| matches!(it.standing.role, Role::Relocating { .. }));
+        let why = match record.standing.role {
+            Role::HandedOver { .. } => format!(
+                "this cluster has given up its role; if the peer is lost, run domain-ctl failover protection {name}"
+            ),
+            Role::Receiver if is_begun => "the source has begun: cancel it there".to_owned(),
+            Role::Relocating { .. } => {
+                self.set_standing(
+                    name,
+                    Standing {
+                        role: Role::Source,
+                        ..record.standing
+                    },
+                    at_ms,
+                );
+                return Ok(Outcome::Audited(
+                    Answer::Done,
+                    format!("cancelled the relocation of protection {name}"),
+                ));
+            }
+            _ => {
+                self.edit_protection(name, |it| (it.request, it.refusal) = (None, None));
+                return Ok(Outcome::done(true));
+            }
+        };
+        Err(Refusal::Conflict(format!(
+            "the relocation of protection {name} can't be cancelled here, because {why}"
+        )))
+    }
+
+    pub(super) fn reverse(&mut self, name: &str, cause: &Cause) -> Result<Outcome, Refusal> {
+        let common = self.reverse_point(name)?;
+        let record = self.protection(name)?.clone();
+        let direction = record
+            .heard
+            .as_ref()
+            .map(|it| it.standing.direction.clone())
+            .unwrap_or_default();
+        self.set_standing(
+            name,
+            Standing {
+                role: Role::Receiver,
+                direction,
+            },
+            cause.at_ms,
+        );
+        let is_unsent = |it: &PointRecord| {
+            it.received_ms.is_none() && common.is_none_or(|common| it.id > common.id)
+        };
+        record
+            .points
+            .iter()
+            .filter(|it| is_unsent(it))
+            .for_each(|it| self.drop_point(it.snapshot));
+        self.edit_protection(name, |it| {
+            it.points.retain(|it| !is_unsent(it));
+            (it.has_own_writes, it.is_doubted, it.kept_snapshot) = (true, false, None);
+        });
+        let mut what = format!("reversed protection {name}");
+        // Without this restore, the next transfer keeps the content and compares it.
+        if let Some(point) = common {
+            let before = self.restore_point(name, point, "diverged", cause)?;
+            what.push_str(&format!(
+                "; writes that only this cluster has are kept as snapshot {before}"
+            ));
+            self.edit_protection(name, |it| it.kept_snapshot = Some(before));
+        }
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn confirm_role(&mut self, name: &str) -> Result<Outcome, Refusal> {
+        if !self.protection(name)?.is_doubted {
+            return Ok(Outcome::done(false));
+        }
+        self.edit_protection(name, |it| it.is_doubted = false);
+        self.close_or_open(name);
+        Ok(Outcome::Audited(
+            Answer::Done,
+            format!("confirmed this cluster's role in protection {name}"),
+        ))
+    }
+
+    /// A forced catalog may have missed any change of a role.
+    pub(in crate::apply) fn doubt_protections(&mut self) {
+        for (name, record) in self.far.protections.clone() {
+            let members = (record.members.into_iter())
+                .filter(|(id, _)| self.volumes.contains_key(id))
+                .collect();
+            self.edit_protection(&name, |it| {
+                // It may have handed over since, or been called off and served more writes.
+                it.standing.role = match it.standing.role {
+                    Role::Relocating { .. } => Role::Source,
+                    Role::FailingOver { .. } => it.role_without_failover(),
+                    role => role,
+                };
+                it.is_doubted = !Mutation::TrustForcedRole.is_on();
+                (it.members, it.has_own_writes, it.request, it.restore) =
+                    (members, true, None, None);
+            });
+            self.close_or_open(&name);
+        }
+    }
+
+    /// Follows the restore of a failover or a reverse. Returns the text for the audit trail.
+    pub(super) fn follow_role(&mut self, name: &str, cause: &Cause) -> Option<String> {
+        let record = self.far.protections.get(name)?;
+        let failing_over = match record.standing.role {
+            Role::FailingOver { point, turn } => {
+                Some((self.points(record).rfind(|it| it.id.number == point), turn))
+            }
+            _ => None,
+        };
+        if let Some((job, before)) = record.restore.clone() {
+            let job = self.jobs.get(job);
+            let outcome = job.map_or(Some(JobOutcome::Cancelled), |it| {
+                Some(it.end.clone()?.outcome)
+            })?;
+            let is_own = record.kept_snapshot.as_ref() != Some(&before);
+            self.edit_protection(name, |it| it.restore = None);
+            match failing_over {
+                Some((Some(point), turn)) if is_own && outcome == JobOutcome::Succeeded => {
+                    return Some(self.finish_failover(name, point, &before, turn, cause.at_ms));
+                }
+                Some(_) if is_own => {
+                    return Some(self.abandon_failover(name, &format!("its restore {outcome}")));
+                }
+                // That of a reverse. If it has failed, the next transfer keeps the content.
+                _ if outcome != JobOutcome::Succeeded => {
+                    self.edit_protection(name, |it| it.kept_snapshot = None)
+                }
+                _ => {}
+            }
+        }
+        let (point, _) = failing_over?;
+        let Some(point) = point else {
+            return Some(self.abandon_failover(name, "its point was deleted"));
+        };
+        let record = self.far.protections.get(name)?;
+        let is_busy = |id: &VolumeId| {
+            self.snapshots.cutting(*id).is_some()
+                || self.volumes.get(id).is_some_and(|it| it.restore.is_some())
+        };
+        if record.transfer.is_some() || record.members.keys().any(is_busy) {
+            return None;
+        }
+        let refusal = self
+            .restore_point(name, point, "before-failover", cause)
+            .err()?;
+        Some(self.abandon_failover(name, &refusal.to_string()))
+    }
+
+    /// Begins to restore the point's volumes. Returns the name of the snapshot of their present content.
+    fn restore_point(
+        &mut self,
+        name: &str,
+        point: PointRecord,
+        purpose: &str,
+        cause: &Cause,
+    ) -> Result<String, Refusal> {
+        let volumes = self.volumes_of_point(self.protection(name)?, point);
+        if let Some(busy) = volumes
+            .iter()
+            .map(|it| &self.volumes[it])
+            .find(|it| it.restore.is_some())
+        {
+            self.check_not_restoring(busy)?;
+        }
+        let before =
+            self.unused_snapshot_name(&format!("{name:.36}-{purpose}-{}", point.id.number));
+        let first = *volumes
+            .first()
+            .ok_or_else(|| Refusal::Conflict("the point's volumes were deleted".to_owned()))?;
+        self.restore_volumes(&volumes, point.snapshot, &before, true, cause.at_ms)?;
+        self.begin_restore_job(first, cause);
+        let job = JobId(self.jobs.last_id);
+        self.edit_protection(name, |it| it.restore = Some((job, before.clone())));
+        Ok(before)
+    }
+
+    /// The protection's volumes that the point covers.
+    #[must_use]
+    pub fn volumes_of_point(
+        &self,
+        record: &ProtectionRecord,
+        point: PointRecord,
+    ) -> BTreeSet<VolumeId> {
+        let members = self
+            .snapshots
+            .get(&point.snapshot)
+            .into_iter()
+            .flat_map(|it| it.members.keys());
+        members
+            .copied()
+            .filter(|it| record.members.contains_key(it))
+            .collect()
+    }
+
+    fn finish_failover(
+        &mut self,
+        name: &str,
+        point: PointRecord,
+        before: &str,
+        turn: u64,
+        at_ms: u64,
+    ) -> String {
+        let Some(record) = self.far.protections.get(name).cloned() else {
+            return String::new();
+        };
+        let volumes = self.volumes_of_point(&record, point);
+        self.edit_protection(name, |it| {
+            it.members
+                .values_mut()
+                .for_each(|it| *it = Membership::Former);
+            it.members
+                .extend(volumes.iter().map(|id| (*id, Membership::Current)));
+        });
+        self.give_names_back(name);
+        let is_in_a_point = !record.has_own_writes
+            && volumes
+                .iter()
+                .all(|it| record.members[it] == Membership::Current)
+            && self.points(&record).next_back().map(|it| it.id) == record.received;
+        match self.snapshots.named(before) {
+            Some(_) if !is_in_a_point => {
+                self.edit_protection(name, |it| it.kept_snapshot = Some(before.to_owned()))
+            }
+            Some((id, _)) => self.drop_point(id),
+            None => {}
+        }
+        self.become_source(name, turn, at_ms)
+    }
+
+    fn abandon_failover(&mut self, name: &str, why: &str) -> String {
+        let what = cut(&format!("the failover of protection {name} failed: {why}"));
+        self.edit_protection(name, |it| {
+            (it.standing.role, it.problem) = (it.role_without_failover(), Some(what.clone()))
+        });
+        what
+    }
+
+    fn become_source(&mut self, name: &str, turn: u64, at_ms: u64) -> String {
+        if let Some(record) = self.far.protections.get(name) {
+            let direction = record
+                .standing
+                .direction
+                .turned(record.heard.as_ref().map(|it| &it.standing.direction), turn);
+            self.edit_protection(name, |it| it.is_doubted = false);
+            self.set_standing(
+                name,
+                Standing {
+                    role: Role::Source,
+                    direction,
+                },
+                at_ms,
+            );
+        }
+        format!("this cluster is now the source of protection {name}, by a failover")
+    }
+
+    /// Every change of a role that may open or close volumes goes through here.
+    pub(super) fn set_standing(&mut self, name: &str, standing: Standing, at_ms: u64) {
+        if !standing.role.sends() {
+            self.stop_cutting(name);
+        }
+        self.edit_protection(name, |it| {
+            if it.standing.role != standing.role {
+                (it.problem, it.failures, it.request, it.refusal) = (None, (0, 0), None, None);
+                it.role_since_ms = at_ms;
+                it.has_own_writes |= standing.role == Role::Superseded;
+            }
+            it.standing = standing;
+        });
+        self.close_or_open(name);
+    }
+}
+
+impl ProtectionRecord {
+    /// An end with writes of its own does not receive until an operator says so.
+    fn role_without_failover(&self) -> Role {
+        match self.has_own_writes {
+            true => Role::Superseded,
+            false => Role::Receiver,
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Commands about peers and protections (decision 74).
+
+use crate::record::PointId;
+use crate::record::{
+    Announcement, Contact, Fingerprint, IntakePlan, Invitation, JobId, Pairing, PeerChange,
+    ProtectionPlan, RelocationRequest,
+};
+use isthmus_engine::VolumeId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A command about far copies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FarCommand {
+    /// Records a peer token.
+    Invite(Fingerprint, Invitation),
+    /// About the peer with this name.
+    Peer(String, PeerCommand),
+    /// About the protection with this name.
+    Protection(String, ProtectionCommand),
+}
+
+/// A command about one peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerCommand {
+    /// Adds it, or renews its credentials, by an administrator's word.
+    Pair(Pairing, PeerChange),
+    /// The same for the holder of this peer token, which is used up. The token may give it another name.
+    Accept(Fingerprint, Pairing),
+    /// Changes its settings.
+    Change(PeerChange),
+    /// Removes it.
+    Delete,
+    /// The cluster with this id has sent its addresses and its authority.
+    Introduced(u64, Contact),
+    /// The cluster with this id has answered.
+    Heard(u64, Announcement),
+    /// It has not, since this time and for this reason.
+    Unreachable(u64, String),
+}
+
+/// A command about one protection. A `turn` is a random number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the variants describe their fields")]
+pub enum ProtectionCommand {
+    /// Creates it with this end as the source, and with the volumes that the plan means now.
+    Create {
+        id: u64,
+        peer: String,
+        plan: ProtectionPlan,
+        volumes: BTreeSet<VolumeId>,
+    },
+    /// Changes its settings.
+    Change(ProtectionPlan),
+    /// Ends it here. Without `force`, only if its volumes can't then be served at both ends.
+    Delete { force: bool },
+    /// Makes a point due now.
+    Sync,
+    /// Begins the point after the number `after`, over these volumes. `note` says which ones are left out.
+    Cut {
+        after: u64,
+        snapshot: String,
+        volumes: BTreeSet<VolumeId>,
+        note: Option<String>,
+    },
+    /// The source gives up its points, for lack of space.
+    Yield(String),
+    /// The peer begins to read a point, with another one as its base.
+    Read {
+        point: PointId,
+        base: Option<PointId>,
+    },
+    /// Keeps a point for a while, because it is being verified.
+    Verify(PointId),
+    /// Begins to receive the point in the plan's source. Existing volumes get these labels.
+    Receive {
+        plan: Box<IntakePlan>,
+        labels: BTreeMap<VolumeId, BTreeMap<String, String>>,
+    },
+    /// Records why no transfer can begin.
+    Problem(String),
+    /// The transfer's worker has found content that is in no point. The snapshot from before the transfer is kept.
+    KeepBefore { job: JobId, fence: u64 },
+    /// The transfer's worker has received so many bytes.
+    Counted { job: JobId, fence: u64, bytes: u64 },
+    /// Makes this end the source, at the point with this number or else as [`crate::Catalog::failover_point`] says.
+    FailOver { point: Option<u64>, turn: u64 },
+    /// Begins a relocation at the source, or asks for one at the receiver.
+    Relocate(RelocationRequest),
+    /// Calls it off.
+    CancelRelocation,
+    /// Makes this end follow the peer.
+    Reverse,
+    /// Ends the doubt after a forced generation.
+    Confirm,
+}

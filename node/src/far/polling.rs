@@ -1,0 +1,212 @@
+//! One data node asks a peer for its state, commits what has changed, and begins the transfers that are due.
+//!
+//! It is the first of those that it has a session with. Two may do so for a while: each command is checked against the catalog.
+
+use super::client::{PeerClient, PeerError};
+use crate::own_state::OwnState;
+use futures_util::future::join_all;
+use isthmus_advice::far::wire::{Manifest, PointRequest, StateReply, StateRequest};
+use isthmus_advice::far::{plan, transfer};
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::endpoints;
+use isthmus_catalog::{
+    Answer, Catalog, Cause, Command, Contact, FarCommand, Pairing, PeerCommand, PointId,
+    ProtectionCommand,
+};
+use isthmusd_admin::access::ClusterAccess;
+use isthmusd_admin::login::trusted_authorities;
+use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::pages::Span;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// Between two questions, so that a peer which answers at once can't flood kvdb; and between two looks for due transfers.
+const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Shorter outages, like a restart or a site failover, are not recorded.
+const UNREACHABLE_AFTER_MS: u64 = 10_000;
+/// How often this cluster's nodes are asked for their addresses.
+const SURVEY_PERIOD: Duration = Duration::from_secs(30);
+
+struct Poller {
+    own: Arc<OwnState>,
+    /// The peer's name.
+    name: String,
+}
+
+/// Runs until it is dropped.
+pub async fn run(own: Arc<OwnState>, cluster: Arc<impl ClusterAccess>, name: String) {
+    let poller = Poller { own, name };
+    tokio::join!(poller.listen(cluster.as_ref()), poller.begin_transfers());
+}
+
+impl Poller {
+    async fn listen(&self, cluster: &impl ClusterAccess) {
+        let (mut known, mut failing_since_ms, mut surveyed_at) = (None, None, None::<Instant>);
+        loop {
+            let Some((catalog, pairing)) = self.turn() else {
+                failing_since_ms = None;
+                sleep(RETRY_PAUSE).await;
+                continue;
+            };
+            if surveyed_at.is_none_or(|it| it.elapsed() > SURVEY_PERIOD) {
+                cluster.observe_some(Span::NONE).await;
+                surveyed_at = Some(Instant::now());
+            }
+            let (asked_ms, contact) = (now_ms(), self.own_contact(cluster, &catalog));
+            match self.hear(&pairing, StateRequest { contact, known }).await {
+                Ok(tag) => (known, failing_since_ms) = (Some(tag), None),
+                Err(why) => {
+                    let since_ms = *failing_since_ms.get_or_insert(asked_ms);
+                    if now_ms().abs_diff(since_ms) >= UNREACHABLE_AFTER_MS {
+                        // It is refused only if the peer was removed.
+                        let _ = self
+                            .commit(FarCommand::Peer(
+                                self.name.clone(),
+                                PeerCommand::Unreachable(since_ms, why),
+                            ))
+                            .await;
+                    }
+                    known = None;
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn hear(&self, pairing: &Pairing, request: StateRequest) -> Result<u32, String> {
+        let asked = async {
+            PeerClient::of(&self.own, pairing)
+                .await?
+                .call(endpoints::peering_state::PATH, &request)
+                .await
+        };
+        let StateReply { announcement, tag } =
+            asked.await.map_err(|it: PeerError| it.to_string())?;
+        self.commit(FarCommand::Peer(
+            self.name.clone(),
+            PeerCommand::Heard(pairing.cluster_id, announcement),
+        ))
+        .await?;
+        Ok(tag)
+    }
+
+    async fn begin_transfers(&self) {
+        loop {
+            let mut pause = RETRY_PAUSE;
+            if let Some((catalog, pairing)) = self.turn() {
+                let shared = catalog.far.shared_with(pairing.cluster_id);
+                let due = shared.filter_map(|(name, it)| {
+                    Some((name, transfer::due_point(&catalog, it, now_ms())?))
+                });
+                let each = Vec::from_iter(
+                    due.map(|(name, point)| self.begin_transfer(&catalog, &pairing, name, point)),
+                );
+                if join_all(each).await.iter().all(Option::is_some) {
+                    pause = PAUSE;
+                }
+            }
+            sleep(pause).await;
+        }
+    }
+
+    async fn begin_transfer(
+        &self,
+        catalog: &Catalog,
+        pairing: &Pairing,
+        name: &str,
+        point: PointId,
+    ) -> Option<()> {
+        let base = catalog
+            .points(catalog.protection(name).ok()?)
+            .next_back()
+            .map(|it| it.id);
+        let request = PointRequest {
+            protection: name.to_owned(),
+            point,
+            base,
+        };
+        // If this fails, `listen` hears why: of a newer point, or that the peer can't be reached.
+        let client = PeerClient::of(&self.own, pairing).await.ok()?;
+        let manifest: Manifest = client
+            .call(endpoints::peering_point::PATH, &request)
+            .await
+            .ok()?;
+        let catalog = self.own.kvdb.catalog();
+        // A snapshot of the copies takes only a moment, and is no problem.
+        if (catalog.protection(name).ok()?.members.keys())
+            .any(|it| catalog.snapshots.cutting(*it).is_some())
+        {
+            return None;
+        }
+        let about = |command| FarCommand::Protection(name.to_owned(), command);
+        let Err(why) = self
+            .commit(about(transfer::plan(&catalog, name, point, &manifest)))
+            .await
+        else {
+            return Some(());
+        };
+        let _ = self
+            .commit(about(ProtectionCommand::Problem(format!(
+                "no point can be received: {why}"
+            ))))
+            .await;
+        None
+    }
+
+    /// The catalog and the pairing, if it is this node's turn to ask.
+    fn turn(&self) -> Option<(Arc<Catalog>, Pairing)> {
+        let (catalog, me) = (self.own.kvdb.catalog(), self.own.store.node);
+        let is_there = |node| {
+            node == me
+                || self
+                    .own
+                    .outlet
+                    .transport()
+                    .is_some_and(|it| it.connected(node).is_some())
+        };
+        let first = (catalog.nodes.keys().copied())
+            .find(|it| catalog.is_data_node(*it) && catalog.in_active_domain(*it) && is_there(*it));
+        let pairing = catalog
+            .far
+            .peers
+            .get(&self.name)
+            .filter(|_| first == Some(me))?
+            .pairing
+            .clone();
+        Some((catalog, pairing))
+    }
+
+    /// Without addresses, the peer keeps those that it has.
+    fn own_contact(&self, cluster: &impl ClusterAccess, catalog: &Catalog) -> Contact {
+        let authority = trusted_authorities(&self.own.authority_file, catalog).unwrap_or_default();
+        let contact = plan::contact(catalog, &cluster.heard(), Vec::new(), authority.clone());
+        contact.unwrap_or(Contact {
+            authority,
+            ..Contact::default()
+        })
+    }
+
+    /// Proposes the command if it changes anything. Without a majority it is dropped, since the next round repeats it.
+    async fn commit(&self, command: FarCommand) -> Result<(), String> {
+        let command = Command::Far(Box::new(command));
+        let cause = Cause {
+            who: self.own.name.clone(),
+            why: format!("peer {}", self.name),
+            at_ms: now_ms(),
+        };
+        let changes = self
+            .own
+            .kvdb
+            .catalog()
+            .would_change(command.clone(), cause.clone());
+        if changes.map_err(|it| it.to_string())?
+            && let Ok(Answer::Refused(refusal)) = self.own.kvdb.propose_boxed(command, cause).await
+        {
+            return Err(refusal.to_string());
+        }
+        Ok(())
+    }
+}

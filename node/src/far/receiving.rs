@@ -1,0 +1,395 @@
+//! The worker of a transfer: makes each volume equal to its part of the peer's point.
+//!
+//! A volume that equals its newest point gets the changes since then. Any other is compared by content. A lost link is retried for as long
+//! as it takes, from the last frame; the job shows as blocked meanwhile.
+
+use super::client::{self, PeerClient, PeerError};
+use super::pace::Pace;
+use crate::own_state::OwnState;
+use crate::transfers::reading::ImageReader;
+use crate::transfers::stream_job;
+use crate::transfers::writing::{VolumeWriter, commit_step};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use isthmus_advice::far::transfer::image_name;
+use isthmus_advice::far::wire::{ImageName, ImageRequest};
+use isthmus_advice::streams::provenance;
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::endpoints;
+use isthmus_catalog::{
+    Answer, Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobId, PointId,
+    ProtectionCommand,
+};
+use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_transfer::digests::{differing, digests};
+use isthmus_transfer::stream::receive::is_unchanged;
+use isthmus_transfer::stream::{Decoder, Header, Item, Record, StreamError};
+use isthmus_transfer::{Target, VolumeError};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Volumes that are received at once, each on a connection of its own.
+const VOLUMES_AT_ONCE: usize = 8;
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How often an image that can't be read is tried, before the worker does without it.
+const READ_TRIES: u32 = 3;
+
+struct Worker {
+    own: Arc<OwnState>,
+    job: (JobId, u64),
+    protection: String,
+    /// The peer's cluster id.
+    peer: u64,
+    point: PointId,
+    pace: Pace,
+}
+
+/// One volume's transfer. All below `position` is with the writer.
+struct Part<'a> {
+    worker: &'a Worker,
+    id: VolumeId,
+    planned: IntakeVolume,
+    writer: VolumeWriter,
+    position: u64,
+    data_bytes: u64,
+    /// The data in all its frames, if the peer has counted it.
+    counted: Option<u64>,
+}
+
+#[derive(Clone, Copy)]
+enum Method {
+    /// The volume holds this image, or is empty.
+    Stream(Option<ImageName>),
+    Compare,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+    #[error(transparent)]
+    Stream(#[from] StreamError),
+    #[error(transparent)]
+    Volume(#[from] VolumeError),
+}
+
+/// Works until the job is finished or has failed.
+pub async fn run(own: Arc<OwnState>, job: (JobId, u64)) {
+    let Some(worker) = Worker::new(own, job) else {
+        return;
+    };
+    loop {
+        match worker.receive_all().await {
+            Ok(()) => return,
+            Err(Error::Volume(VolumeError::Unavailable(why))) => worker.pace.note_obstacle(why),
+            // If this is not committed, the next round fails in the same way.
+            Err(error) => stream_job::end(&worker.own, job, Some(error.to_string())).await,
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+impl Worker {
+    fn new(own: Arc<OwnState>, job: (JobId, u64)) -> Option<Worker> {
+        let catalog = own.kvdb.catalog();
+        let IntakeSource::Peer { protection, point } =
+            catalog.jobs.get(job.0)?.intake()?.source.clone()
+        else {
+            return None;
+        };
+        let peer = catalog.protection(&protection).ok()?.peer;
+        let pace = Pace::new(&own, job, peer);
+        Some(Worker {
+            own,
+            job,
+            protection,
+            peer,
+            point,
+            pace,
+        })
+    }
+
+    /// Goes on from the offsets in the catalog.
+    async fn receive_all(&self) -> Result<(), Error> {
+        let (catalog, (job, fence)) = (self.own.kvdb.catalog(), self.job);
+        let Some(intake) = catalog
+            .fenced_job(job, fence)
+            .ok()
+            .and_then(|it| it.intake())
+        else {
+            return Ok(());
+        };
+        let left = intake.volumes.iter().filter(|(_, it)| !it.is_done);
+        let each =
+            Vec::from_iter(left.map(|(id, planned)| self.receive(&catalog, *id, planned.clone())));
+        stream::iter(each)
+            .buffer_unordered(VOLUMES_AT_ONCE)
+            .try_collect::<()>()
+            .await?;
+        self.commit(ProtectionCommand::Counted {
+            job,
+            fence,
+            bytes: self.pace.link_bytes(),
+        })
+        .await?;
+        Ok(commit_step(
+            &self.own,
+            self.job,
+            IntakeStep::Finish {
+                note: String::new(),
+            },
+        )
+        .await?)
+    }
+
+    async fn receive(
+        &self,
+        catalog: &Catalog,
+        id: VolumeId,
+        planned: IntakeVolume,
+    ) -> Result<(), Error> {
+        let before = catalog.volumes.get(&id).and_then(|it| it.restore);
+        let before = ImageReader::of(
+            &self.own,
+            id,
+            before.ok_or_else(|| failed("a volume was deleted"))?.before,
+        );
+        let mut method = match planned.is_new {
+            true => Method::Stream(None),
+            false => self.choose_method(catalog, id, &before).await?,
+        };
+        let writer = VolumeWriter::new(Arc::clone(&self.own), self.job.0, self.job.1, id);
+        let mut part = Part {
+            worker: self,
+            id,
+            position: planned.offset,
+            planned,
+            writer,
+            data_bytes: 0,
+            counted: None,
+        };
+        let mut aborts = 0;
+        loop {
+            let start = part.position;
+            let result = match method {
+                Method::Stream(base) => part.fetch(base, None).await,
+                Method::Compare => part.compare(&before).await,
+            };
+            aborts = if part.position > start { 0 } else { aborts };
+            let why = match (result, method) {
+                (Ok(()), _) => return Ok(part.writer.done().await?),
+                // The peer can't read the base, or the point.
+                (
+                    Err(Error::Peer(PeerError::NoBase) | Error::Stream(StreamError::Aborted(_))),
+                    Method::Stream(Some(_)),
+                ) if part.position == start => {
+                    method = Method::Compare;
+                    continue;
+                }
+                (Err(error @ Error::Stream(_)), _) if aborts + 1 < READ_TRIES => {
+                    aborts += 1;
+                    error.to_string()
+                }
+                (Err(Error::Peer(PeerError::Unreachable(why))), _) => {
+                    format!("the peer can't be reached: {why}")
+                }
+                (Err(error), _) => return Err(error),
+            };
+            self.pace.note_obstacle(why);
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Content that is in no point is kept before it is overwritten.
+    async fn choose_method(
+        &self,
+        catalog: &Catalog,
+        id: VolumeId,
+        before: &ImageReader,
+    ) -> Result<Method, Error> {
+        let record = catalog
+            .protection(&self.protection)
+            .map_err(|it| failed(&it.to_string()))?;
+        if !record.members.contains_key(&id) {
+            let imported = catalog
+                .snapshots
+                .of(id)
+                .rfind(|(_, it)| !it.is_deleted && it.provenances.contains_key(&id));
+            return match imported {
+                Some((seed, _)) if self.equals(before, id, seed).await => Ok(Method::Compare),
+                _ => Err(failed(&format!(
+                    "the receiver's volume {} was written since it was imported, so it is no first copy: delete it there, or restore it to the import",
+                    catalog.volumes[&id].name
+                ))),
+            };
+        }
+        let base = catalog
+            .points(record)
+            .rfind(|it| catalog.snapshots[&it.snapshot].members.contains_key(&id));
+        if let Some(base) = base
+            && self.equals(before, id, base.snapshot).await
+        {
+            return Ok(Method::Stream(Some(image_name(catalog, base, id))));
+        }
+        self.commit(ProtectionCommand::KeepBefore {
+            job: self.job.0,
+            fence: self.job.1,
+        })
+        .await?;
+        Ok(Method::Compare)
+    }
+
+    /// False also if that can't be told.
+    async fn equals(&self, image: &ImageReader, id: VolumeId, older: SnapshotId) -> bool {
+        let reader = ImageReader::of(&self.own, id, older);
+        for _ in 0..READ_TRIES {
+            match is_unchanged(image, (older.0, &reader), || self.pace.note_activity()).await {
+                Ok(is_equal) => return is_equal,
+                Err(_) => sleep(RETRY_PAUSE * 4).await,
+            }
+        }
+        false
+    }
+
+    async fn client(&self) -> Result<Arc<PeerClient>, PeerError> {
+        let catalog = self.own.kvdb.catalog();
+        let (_, peer) = catalog
+            .far
+            .peer_with_id(self.peer)
+            .ok_or_else(|| PeerError::Gone("its peer was removed".to_owned()))?;
+        PeerClient::of(&self.own, &peer.pairing).await
+    }
+
+    async fn commit(&self, command: ProtectionCommand) -> Result<(), Error> {
+        let command = Command::Far(Box::new(FarCommand::Protection(
+            self.protection.clone(),
+            command,
+        )));
+        match self
+            .own
+            .kvdb
+            .propose_boxed(command, self.own.cause_of(self.job.0))
+            .await
+        {
+            Ok(Answer::Refused(refusal)) => Err(failed(&refusal.to_string())),
+            Ok(_) => Ok(()),
+            Err(error) => Err(VolumeError::Unavailable(error.to_string()).into()),
+        }
+    }
+}
+
+impl Part<'_> {
+    /// Writes the chunks whose hashes differ from those of the volume's content before the transfer.
+    async fn compare(&mut self, before: &ImageReader) -> Result<(), Error> {
+        let (worker, bytes) = (self.worker, self.planned.bytes);
+        while self.position < bytes {
+            let (request, client) = (self.request(None, None), worker.client().await?);
+            let (ours, theirs) = tokio::join!(
+                digests(before, self.position),
+                client.call(endpoints::peering_digests::PATH, &request)
+            );
+            let changes = differing(&ours?, &theirs?, self.position, bytes)?;
+            let mut ranges = Vec::new();
+            for change in changes.ranges {
+                match change.is_zero {
+                    true => self.writer.zero(change.offset, change.length).await?,
+                    false => ranges.push([change.offset, change.length]),
+                }
+            }
+            if !ranges.is_empty() {
+                self.fetch(None, Some(ranges)).await?;
+            }
+            self.advance(changes.next.unwrap_or(bytes)).await?;
+            worker.pace.note_activity();
+        }
+        Ok(())
+    }
+
+    /// Writes one stream, from the position on.
+    async fn fetch(
+        &mut self,
+        base: Option<ImageName>,
+        ranges: Option<Vec<[u64; 2]>>,
+    ) -> Result<(), Error> {
+        let (worker, request) = (self.worker, self.request(base, ranges));
+        let mut response = worker
+            .client()
+            .await?
+            .send(endpoints::peering_data::PATH, &request)
+            .await?;
+        let mut decoder = Decoder::default();
+        while let Some(piece) = client::piece(&mut response).await? {
+            worker.pace.take(&worker.own, piece.len()).await;
+            decoder.push(&piece);
+            while let Some(item) = decoder.next_item()? {
+                match item {
+                    Item::Header(header, _) => self.check_header(&header, &request)?,
+                    Item::Frame(frame) => {
+                        match frame.record()? {
+                            Record::Data { offset, data } => {
+                                self.writer.write(offset, data).await?
+                            }
+                            Record::Zero { offset, length } => {
+                                self.writer.zero(offset, length).await?
+                            }
+                            Record::Mark(_) => {}
+                        }
+                        self.data_bytes += frame.data_bytes();
+                        self.advance(frame.end()).await?;
+                    }
+                    Item::Trailer(_) => {}
+                }
+            }
+        }
+        Ok(decoder.finish()?)
+    }
+
+    fn check_header(&mut self, header: &Header, request: &ImageRequest) -> Result<(), Error> {
+        let is_ours = Some(provenance(&header.snapshot)) == self.planned.provenance
+            && header.volume.bytes == self.planned.bytes;
+        if !is_ours
+            || header.offset != request.offset
+            || header.base.is_some() != request.base.is_some()
+        {
+            return Err(failed(
+                "the peer has sent another stream than was asked for",
+            ));
+        }
+        self.counted = self
+            .counted
+            .or(header.data_bytes)
+            .filter(|_| request.ranges.is_none());
+        Ok(())
+    }
+
+    async fn advance(&mut self, position: u64) -> Result<(), Error> {
+        self.position = position;
+        let progress = self.counted.map_or((position, self.planned.bytes), |it| {
+            (self.data_bytes.min(it), it)
+        });
+        self.worker.pace.note_progress(self.id, progress);
+        Ok(self.writer.reached(position).await?)
+    }
+
+    fn request(&self, base: Option<ImageName>, ranges: Option<Vec<[u64; 2]>>) -> ImageRequest {
+        let volume = self
+            .planned
+            .provenance
+            .as_ref()
+            .map_or(0, |it| it.volume_id);
+        ImageRequest {
+            protection: self.worker.protection.clone(),
+            image: ImageName {
+                point: self.worker.point,
+                volume,
+            },
+            offset: self.position,
+            base,
+            ranges,
+        }
+    }
+}
+
+fn failed(why: &str) -> Error {
+    VolumeError::Failed(why.to_owned()).into()
+}
