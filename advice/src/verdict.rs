@@ -1,8 +1,9 @@
 //! The cluster at one glance: would any acknowledged write be lost if a site failed now?
 //!
-//! The verdict on it: `findings` (the cluster and its nodes), `ailments` (volumes), with `groups` and `silence`.
+//! The verdict on it: `findings` (the cluster and its nodes), `ailments` (volumes), `far` (protections), with `groups` and `silence`.
 
 mod ailments;
+mod far;
 mod findings;
 mod groups;
 mod silence;
@@ -61,6 +62,7 @@ pub fn status(facts: &Facts) -> Status {
                 .filter(|it| it.newest_backup.is_some())
                 .count(),
         ),
+        protections: crate::far::view::protections(facts),
         node_problems: causes::all(facts),
         nodes_silent: facts
             .catalog

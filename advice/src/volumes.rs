@@ -10,6 +10,9 @@ use isthmus_api::{
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
 
+/// Opening takes milliseconds. After this long, it is stuck.
+const OPENING_MS_MAX: u64 = 2000;
+
 /// All volumes in the order of their names.
 pub fn list(facts: &Facts) -> VolumeList {
     let mut items: Vec<Volume> = facts
@@ -51,7 +54,9 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             it.snapshot
         )
     });
-    let (reason, next) = match record.is_half_restored() {
+    // The next transfer or failover overwrites a far copy, and its points are whole.
+    let half_restored = record.is_half_restored() && !record.is_standby;
+    let (reason, next) = match half_restored {
         false => (joined(restoring, reason), next),
         true => (
             joined(
@@ -61,6 +66,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             joined(next, format!("domain-ctl explain volume {}", record.name)),
         ),
     };
+    let (protection, standby) = of_volume::protection(&facts.whole_catalog, id);
     let places = places(facts, id, record);
     Volume {
         name: record.name.clone(),
@@ -87,8 +93,10 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
         snapshots: names::count(&facts.whole_catalog, id),
         origin: of_volume::origin(facts, record),
         restore,
-        half_restored: record.is_half_restored(),
+        half_restored,
         newest_backup: crate::backups::view::newest(&facts.catalog, id),
+        protection,
+        standby,
         last_restore: of_volume::last_restore(record),
         reclaiming: of_volume::reclaiming(facts, id, record),
         epoch: record.epoch.to_string(),
@@ -228,7 +236,13 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
             (ServiceState::Idle, String::new(), String::new())
         }
         VolumeRole::Idle | VolumeRole::Secondary | VolumeRole::Opening => {
-            let reason = if said.is_empty() {
+            // A protected volume is opened for each point, which is no problem unless it takes long.
+            let is_routine = facts.confirmed
+                && !is_opening_late(facts, runtime.frozen_since_ms)
+                && facts.catalog.protection_of(id).is_some();
+            let reason = if is_routine {
+                String::new()
+            } else if said.is_empty() {
                 format!("{node} is reconciling the replicas before it serves")
             } else {
                 said
@@ -265,6 +279,11 @@ fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState,
             format!("check the log of {node}; another in-sync replica may take over"),
         ),
     }
+}
+
+/// Whether a volume that has waited since then should be open by now.
+pub fn is_opening_late(facts: &Facts, since_ms: Option<u64>) -> bool {
+    since_ms.is_some_and(|it| facts.now_ms.saturating_sub(it) >= OPENING_MS_MAX)
 }
 
 fn unfreeze(facts: &Facts, record: &VolumeRecord, cures: &[String]) -> String {
@@ -357,7 +376,7 @@ pub fn over_tls(facts: &Facts, node: NodeId, record: &VolumeRecord) -> Option<St
 /// Where a client may open the volume now: at the node that forwards if it is published to one, else at its primary, or while there is none at
 /// any in-sync replica that has kept all that it held.
 pub fn places(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<(NodeId, String)> {
-    if facts.catalog.is_unproven(id) || record.is_closed_by_restore() {
+    if facts.catalog.is_unproven(id) || record.is_closed() {
         return Vec::new();
     }
     let published = facts.catalog.published(id);

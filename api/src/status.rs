@@ -206,6 +206,9 @@ pub struct Status {
     /// The number of volumes that have a backup.
     #[serde(default, skip_serializing_if = "crate::volumes::is_zero")]
     pub volumes_backed_up: u32,
+    /// The groups of volumes that are copied to or from peers, with their RPOs, in the order of their names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub protections: Vec<crate::Protection>,
     /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

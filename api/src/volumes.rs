@@ -150,6 +150,12 @@ pub struct Volume {
     /// Its newest backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_backup: Option<crate::NewestBackup>,
+    /// The protection that it belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection: Option<String>,
+    /// Why that protection keeps clients out, as it does for a far copy; omitted if it does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<String>,
     /// Its configuration number.
     pub epoch: String,
     /// Whether its clients are answered.

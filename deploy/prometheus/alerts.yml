@@ -268,6 +268,42 @@ groups:
           description: "Damage there would be found only by a restore."
           runbook: docs/runbook.md#isthmusrepositoryunchecked
 
+  - name: isthmus-far-copies
+    rules:
+      - alert: IsthmusRpoOverTarget
+        # The lowest, because a node that is cut off from kvdb sees no new points.
+        expr: min by (protection) (isthmus_protection_rpo_seconds) > max by (protection) (isthmus_protection_rpo_target_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The RPO of protection {{ $labels.protection }} is over its target"
+          description: "A failover now would lose the writes of the last {{ $value | humanizeDuration }}."
+          runbook: docs/runbook.md#isthmusrpoovertarget
+      - alert: IsthmusRpoUnknown
+        expr: max by (protection) (isthmus_protection_info) unless on (protection) isthmus_protection_rpo_seconds
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Protection {{ $labels.protection }} has had no known far point for an hour"
+          description: "Its first copy has not finished, or the peer does not have it. There may be nothing to fail over to."
+          runbook: docs/runbook.md#isthmusrpounknown
+      - alert: IsthmusProtectionCritical
+        expr: max by (protection) (isthmus_protection_problems{severity="critical"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Protection {{ $labels.protection }} needs a decision"
+          description: "Its volumes are out of service, or both clusters serve them. Run domain-ctl describe protection."
+          runbook: docs/runbook.md#isthmusprotectioncritical
+      - alert: IsthmusPeerUnreachable
+        expr: max by (peer) (isthmus_peer_reachable) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The paired cluster {{ $labels.peer }} does not answer"
+          description: "No points travel, so the RPO of its protections grows. Clients are not affected."
+          runbook: docs/runbook.md#isthmuspeerunreachable
+
   - name: isthmus-jobs
     rules:
       - alert: IsthmusJobBlocked

@@ -10,6 +10,7 @@
 //! Reading order: [`crate::series`] (every series there is), [`crate::counters`], [`sample`] (what is known now), `totals` (counters that never fall), [`page`] (its text), [`listener`].
 
 pub mod backups;
+mod far;
 pub mod listener;
 pub mod page;
 pub mod sample;

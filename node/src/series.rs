@@ -150,6 +150,14 @@ series! {
     REPOSITORY_UNCHECKED = Gauge "isthmus_repository_unchecked_seconds" ["node", "repository"], "The time since a repository's last check, or else since it was added.";
     REPOSITORY_DAMAGED = Gauge "isthmus_repository_damaged" ["node", "repository"], "1 if a repository's last check has found damage.";
 
+    PROTECTION_INFO = Gauge "isthmus_protection_info" ["node", "protection", "peer", "role"], "Always 1. This cluster's role is source, relocating, handed-over, receiver, failing-over or superseded.";
+    PROTECTION_RPO = Gauge "isthmus_protection_rpo_seconds" ["node", "protection"], "The age of the receiver's newest usable point, since it was cut. Absent while there is none, or none is known. All nodes report the same.";
+    PROTECTION_RPO_TARGET = Gauge "isthmus_protection_rpo_target_seconds" ["node", "protection"], "The highest RPO that draws no warning.";
+    PROTECTION_PROBLEMS = Gauge "isthmus_protection_problems" ["node", "protection", "severity"], "A protection's problems, by severity: warning, or critical if volumes are out of service or both ends serve them.";
+    PROTECTION_BEHIND = Gauge "isthmus_protection_behind_bytes" ["node", "protection"], "Data of the running transfer that has yet to arrive; 0 without one. Absent while this node does not know it: at the receiver, only kvdb's leader does.";
+    PROTECTION_TRANSFERRED = Counter "isthmus_protection_transferred_bytes_total" ["node", "protection", "direction"], "Bytes of finished transfers on the link, since the protection was created. The direction is sent or received. All nodes report the same.";
+    PEER_REACHABLE = Gauge "isthmus_peer_reachable" ["node", "peer"], "1 while a paired cluster answers this one. All nodes report the same.";
+
     JOBS = Gauge "isthmus_jobs" ["node", "kind", "state"], "Jobs that run or are among the last that ended, by state: running, blocked, cancelling, succeeded, cancelled or failed. All nodes report the same.";
     JOB_DONE = Gauge "isthmus_job_done_bytes" ["node", "id", "kind"], "Bytes that a running job has done. Only kvdb's leader reports it.";
     JOB_TOTAL = Gauge "isthmus_job_size_bytes" ["node", "id", "kind"], "Bytes that a running job has to do in all. Only kvdb's leader reports it.";

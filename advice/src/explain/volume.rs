@@ -1,7 +1,7 @@
 //! A volume explained.
 
-use super::restores;
 use super::wording::{activate, all_of, deactivate, remedy};
+use super::{far, restores};
 use crate::facts::Facts;
 use crate::replicas::{self, clock_time};
 use crate::{
@@ -36,11 +36,14 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     }));
     remedies.extend(story.service_remedies());
     remedies.extend(story.sync_remedies());
-    remedies.extend(restores::remedies(&facts.whole_catalog, record));
+    if story.shows_restores() {
+        remedies.extend(restores::remedies(&facts.whole_catalog, record));
+    }
     remedies.extend(differences::remedies(facts, id, record));
     if remedies.is_empty() {
         remedies = overdue::remedies(facts, id, record);
     }
+    remedies.extend(far::remedies(&facts.whole_catalog, id));
     remedies.extend(story.distant_primary().map(|(_, remedy)| remedy));
     let mut said = BTreeSet::new();
     remedies.retain(|remedy| said.insert(remedy.command.clone()));
@@ -75,11 +78,11 @@ impl Story<'_> {
         }));
         facts.extend(overdue::fact(self.facts, self.id, self.record));
         facts.extend(self.path_faults().map(|it| it.reason));
-        facts.extend(restores::facts(
-            &self.facts.whole_catalog,
-            self.record,
-            shown,
-        ));
+        let catalog = &self.facts.whole_catalog;
+        facts.extend(far::facts(catalog, self.id));
+        if self.shows_restores() {
+            facts.extend(restores::facts(catalog, self.record, shown));
+        }
         facts.extend(shown.origin.as_ref().map(|origin| format!("it is a clone of volume {}: each replica reads what it has not written from that volume's snapshot on the same node", origin.volume)));
         facts.extend(self.distant_primary().map(|(fact, _)| fact));
         facts.extend(self.grants());
@@ -113,6 +116,11 @@ impl Story<'_> {
             ));
         }
         facts
+    }
+
+    /// The only restores of a far copy that concern an operator are those of a failover or a reverse.
+    fn shows_restores(&self) -> bool {
+        self.shown.standby.is_none() || self.shown.restore.is_some()
     }
 
     /// The faults of the links between its replicas.
@@ -164,6 +172,7 @@ impl Story<'_> {
         match shown.service {
             ServiceState::Idle => "no client has it open, so it has no primary".to_owned(),
             ServiceState::Serving => format!("{primary} orders and answers its I/O"),
+            ServiceState::Opening if shown.reason.is_empty() => format!("{primary} is opening it"),
             ServiceState::Opening => {
                 format!("{primary} is about to serve it: {}", shown.reason)
             }
@@ -177,6 +186,7 @@ impl Story<'_> {
     fn rule(&self) -> String {
         let suspend = self.shown.on_peer_loss == OnPeerLoss::Suspend;
         match self.shown.service {
+            ServiceState::Idle | ServiceState::Serving if self.shown.standby.is_some() => far::RULE.to_owned(),
             ServiceState::Idle | ServiceState::Serving if self.record.is_closed_by_restore() => {
                 "a volume takes no clients until a restore is finished or undone: they would see a mixture of two points in time".to_owned()
             }

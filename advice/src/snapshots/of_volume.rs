@@ -3,7 +3,7 @@
 use super::names;
 use crate::facts::Facts;
 use isthmus_api::{Origin, Progress, RestoreEnded, Restoring, VolumeRuntime};
-use isthmus_catalog::VolumeRecord;
+use isthmus_catalog::{Catalog, JobId, VolumeRecord};
 use isthmus_engine::VolumeId;
 
 /// The data of one replica, in bytes.
@@ -46,9 +46,35 @@ pub fn origin(facts: &Facts, record: &VolumeRecord) -> Option<Origin> {
     })
 }
 
-/// The restore that is under way.
+/// The protection and the job that are writing a peer's point to it. A seed joins that protection only afterwards.
+pub fn transfer(catalog: &Catalog, id: VolumeId) -> Option<(&str, JobId)> {
+    catalog.volumes.get(&id)?.restore?;
+    catalog.far.protections.iter().find_map(|(name, record)| {
+        let job = record.transfer?.job;
+        let volumes = &catalog.jobs.get(job)?.intake()?.volumes;
+        volumes.contains_key(&id).then_some((name.as_str(), job))
+    })
+}
+
+/// The name of its protection, and why that keeps clients out.
+pub fn protection(catalog: &Catalog, id: VolumeId) -> (Option<String>, Option<String>) {
+    if let Some((name, _)) = catalog.protection_of(id) {
+        return (Some(name.to_owned()), catalog.standby_refusal(id));
+    }
+    let seeded = transfer(catalog, id).map(|(name, _)| {
+        let volume = names::volume_name(catalog, id);
+        let why = format!("volume {volume} is becoming a far copy in protection {name}");
+        (name.to_owned(), why)
+    });
+    seeded.unzip()
+}
+
+/// The restore that is under way. A transfer to a far copy is routine, and only its protection shows it.
 pub fn restore(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<Restoring> {
     let restore = record.restore?;
+    if transfer(&facts.whole_catalog, id).is_some() {
+        return None;
+    }
     let name = |id| {
         let snapshot = facts.whole_catalog.snapshots.get(id);
         snapshot.map(|it| it.name.clone()).unwrap_or_default()
@@ -72,9 +98,10 @@ pub fn restore(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<Res
     })
 }
 
-/// How the last one ended.
+/// How the last one ended. For a far copy that would be its last transfer.
 pub fn last_restore(record: &VolumeRecord) -> Option<RestoreEnded> {
-    record.last_restore.as_ref().map(|last| RestoreEnded {
+    let last = record.last_restore.as_ref().filter(|_| !record.is_standby);
+    last.map(|last| RestoreEnded {
         since_ms: last.restore.since_ms,
         failure: last.failure.clone(),
     })

@@ -3,7 +3,7 @@
 use super::groups::{Ailment, Groups};
 use super::silence::{self, Silences};
 use crate::facts::Facts;
-use crate::{causes, differences, majority, overdue, replicas};
+use crate::{causes, differences, majority, overdue, replicas, volumes};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     Finding, NodeProblemKind, OlderCopy, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
@@ -11,9 +11,6 @@ use isthmus_api::{
 use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_mutation::Mutation;
-
-/// Opening takes milliseconds. After this long, it is stuck.
-const OPENING_MS_MAX: u64 = 2000;
 
 /// The findings about all volumes: first whether they are served, then whether they are safe.
 pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<Finding> {
@@ -74,12 +71,13 @@ impl Case<'_> {
         let missed = self
             .members()
             .find_map(|node| self.silences.get_key_value(&node));
-        let is_stuck = missed.is_some()
-            || !facts.confirmed
-            || since_ms.is_some_and(|it| facts.now_ms.saturating_sub(it) >= OPENING_MS_MAX);
+        let is_stuck =
+            missed.is_some() || !facts.confirmed || volumes::is_opening_late(facts, since_ms);
         let ailment = match shown.service {
             ServiceState::Idle | ServiceState::Serving => return None,
             ServiceState::Unknown if !facts.answers(primary) => return self.headless(primary),
+            // An idle volume is opened for each point.
+            ServiceState::Opening if !is_stuck && shown.protection.is_some() => return None,
             ServiceState::Unknown | ServiceState::Opening if !is_stuck => {
                 let text = format!("[is|are] being opened on {name}");
                 Ailment::new(Warning, text, self.explain())

@@ -1,7 +1,7 @@
 //! The verdict: all that is wrong, causes before their effects.
 
-use super::ailments;
 use super::silence::{self, Silences};
+use super::{ailments, far};
 use crate::facts::{Facts, node_named};
 use crate::{causes, domains, jobs, majority, network, schedules, space};
 use isthmus_api::VerdictLevel::{Down, Warning};
@@ -57,10 +57,13 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     findings.extend(joining_nodes(facts));
     findings.extend(risks);
     if findings.is_empty() {
-        findings.extend(unsafe_sites(status));
+        findings =
+            far::of_single_site(facts, volumes).unwrap_or_else(|| unsafe_sites(status).collect());
     }
     findings.extend(full_disks(facts, status));
     findings.extend(jobs::findings(facts));
+    let peers = crate::far::view::peers(&facts.catalog, facts.now_ms);
+    findings.extend(far::findings(&status.protections, &peers));
     findings.extend(crate::backups::view::findings(facts));
     findings.extend(schedules::view::findings(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));

@@ -1,9 +1,10 @@
 //! The page in Prometheus's text format: counters and gauges by the exporter, histograms and counters with fractions beside it, which it
 //! can't take as they are (decision 20).
 
+use crate::metrics::far;
 use crate::metrics::sample::{Row, Sample};
 use crate::series::{self, ALL, Kind, Series};
-use isthmus_api::{JobKind, JobState};
+use isthmus_api::{JobKind, JobState, Protection};
 use isthmus_host::{EpochChange, Histogram};
 use isthmus_transport::PeerStats;
 use metrics::{Key, KeyName, Label, Level, Metadata, Recorder};
@@ -28,6 +29,10 @@ pub fn text(sample: &Sample) -> String {
     page.certificates(sample);
     page.schedules(sample);
     page.backups(sample);
+    for protection in &sample.protections {
+        page.protection(&sample.node, protection);
+    }
+    page.peers(sample);
     page.jobs(sample);
     page.finish()
 }
@@ -322,6 +327,42 @@ impl Page {
                     age.as_secs_f64(),
                 );
             }
+        }
+    }
+
+    fn protection(&self, node: &str, it: &Protection) {
+        let (name, peer) = (it.name.as_str(), it.peer.as_deref().unwrap_or_default());
+        let (labels, (role, direction)) = ([node, name], far::labels(it.role));
+        self.gauge(series::PROTECTION_INFO, &[node, name, peer, role], 1.0);
+        if let Some(rpo) = it.rpo_ms.map(Duration::from_millis) {
+            self.gauge(series::PROTECTION_RPO, &labels, rpo.as_secs_f64());
+        }
+        if let Some(seconds) = it.plan.rpo_target_seconds {
+            self.gauge(series::PROTECTION_RPO_TARGET, &labels, seconds as f64);
+        }
+        for (severity, critical) in [("warning", false), ("critical", true)] {
+            let problems = it.problems.iter().filter(|it| it.critical == critical);
+            let labels = [node, name, severity];
+            self.gauge(
+                series::PROTECTION_PROBLEMS,
+                &labels,
+                problems.count() as f64,
+            );
+        }
+        if let Some(bytes) = it.transfer.as_ref().map_or(Some(0), |it| it.behind_bytes) {
+            self.bytes(series::PROTECTION_BEHIND, &labels, bytes);
+        }
+        if let Some(last) = it.last_transfer {
+            let labels = [node, name, direction];
+            self.counter(series::PROTECTION_TRANSFERRED, &labels, last.total_bytes);
+        }
+    }
+
+    fn peers(&self, sample: &Sample) {
+        for peer in &sample.peers {
+            let is_reached = peer.has_answered && peer.unreachable_since_ms.is_none();
+            let labels = [sample.node.as_str(), &peer.name];
+            self.bytes(series::PEER_REACHABLE, &labels, is_reached.into());
         }
     }
 

@@ -1,11 +1,11 @@
 //! What is known now: asked of the host, of kvdb, of the links and of the disk.
 
-use super::backups;
+use super::{backups, far};
 use crate::certificates::report;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
 use crate::store::space::Space;
-use isthmus_api::{JobKind, JobState};
+use isthmus_api::{JobKind, JobState, Peer, Protection};
 use isthmus_catalog::{Catalog, JobId, ScheduleRecord, VolumeRecord};
 use isthmus_control::Progress;
 use isthmus_engine::{NodeId, Standing, VolumeId};
@@ -51,6 +51,10 @@ pub struct Sample {
     pub schedules: Vec<(String, ScheduleRecord)>,
     /// The cluster's repositories.
     pub repositories: Vec<backups::RepositoryFigures>,
+    /// The cluster's protections.
+    pub protections: Vec<Protection>,
+    /// The clusters that it is paired with.
+    pub peers: Vec<Peer>,
     /// The cluster's jobs, with their progress if this node knows it.
     pub jobs: Vec<(JobId, (JobKind, JobState), Option<Progress>)>,
 }
@@ -175,6 +179,8 @@ pub async fn take(
             .collect()
         },
         repositories: backups::figures(&catalog, volumes_max, now_ms()),
+        protections: far::protections(own, &catalog, now_ms()),
+        peers: isthmus_advice::far::view::peers(&catalog, now_ms()),
         schedules: catalog.schedules.clone().into_iter().collect(),
         ..Sample::default()
     };

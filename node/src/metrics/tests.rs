@@ -9,7 +9,7 @@ use crate::metrics::totals::Totals;
 use crate::series::{self, ALL, Series};
 use crate::store::space::Space;
 use isthmus_api::LinkState;
-use isthmus_api::{JobKind, JobState};
+use isthmus_api::{JobKind, JobState, Peer, Protection};
 use isthmus_catalog::{
     Catalog, JobId, Keep, Pace, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,
 };
@@ -48,6 +48,26 @@ fn schedule() -> ScheduleRecord {
     ScheduleRecord::new(plan, 0)
 }
 
+fn protection() -> Protection {
+    let shown = serde_json::json!({
+        "name": "shop", "peer": "far", "role": "source", "serves": true, "relocation_requested": false,
+        "plan": {"rpo_target_seconds": 60}, "rpo_ms": 2500,
+        "volumes": [], "former_volumes": [], "points": [],
+        "last_transfer": {"bytes": 10, "took_ms": 1, "total_bytes": 30},
+        "problems": [{"critical": true, "reason": "", "next": ""}],
+    });
+    serde_json::from_value(shown).unwrap()
+}
+
+fn unreachable_peer() -> Peer {
+    let shown = serde_json::json!({
+        "name": "far", "cluster_id": "", "addresses": [], "volumes": [], "min_retention_seconds": 0,
+        "limits": [], "time_zone": "UTC", "created_ms": 0, "has_answered": true,
+        "unreachable_since_ms": 1, "problems": [], "protections": [],
+    });
+    serde_json::from_value(shown).unwrap()
+}
+
 fn sample() -> Sample {
     let link = LinkFigures {
         state: LinkState::LatencyExceeded,
@@ -77,6 +97,8 @@ fn sample() -> Sample {
             ages: vec![(Duration::from_secs(60), "demo".to_owned())],
             ..Default::default()
         }],
+        protections: vec![protection()],
+        peers: vec![unreachable_peer()],
         jobs: vec![(
             JobId(1),
             (JobKind::Restore, JobState::Running),
@@ -138,9 +160,23 @@ fn each_line_of_the_page_is_well_formed() {
         "isthmus_volume_resync_seconds_left{volume=\"demo\",node=\"a1\",replica=\"b1\"} 2",
         "isthmus_link_latency_exceeded{node=\"a1\",peer=\"b1\"} 1",
         "isthmus_link_rtt_seconds{node=\"a1\",peer=\"b1\",quantile=\"0.5\"} 0.012",
+        "isthmus_protection_rpo_seconds{node=\"a1\",protection=\"shop\"} 2.5",
+        "isthmus_protection_problems{node=\"a1\",protection=\"shop\",severity=\"critical\"} 1",
+        "isthmus_protection_problems{node=\"a1\",protection=\"shop\",severity=\"warning\"} 0",
+        "isthmus_protection_transferred_bytes_total{node=\"a1\",protection=\"shop\",direction=\"sent\"} 30",
+        "isthmus_peer_reachable{node=\"a1\",peer=\"far\"} 0",
     ] {
         assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
     }
+}
+
+#[test]
+fn an_unknown_rpo_is_absent_and_its_target_is_not() {
+    let mut sample = sample();
+    sample.protections[0].rpo_ms = None;
+    let names = names(&page::text(&sample));
+    assert!(!names.contains(series::PROTECTION_RPO.name));
+    assert!(names.contains(series::PROTECTION_RPO_TARGET.name));
 }
 
 #[test]
