@@ -7,6 +7,8 @@ mod drill;
 mod flatten;
 mod jobs;
 mod labels;
+pub mod peers;
+pub mod protections;
 mod recovery;
 mod rotation;
 mod schedules;

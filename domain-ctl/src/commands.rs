@@ -28,7 +28,9 @@ mod login;
 mod manual;
 mod members;
 mod nodes;
+mod peers;
 mod places;
+mod protections;
 mod recovery;
 mod repositories;
 mod restores;
@@ -98,6 +100,8 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Jobs(wanted) => jobs::get(&client, &wanted),
             Get::Repositories(wanted) => repositories::get(&client, &wanted),
             Get::Backups(wanted) => backups::get(&client, wanted),
+            Get::Peers(wanted) => peers::get(&client, &wanted),
+            Get::Protections(wanted) => protections::get(&client, &wanted),
             Get::Links => links::get(&client),
             Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
             Get::Events { follow } => events::get(&client, follow),
@@ -175,6 +179,32 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Delete {
             what: Delete::Backup { backup, manner },
         } => backups::delete(&client, backup, &manner),
+        Command::Create {
+            what: Create::PeerToken(wanted),
+        } => peers::create_token(&client, wanted),
+        Command::Create {
+            what: Create::Peer(wanted),
+        } => peers::create(&client, wanted),
+        Command::Describe {
+            what: Describe::Peer { name },
+        } => peers::describe(&client, &name),
+        Command::Delete {
+            what: Delete::Peer(wanted),
+        } => peers::delete(&client, &wanted),
+        Command::Create {
+            what: Create::Protection(wanted),
+        } => protections::create(&client, *wanted),
+        Command::Describe {
+            what: Describe::Protection { name },
+        } => protections::describe(&client, &name),
+        Command::Delete {
+            what: Delete::Protection(wanted),
+        } => protections::delete(&client, wanted),
+        Command::Sync { what } => protections::sync(&client, what),
+        Command::Failover { what } => protections::fail_over(&client, what),
+        Command::Reverse { what } => protections::reverse(&client, what),
+        Command::Confirm { what } => protections::confirm(&client, what),
+        Command::Verify { what } => protections::verify(&client, what),
         Command::Export { what } => export::run(&client, what),
         Command::Import { what } => import::run(&client, what),
         Command::Flatten { what } => flatten::run(&client, what),

@@ -133,7 +133,7 @@ pub(super) fn lifetime_seconds(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "use a duration from 1s to 3650d, e.g. 12h or 90d".to_owned())
 }
 
-fn https_url(text: &str) -> Result<String, &'static str> {
+pub(super) fn https_url(text: &str) -> Result<String, &'static str> {
     if text.starts_with("http://") {
         return Err("a token is never sent over plain HTTP: use https://HOST:9443");
     }

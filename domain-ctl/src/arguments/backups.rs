@@ -225,7 +225,7 @@ pub struct FromBackup {
 }
 
 /// Bytes a second; zero for no limit.
-fn rate(text: &str) -> Result<u64, String> {
+pub(super) fn rate(text: &str) -> Result<u64, String> {
     /// Below this, one chunk takes so long that the job looks blocked.
     const RATE_MIN: u64 = 128 << 10;
     if matches!(text, "none" | "0") {
@@ -245,7 +245,7 @@ fn per_mille(text: &str) -> Result<u16, String> {
 }
 
 /// The last millisecond that the text covers, so that a time from `get backups` includes that backup.
-fn time_ms(text: &str) -> Result<u64, String> {
+pub fn time_ms(text: &str) -> Result<u64, String> {
     let civil = text.trim_end_matches("UTC").trim_end();
     let in_utc = |time: DateTime| Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp());
     let time = match (

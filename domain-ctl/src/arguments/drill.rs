@@ -15,11 +15,12 @@ use std::time::Duration;
         removes what it made. The exit code is 0 only if every volume passed and nothing is left.\n\n\
         It needs the role admin. Run it on a node of that site, or on any machine that reaches one \
         by NBD, with or without TLS.",
-    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -p -E journal_only {} && e2fsck -fn {}'\n  domain-ctl drill site-b --volume logs --check 'd=$(mktemp -d) && mount -o nouuid {} $d && umount $d && rmdir $d && xfs_repair -n {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'"
+    after_help = "Examples:\n  domain-ctl drill site-b\n  domain-ctl drill site-b -l app=shop --check 'e2fsck -p -E journal_only {} && e2fsck -fn {}'\n  domain-ctl drill site-b --volume logs --check 'd=$(mktemp -d) && mount -o nouuid {} $d && umount $d && rmdir $d && xfs_repair -n {}'\n  domain-ctl drill site-b --volume vm-1 --snapshot monday --check 'qemu-img check {nbd}'\n  domain-ctl drill --protection shop"
 )]
 pub struct Drill {
-    /// The cluster domain that is to serve the clones
-    pub domain: String,
+    /// The cluster domain that is to serve the clones; with --protection, by default an active one
+    #[arg(required_unless_present = "protection")]
+    pub domain: Option<String>,
     /// A volume; repeat it for several [default: those of --snapshot, or else all]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub volume: Vec<String>,
@@ -29,6 +30,9 @@ pub struct Drill {
     /// Use this snapshot instead of the newest
     #[arg(long, value_name = "NAME")]
     pub snapshot: Option<String>,
+    /// At the receiver of this protection: use its newest point, while receiving goes on
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["snapshot", "selector"])]
+    pub protection: Option<String>,
     /// A shell command that must succeed for each clone: {} is its block device (needs root), {nbd} its NBD URI, {volume} the original's name
     #[arg(long, value_name = "COMMAND", value_parser = command)]
     pub check: Option<String>,

@@ -223,6 +223,12 @@ pub enum Set {
         #[command(flatten)]
         settings: Box<super::backups::RepositorySettings>,
     },
+    /// A peer's rate limits, addresses, or what it may do here
+    #[command(display_order = 10)]
+    Peer(Box<super::peers::SetPeer>),
+    /// A protection's volumes, pace, keep rules or RPO target
+    #[command(display_order = 11)]
+    Protection(Box<super::protections::SetProtection>),
     /// A volume's policy
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     #[command(
@@ -282,6 +288,8 @@ pub enum Move {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
+    /// A protection, to its other cluster: the roles swap, and nothing is lost
+    Protection(super::protections::RelocateProtection),
 }
 
 /// What to publish.

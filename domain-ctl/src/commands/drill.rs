@@ -1,10 +1,11 @@
 //! `drill DOMAIN`: clones of one point in time are served at a site, looked at, and removed (decision 54).
 //!
-//! Reading order: [`site`] (where clones are opened) with [`tunnel`], [`point`] (what is cloned), [`mod@run`] (the names of what a drill makes), [`trial`] (what is
+//! Reading order: [`site`] (where clones are opened) with [`tunnel`], [`point`] (what is cloned) with [`far_point`], [`mod@run`] (the names of what a drill makes), [`trial`] (what is
 //! done to each clone) with [`reading`], [`device`] and [`check`]; then [`removal`], [`report`] and [`interruption`].
 
 mod check;
 mod device;
+mod far_point;
 mod interruption;
 mod point;
 mod reading;
@@ -21,11 +22,18 @@ use crate::failure::Failure;
 use crate::output;
 use check::Check;
 use isthmus_api::{AccessRole, ApiError, endpoints};
+use point::{Choice, Point};
 use report::Report;
 use run::Run;
 use site::Site;
 use trial::Trial;
 use tunnel::Tunnel;
+
+/// What is known of the point before the drill changes anything.
+enum Subject<'a> {
+    Chosen(Box<Choice>),
+    Protection(&'a str),
+}
 
 /// Runs a drill.
 ///
@@ -33,8 +41,15 @@ use tunnel::Tunnel;
 /// When it can't begin, a volume does not pass, or something of it is left.
 pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
     let certificates = wanted.tls_certificates.as_deref();
-    let site = Site::find(client, &wanted.domain, certificates.is_some())?;
-    let choice = point::choose(client, wanted)?;
+    let site = Site::find(client, wanted.domain.as_deref(), certificates.is_some())?;
+    let subject = match &wanted.protection {
+        Some(name) => far_point::newest(client, name).map(|_| Subject::Protection(name))?,
+        None => Subject::Chosen(Box::new(point::choose(
+            client,
+            wanted,
+            wanted.snapshot.as_deref(),
+        )?)),
+    };
     let check = (wanted.check.as_deref()).map(|command| Check::new(command, wanted.timeout));
     site.check_reach(check.as_ref().is_some_and(Check::needs_device))?;
     let identity = client.call(&endpoints::whoami())?;
@@ -46,7 +61,19 @@ pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
     let tunnel =
         (site.needs_tls).then(|| Tunnel::new(client, &run, &identity.cluster_id, certificates));
     let outcome = tunnel.transpose().and_then(|tunnel| {
-        let point = choice.settle(client, &run)?;
+        let point = match subject {
+            Subject::Chosen(choice) => choice.settle(client, &run)?,
+            Subject::Protection(name) => {
+                let held = far_point::hold(client, name, &run)?;
+                let point =
+                    point::choose(client, wanted, Some(&held.snapshot))?.settle(client, &run)?;
+                // Its age counts from the cut at the source, not from its arrival.
+                Point {
+                    created_ms: held.at_ms,
+                    ..point
+                }
+            }
+        };
         output::tell(&report::heading(&site.name, &point));
         let trial = Trial {
             client,
@@ -62,6 +89,9 @@ pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
     left.iter()
         .for_each(|it| output::complain(&format!("error: {it}")));
     let (findings, point) = outcome?;
+    if let Some(name) = &wanted.protection {
+        far_point::note_leftover(client, name, &point.snapshot);
+    }
     Report::new(&site.name, &point, findings, left).print()
 }
 

@@ -4,6 +4,10 @@ use super::{export, holds, import};
 use crate::arguments::backups::{
     BackUp, Backups, Check, CreateRepository, NamedBackup, NamedRepository, Prune, TakeOver,
 };
+use crate::arguments::peers::{CreatePeer, CreatePeerToken, NamedPeer};
+use crate::arguments::protections::{
+    Confirm, CreateProtection, DeleteProtection, Failover, Reverse, Synchronize, Verify,
+};
 use crate::arguments::{self, *};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -170,6 +174,36 @@ pub enum Command {
         #[command(subcommand)]
         what: TakeOver,
     },
+    /// Bring a far copy up to date now
+    Sync {
+        /// What to sync.
+        #[command(subcommand)]
+        what: Synchronize,
+    },
+    /// Serve far copies in this cluster, because their source is lost
+    Failover {
+        /// What to fail over.
+        #[command(subcommand)]
+        what: Failover,
+    },
+    /// After a failover, make the old source follow the new one
+    Reverse {
+        /// What to reverse.
+        #[command(subcommand)]
+        what: Reverse,
+    },
+    /// Let protected volumes serve again after a forced recovery or a restore of kvdb
+    Confirm {
+        /// What to confirm.
+        #[command(subcommand)]
+        what: Confirm,
+    },
+    /// Compare a far copy with its source, by content
+    Verify {
+        /// What to verify.
+        #[command(subcommand)]
+        what: Verify,
+    },
     /// Write a snapshot, or its changes since an older one, to standard output
     Export {
         /// What to export.
@@ -212,13 +246,13 @@ pub enum Command {
         #[command(subcommand)]
         what: Mend,
     },
-    /// Change the settings of a volume or a repository
+    /// Change the settings of a volume, a repository, a peer or a protection
     Set {
         /// What to change.
         #[command(subcommand)]
         what: Set,
     },
-    /// Move primaries to another site, with no data loss and a pause of milliseconds
+    /// Move primaries to another site, with no data loss and a pause of milliseconds; or a protection to its other cluster
     Relocate {
         /// What to move.
         #[command(subcommand)]
@@ -419,6 +453,15 @@ pub enum Get {
         after_help = "Examples:\n  domain-ctl get backups\n  domain-ctl get backups --repository offsite --volume db -o json"
     )]
     Backups(Backups),
+    /// Other clusters that this one exchanges far copies with
+    #[command(alias = "peer", after_help = "Example:\n  domain-ctl get peers")]
+    Peers(Selection),
+    /// Groups of volumes that are copied to or from a peer: the newest point there, and the transfer under way
+    #[command(
+        alias = "protection",
+        after_help = "Examples:\n  domain-ctl get protections\n  domain-ctl get protections shop --watch\nTimes are in UTC."
+    )]
+    Protections(Wanted),
     /// Links between the data domains: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,
@@ -475,6 +518,12 @@ pub enum Create {
     /// A repository for backups, in restic's format: a new one, or one that exists at the URL
     #[command(alias = "repo")]
     Repository(Box<CreateRepository>),
+    /// A token with which one other cluster can pair with this one; prints it once
+    PeerToken(CreatePeerToken),
+    /// A peer for far copies: pairs with the cluster that has issued a token
+    Peer(CreatePeer),
+    /// A protection, which copies a group of volumes to a peer again and again
+    Protection(Box<CreateProtection>),
     /// What Kubernetes holds.
     #[command(flatten)]
     Applications(Box<arguments::applications::Create>),
@@ -523,6 +572,24 @@ pub enum Describe {
         after_help = "Example:\n  domain-ctl describe backup 3f9c01ab"
     )]
     Backup(NamedBackup),
+    /// A peer: its addresses, its limits, and what it may do here
+    #[command(
+        alias = "peers",
+        after_help = "Example:\n  domain-ctl describe peer america"
+    )]
+    Peer {
+        /// The peer's name
+        name: String,
+    },
+    /// A protection: both roles, its problems, and its points in this cluster
+    #[command(
+        alias = "protections",
+        after_help = "Example:\n  domain-ctl describe protection shop"
+    )]
+    Protection {
+        /// The protection's name
+        name: String,
+    },
 }
 
 /// What to cancel.
@@ -584,4 +651,9 @@ pub enum Delete {
         after_help = "Example:\n  domain-ctl delete repository offsite"
     )]
     Repository(NamedRepository),
+    /// A peer; its credentials end at once, and protections, volumes and points stay
+    #[command(after_help = "Example:\n  domain-ctl delete peer america")]
+    Peer(NamedPeer),
+    /// A protection, at this end only; copies become ordinary volumes
+    Protection(DeleteProtection),
 }

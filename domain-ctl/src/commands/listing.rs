@@ -26,6 +26,12 @@ pub struct Kind<T> {
     pub missing: fn(&str) -> Failure,
 }
 
+/// The lines of a description, with aligned values. Empty values are left out.
+pub fn fields(lines: impl Iterator<Item = (&'static str, String)>) -> String {
+    let lines = lines.filter(|(_, value)| !value.is_empty());
+    String::from_iter(lines.map(|(label, value)| format!("{:<15} {value}\n", format!("{label}:"))))
+}
+
 /// What a program reads once a thing is gone.
 #[derive(Serialize)]
 struct Gone<'a> {
@@ -40,6 +46,15 @@ impl<T: Serialize> Kind<T> {
     /// When something of a name is not there.
     pub fn select(&self, things: &mut Vec<T>, names: &[String]) -> Result<(), Failure> {
         select(things, names, self.name, self.missing)
+    }
+
+    /// The one of this name.
+    ///
+    /// # Errors
+    /// When it is not there.
+    pub fn find(&self, things: Vec<T>, name: &str) -> Result<T, Failure> {
+        let found = things.into_iter().find(|it| (self.name)(it) == name);
+        found.ok_or_else(|| (self.missing)(name))
     }
 
     /// The table of these, as they were at that time.

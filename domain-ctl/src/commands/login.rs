@@ -1,6 +1,6 @@
 //! `login`: first decides whom to trust, then sends the credential, and saves both only if the cluster accepts it.
 
-mod prompt;
+pub(super) mod prompt;
 
 use crate::arguments::Login;
 use crate::client::{Client, bundle};

@@ -28,6 +28,7 @@ pub fn relocate(client: &Client, what: &Move) -> Result<(), Failure> {
             };
             relocate_volume(client, name, &wanted, wait.then_some(*timeout))
         }
+        Move::Protection(wanted) => super::protections::relocate(client, wanted),
         Move::ClusterDomain { name, to, reason } => {
             let wanted = DomainRelocate {
                 to: to.clone(),

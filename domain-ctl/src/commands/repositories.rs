@@ -1,6 +1,6 @@
 //! Repositories: adding, listing and maintaining them.
 
-mod secret_files;
+pub(super) mod secret_files;
 
 use super::jobs;
 use super::listing::Kind;

@@ -204,13 +204,18 @@ fn description(schedule: &Schedule) -> String {
 }
 
 fn when(plan: &SchedulePlan) -> String {
-    let Some(seconds) = plan.every_seconds else {
-        return plan.cron.clone().unwrap_or_default();
-    };
+    match plan.every_seconds {
+        Some(seconds) => format!("every {}", interval(seconds)),
+        None => plan.cron.clone().unwrap_or_default(),
+    }
+}
+
+/// `90s`, `15m` or `7d`: exact, in the largest unit that fits.
+pub fn interval(seconds: u64) -> String {
     let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
     let unit = units.find(|(scale, _)| seconds.is_multiple_of(*scale));
     let (scale, unit) = unit.unwrap_or((1, 's'));
-    format!("every {}{unit}", seconds / scale)
+    format!("{}{unit}", seconds / scale)
 }
 
 fn keep(plan: &SchedulePlan) -> String {

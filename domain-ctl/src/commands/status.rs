@@ -6,7 +6,10 @@ use crate::commands::{domains, links, recovery, verdict, volumes};
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::timestamp;
-use isthmus_api::{Link, LinkState, Resync, SiteLoss, Status, SyncStatus, VolumeProblem, size};
+use isthmus_api::{
+    DomainRole, Link, LinkState, Protection, ProtectionRole, Resync, SiteLoss, Status, SyncStatus,
+    VolumeProblem, size,
+};
 use std::time::Duration;
 
 /// How often `--watch` looks.
@@ -63,9 +66,8 @@ fn details(status: &Status) -> String {
         ));
     }
     text.push('\n');
-    for site in &status.site_loss {
-        text.push_str(&site_loss(site, status.observed.at_ms));
-    }
+    text.push_str(&site_losses(status));
+    text.push_str(&protections(status));
     let lines = status.node_problems.iter().map(|problem| {
         let node = coloured(&format!("Node {}", problem.node), Colour::Yellow);
         format!("{node}: {}; {}\n", problem.reason, problem.next)
@@ -178,6 +180,56 @@ fn details(status: &Status) -> String {
         ));
     }
     text
+}
+
+/// A cluster that was built with one site relies on its protections instead.
+fn site_losses(status: &Status) -> String {
+    let sites = (status.domains.iter()).filter(|it| it.role == DomainRole::Data);
+    match Vec::from_iter(sites).as_slice() {
+        [site] if !status.protections.is_empty() => format!(
+            "This cluster has one site: if {} fails, only the data at its peers remains\n",
+            site.name
+        ),
+        _ => (status.site_loss.iter())
+            .map(|site| site_loss(site, status.observed.at_ms))
+            .collect(),
+    }
+}
+
+/// The RPO of each protection. Those with problems come first.
+fn protections(status: &Status) -> String {
+    let mut shown = Vec::from_iter(&status.protections);
+    shown.sort_by_key(|it| it.problems.is_empty());
+    let lines = shown.into_iter().map(protection);
+    first_of(lines, "protections: domain-ctl get protections")
+}
+
+fn protection(it: &Protection) -> String {
+    let peer = it.peer.as_deref().unwrap_or("a removed peer");
+    let role = match it.role {
+        ProtectionRole::Source => "sending to",
+        ProtectionRole::Relocating => "relocating to",
+        ProtectionRole::HandedOver => "handed over to",
+        ProtectionRole::Receiver => "receiving from",
+        ProtectionRole::FailingOver => "failing over from",
+        ProtectionRole::Superseded => "superseded by",
+    };
+    let rpo = (it.rpo_ms).map_or_else(|| "unknown".to_owned(), |ms| timestamp::age(ms, 0));
+    let colour = match it.problems.first() {
+        Some(worst) if worst.critical => Colour::Red,
+        None if it.rpo_ms.is_some() => Colour::Green,
+        Some(_) | None => Colour::Yellow,
+    };
+    let rpo = coloured(&format!("RPO {rpo}"), colour);
+    let mut line = format!("Protection {}, {role} {peer}: {rpo}", it.name);
+    if let Some(seconds) = it.plan.rpo_target_seconds {
+        let target = timestamp::age(seconds.saturating_mul(1000), 0);
+        line.push_str(&format!(" (target {target})"));
+    }
+    if let Some(bytes) = it.transfer.as_ref().and_then(|it| it.behind_bytes) {
+        line.push_str(&format!(", {} behind", size::format(bytes)));
+    }
+    line + "\n"
 }
 
 /// The ages of the volumes' newest backups, the oldest first.

@@ -144,6 +144,8 @@ pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
         Set::Repository { name, settings } => {
             return super::repositories::change(client, &name, *settings);
         }
+        Set::Peer(wanted) => return super::peers::change(client, *wanted),
+        Set::Protection(wanted) => return super::protections::change(client, *wanted),
         Set::Volume {
             name,
             on_peer_loss,
@@ -199,6 +201,11 @@ fn service(volume: &Volume) -> String {
             if volume.half_restored =>
         {
             "HalfRestored".to_owned()
+        }
+        ServiceState::Idle | ServiceState::Opening | ServiceState::Serving
+            if volume.standby.is_some() =>
+        {
+            "Standby".to_owned()
         }
         service => format!("{service:?}"),
     }
@@ -261,6 +268,8 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             format!("{:.8} in {}, {age} old", it.id, it.repository),
         ));
     }
+    lines.extend(volume.protection.clone().map(|name| ("Protection", name)));
+    lines.extend(volume.standby.clone().map(|why| ("Standby", why)));
     if !volume.labels.is_empty() {
         lines.push(("Labels", labels::text(&volume.labels)));
     }

@@ -31,8 +31,8 @@ pub struct Point {
     pub is_own: bool,
 }
 
-/// What the command line means.
-pub fn choose(client: &Client, wanted: &Drill) -> Result<Choice, Failure> {
+/// What the command line means. Without a snapshot's name, the newest is used.
+pub fn choose(client: &Client, wanted: &Drill, snapshot: Option<&str>) -> Result<Choice, Failure> {
     let VolumeList { items, observed } = client.call(&endpoints::list_volumes())?;
     let refused = |error: String, next: &str| Failure::Refused(ApiError::new(error).next(next));
     if !observed.confirmed {
@@ -44,7 +44,7 @@ pub fn choose(client: &Client, wanted: &Drill) -> Result<Choice, Failure> {
         let error = format!("volume {name} not found");
         return Err(refused(error, "see domain-ctl get volumes"));
     }
-    let named = (wanted.snapshot.as_deref()).map(|name| ready(client, name));
+    let named = snapshot.map(|name| ready(client, name));
     let named = named.transpose()?;
     let mut volumes = items;
     volumes.retain(

@@ -7,8 +7,8 @@ use crate::failure::Failure;
 use crate::output;
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    CredentialList, CredentialState, DeleteSnapshotQuery, DeleteVolumeQuery, RevokeQuery,
-    SnapshotList, Volume, VolumeList, VolumeQuery, endpoints,
+    ChangeHold, CredentialList, CredentialState, DeleteSnapshotQuery, DeleteVolumeQuery,
+    RevokeQuery, SnapshotList, Volume, VolumeList, VolumeQuery, endpoints,
 };
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -96,6 +96,18 @@ fn remove(client: &Client, this: &Run, is_meant: impl Fn(Run, u64) -> bool) -> P
     }
     for snapshot in &snapshots.items {
         let name = &snapshot.name;
+        for hold in &snapshot.holds {
+            let is_over = |run| is_meant(run, age_ms(hold.since_ms)) && !in_use.contains(&run);
+            if Run::named(&hold.tag).is_some_and(is_over) {
+                let (tag, reason) = (Some(hold.tag.clone()), "drill".to_owned());
+                let request = endpoints::release_snapshot(name, &ChangeHold { tag, reason });
+                pass.delete(
+                    client,
+                    format!("the hold {} on snapshot {name}", hold.tag),
+                    &request.untyped(),
+                );
+            }
+        }
         let is_over = |run| is_meant(run, age_ms(snapshot.created_ms)) && !in_use.contains(&run);
         if Run::named(name).is_some_and(is_over) {
             let query = DeleteSnapshotQuery {

@@ -15,10 +15,23 @@ pub struct Site {
 }
 
 impl Site {
-    /// The one of this name. TLS is used if it is wanted, or the only way.
-    pub fn find(client: &Client, name: &str, wants_tls: bool) -> Result<Site, Failure> {
+    /// The one of this name, or else an active one, this machine's first. TLS is used if it is wanted, or the only way.
+    pub fn find(client: &Client, name: Option<&str>, wants_tls: bool) -> Result<Site, Failure> {
         let mut all = client.call(&endpoints::list_domains())?.domains;
         all.retain(|domain| domain.role == DomainRole::Data);
+        let mut nodes = client.call(&endpoints::list_nodes())?.items;
+        let best = all.iter().min_by_key(|domain| {
+            let mut answering = nodes
+                .iter()
+                .filter(|it| it.domain == domain.name && it.answers)
+                .peekable();
+            (
+                domain.state != DomainState::Active,
+                answering.peek().is_none(),
+                !answering.any(is_here),
+            )
+        });
+        let name = name.or(best.map(|it| it.name.as_str())).unwrap_or_default();
         let Some(domain) = all.iter().find(|domain| domain.name == name) else {
             let names = Vec::from_iter(all.iter().map(|domain| domain.name.as_str()));
             let error = ApiError::new(format!("{name} is not a data domain of this cluster"));
@@ -31,7 +44,6 @@ impl Site {
                 .next(format!("see domain-ctl explain clusterdomain {name}"));
             return Err(Failure::Refused(error));
         }
-        let mut nodes = client.call(&endpoints::list_nodes())?.items;
         nodes.retain(|node| node.domain == name);
         let name = name.to_owned();
         let mut site = Site {

@@ -1,7 +1,7 @@
-//! Reads a repository's password, S3 keys and authority from files, as people and other tools write them. No message repeats their content.
+//! Reads a repository's password, S3 keys and authority, and a peer token, from files, as people and other tools write them. No message repeats their content.
 
 use crate::failure::Failure;
-use isthmus_api::{ApiError, S3Keys, Secret};
+use isthmus_api::{ApiError, PeerToken, S3Keys, Secret};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -19,6 +19,13 @@ pub fn password(path: &Path) -> Result<Secret, Failure> {
         "" => Err(unusable(path, "it is empty")),
         password => Ok(Secret(password.to_owned())),
     }
+}
+
+/// A token for pairing. Another secret, given by mistake, is not sent anywhere.
+pub fn peer_token(path: &Path) -> Result<Secret, Failure> {
+    let token = password(path)?;
+    PeerToken::decode(&token.0).map_err(|why| unusable(path, why))?;
+    Ok(token)
 }
 
 /// Certificates as PEM.
