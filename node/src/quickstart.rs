@@ -4,9 +4,12 @@
 //! the same data. A node that ends is reported, not restarted: its user may be testing. If quickstart itself is killed, its nodes
 //! go on; the next start then finds their ports in use and says so.
 //!
-//! Reading order: [`folder`] (files, made so that a crash at any point can be resumed), [`kubeconfig`], [`ports`], [`children`], [`ready`], [`strays`].
+//! With `--far`, a second cluster of one node, `f1`, lives in the subfolder `far/` and receives copies of the volumes.
+//!
+//! Reading order: [`folder`] (files, made so that a crash at any point can be resumed), [`kubeconfig`], [`ports`], [`children`], [`ready`], [`far`], [`strays`].
 
 mod children;
+mod far;
 mod folder;
 mod kubeconfig;
 mod ports;
@@ -20,7 +23,8 @@ use crate::logging::LogFormat;
 use crate::standard_output::say;
 use anyhow::Context;
 use children::Children;
-use isthmus_api::size;
+use far::Far;
+use isthmus_api::{Protection, size};
 use isthmus_config::Config;
 use ports::PortOptions;
 use std::path::{Path, PathBuf};
@@ -33,7 +37,7 @@ const READY_WITHIN: Duration = Duration::from_secs(60);
 /// The command line of quickstart.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  isthmusd quickstart\n  isthmusd quickstart --data-dir /tmp/isthmus --volume vm1:10GiB --volume vm2:512MiB\nCtrl-C stops all nodes; run the same command to resume with the same data."
+    after_help = "Examples:\n  isthmusd quickstart\n  isthmusd quickstart --far\n  isthmusd quickstart --data-dir /tmp/isthmus --volume vm1:10GiB --volume vm2:512MiB\nCtrl-C stops all nodes; run the same command to resume with the same data."
 )]
 pub struct Options {
     /// Where the nodes keep their data and files
@@ -42,6 +46,9 @@ pub struct Options {
     /// Create this volume if it does not exist, e.g. demo:1GiB; may be repeated
     #[arg(long = "volume", value_name = "NAME:SIZE", value_parser = volume, default_value = "demo:1GiB")]
     volumes: Vec<Volume>,
+    /// Also start a far cluster of one node, pair with it, and copy the volumes there every 10 s
+    #[arg(long)]
+    far: bool,
     #[command(flatten)]
     ports: PortOptions,
 }
@@ -86,15 +93,23 @@ fn volume(text: &str) -> Result<Volume, String> {
 /// One line for the user; nothing is damaged then, and no node runs.
 pub fn run(options: &Options, format: LogFormat) -> anyhow::Result<()> {
     let begun = Instant::now();
-    let folder = folder::open(&options.data_dir)?;
-    let configs = folder.configs(&options.ports)?;
+    let folder = folder::open(&options.data_dir, &folder::STRETCHED)?;
+    let far = options
+        .far
+        .then(|| Far::open(&options.data_dir, &options.ports))
+        .transpose()?;
+    let far_base = far.as_ref().map(Far::port_base);
+    let configs = folder.configs(|index, had| options.ports.of(index, had, far_base))?;
     ports::check_free(&configs, &options.data_dir)?;
+    if let Some(far) = &far {
+        far.prepare()?;
+    }
     folder.write(&configs)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .context("can't start")?;
-    let ended = runtime.block_on(live(options, &configs, format, begun));
+    let ended = runtime.block_on(live(options, &configs, far.as_ref(), format, begun));
     // Whoever still waits for nodes to be ready is not waited for: they have ended.
     runtime.shutdown_background();
     ended
@@ -103,6 +118,7 @@ pub fn run(options: &Options, format: LogFormat) -> anyhow::Result<()> {
 async fn live(
     options: &Options,
     configs: &[Config],
+    far: Option<&Far>,
     format: LogFormat,
     begun: Instant,
 ) -> anyhow::Result<()> {
@@ -110,28 +126,39 @@ async fn live(
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
     );
-    let mut children = Children::start(&options.data_dir, configs, format)?;
-    let addresses: Vec<String> = configs
-        .iter()
-        .map(|config| format!("http://{}", config.listen.api))
-        .collect();
+    let names = configs.iter().map(|config| config.node.clone());
+    let names = Vec::from_iter(names.chain(far.map(Far::child)));
+    let mut children = Children::start(&options.data_dir, &names, format)?;
+    let addresses: Vec<String> = configs.iter().map(api_url).collect();
     let wanted = options.volumes.clone();
     let cluster = addresses.clone();
-    let readying =
-        tokio::task::spawn_blocking(move || ready::make(&cluster, &wanted, READY_WITHIN));
+    let pairing = far.map(|far| far.pairing(configs));
+    let readying = tokio::task::spawn_blocking(move || {
+        ready::make(&cluster, &wanted, READY_WITHIN)?;
+        pairing.map_or(Ok(Vec::new()), |it| it.make(&wanted, READY_WITHIN))
+    });
     let outcome = tokio::select! {
         made = readying => made.context("waiting for the nodes ended")?,
         ended = children.ended() => Err(anyhow::anyhow!(children::ended_text(&options.data_dir, &ended))),
         _ = terminate.recv() => Err(anyhow::anyhow!("stopped before the cluster was ready")),
         _ = interrupt.recv() => Err(anyhow::anyhow!("stopped before the cluster was ready")),
     };
-    if let Err(error) = outcome {
-        children.stop().await;
-        return Err(error);
-    }
+    let protections = match outcome {
+        Ok(protections) => protections,
+        Err(error) => {
+            children.stop().await;
+            return Err(error);
+        }
+    };
     // The cluster goes on where nobody reads this.
     let tell = |text: &str| _ = say(text);
-    tell(&greeting(options, configs, &addresses, begun.elapsed()));
+    tell(&greeting(
+        options,
+        configs,
+        far,
+        &protections,
+        begun.elapsed(),
+    ));
     loop {
         tokio::select! {
             ended = children.ended(), if children.any() => {
@@ -144,7 +171,15 @@ async fn live(
     }
     tell("stopping all nodes\n");
     children.stop().await;
-    strays::stop(&options.data_dir, configs).await
+    let stopped = strays::stop(&options.data_dir, configs).await;
+    match far {
+        Some(far) => far.stop_stray().await.and(stopped),
+        None => stopped,
+    }
+}
+
+fn api_url(config: &Config) -> String {
+    format!("http://{}", config.listen.api)
 }
 
 fn again(data_dir: &Path, name: &str) -> String {
@@ -166,7 +201,14 @@ fn command(program: &str) -> String {
     }
 }
 
-fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: Duration) -> String {
+fn greeting(
+    options: &Options,
+    configs: &[Config],
+    far: Option<&Far>,
+    protections: &[Protection],
+    took: Duration,
+) -> String {
+    let addresses: Vec<String> = configs.iter().map(api_url).collect();
     let first = options
         .volumes
         .first()
@@ -176,17 +218,7 @@ fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: D
         took.as_secs_f64(),
         options.data_dir.display()
     );
-    for (config, address) in configs.iter().zip(addresses) {
-        let nbd = config
-            .listen
-            .nbd
-            .map_or_else(String::new, |nbd| format!("nbd://{nbd}/{first}"));
-        let domain = &config.this_member().domain;
-        text.push_str(&format!(
-            "  {:<3} in {domain:<8} {nbd:<32} API {address}\n",
-            config.node
-        ));
-    }
+    text.extend(configs.iter().map(|config| node_line(config, first)));
     for volume in &options.volumes {
         text.push_str(&format!(
             "  volume {}, {}, mirrored at both sites\n",
@@ -194,6 +226,10 @@ fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: D
             size::format(volume.bytes)
         ));
     }
+    text.push_str(&match far {
+        Some(far) => far.greeting(first, protections),
+        None => far::left_out(&options.data_dir),
+    });
     if let Some(address) = addresses.first() {
         text.push_str(&format!("Open the web page at {address}/\n"));
     }
@@ -203,12 +239,22 @@ fn greeting(options: &Options, configs: &[Config], addresses: &[String], took: D
         format!("--api {} ", addresses.join(","))
     };
     let control = format!("{} {api}", command("domain-ctl"));
+    let far_hints = far.map_or_else(String::new, |far| far.hints(&control));
     let kubeconfig = options.data_dir.join(kubeconfig::FILE);
     text.push_str(&format!(
         "Try next, in another terminal:\n  {control}status\n  {control}describe volume {first}\n  \
          {control}deactivate clusterdomain site-a --wait\n  kubectl --kubeconfig {} get cds\n\
-         Ctrl-C stops all nodes.\n",
+         {far_hints}Ctrl-C stops all nodes.\n",
         kubeconfig.display()
     ));
     text
+}
+
+fn node_line(config: &Config, volume: &str) -> String {
+    let nbd = (config.listen.nbd).map_or_else(String::new, |nbd| format!("nbd://{nbd}/{volume}"));
+    let (node, domain) = (&config.node, &config.this_member().domain);
+    format!(
+        "  {node:<3} in {domain:<8} {nbd:<32} API {}\n",
+        api_url(config)
+    )
 }

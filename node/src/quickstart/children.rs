@@ -2,7 +2,6 @@
 
 use crate::logging::LogFormat;
 use anyhow::Context;
-use isthmus_config::Config;
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
@@ -33,25 +32,25 @@ pub struct Children {
 }
 
 impl Children {
-    /// Starts a node for each configuration; each writes `<name>.log`, and its process id is in `<name>.pid`.
+    /// Starts a node for each `<name>.toml`; a name may begin with a subfolder. Each writes `<name>.log`, and its process id is in `<name>.pid`.
     ///
     /// # Errors
     /// When one can't be started; those that were are stopped.
-    pub fn start(folder: &Path, configs: &[Config], format: LogFormat) -> anyhow::Result<Children> {
-        let (end, ends) = mpsc::channel(configs.len().max(1));
+    pub fn start(folder: &Path, names: &[String], format: LogFormat) -> anyhow::Result<Children> {
+        let (end, ends) = mpsc::channel(names.len().max(1));
         let mut children = Children {
             processes: Vec::new(),
             ends,
         };
-        for config in configs {
-            match spawn(folder, &config.node, format) {
+        for name in names {
+            match spawn(folder, name, format) {
                 Ok((child, id)) => {
-                    children.processes.push((config.node.clone(), id));
-                    tokio::spawn(watch(config.node.clone(), child, end.clone()));
+                    children.processes.push((name.clone(), id));
+                    tokio::spawn(watch(name.clone(), child, end.clone()));
                 }
                 Err(error) => {
                     children.signal(rustix::process::Signal::TERM);
-                    return Err(error.context(format!("can't start {}", config.node)));
+                    return Err(error.context(format!("can't start {name}")));
                 }
             }
         }

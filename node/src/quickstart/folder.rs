@@ -1,8 +1,8 @@
 //! The folder of a quickstart cluster. Its file `quickstart` holds the cluster's id and is made first: a folder without it that
-//! is not empty is somebody else's. All that follows is made where it is missing, so a crash at any point is resumed.
+//! is not empty is somebody else's. The far cluster has a folder of the same kind. All that follows is made where it is missing, so a crash at any point is resumed.
 
 use crate::quickstart::kubeconfig;
-use crate::quickstart::ports::{PortOptions, Ports};
+use crate::quickstart::ports::Ports;
 use anyhow::{Context, bail, ensure};
 use isthmus_config::{
     Cluster, ClusterId, Config, Deletion, Domain, Failover, Journal, Link, Listen, Member, Metrics,
@@ -17,16 +17,34 @@ use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// Name, domain, role.
-const NODES: [(&str, &str, Role); 3] = [
-    ("a1", "site-a", Role::Data),
-    ("b1", "site-b", Role::Data),
-    ("w1", "witness", Role::Witness),
-];
+/// The shape of a cluster.
+pub struct Layout {
+    /// The cluster's name, and that of the file with its id.
+    pub name: &'static str,
+    /// Name, domain, role.
+    nodes: &'static [(&'static str, &'static str, Role)],
+}
+
+/// Two sites and a witness.
+pub const STRETCHED: Layout = Layout {
+    name: "quickstart",
+    nodes: &[
+        ("a1", "site-a", Role::Data),
+        ("b1", "site-b", Role::Data),
+        ("w1", "witness", Role::Witness),
+    ],
+};
+
+/// The single node that receives far copies.
+pub const FAR: Layout = Layout {
+    name: "far",
+    nodes: &[("f1", "far", Role::Data)],
+};
 
 /// The folder, held by this process.
 pub struct Folder {
     root: PathBuf,
+    layout: &'static Layout,
     cluster: ClusterId,
     _lock: DirectoryLock,
 }
@@ -35,9 +53,9 @@ pub struct Folder {
 ///
 /// # Errors
 /// One line: the folder is somebody else's, in use, or can't be written. Nothing was changed then.
-pub fn open(root: &Path) -> anyhow::Result<Folder> {
+pub fn open(root: &Path, layout: &'static Layout) -> anyhow::Result<Folder> {
     modes::make_new_files_private();
-    let marker = root.join("quickstart");
+    let marker = root.join(layout.name);
     let is_new = !marker.exists();
     if is_new && root.exists() {
         for entry in fs::read_dir(root).with_context(|| format!("can't read {}", root.display()))? {
@@ -46,7 +64,7 @@ pub fn open(root: &Path) -> anyhow::Result<Folder> {
                 .file_name();
             // What a crash of the first start can have left.
             ensure!(
-                name == "lock" || name == "quickstart.new",
+                name == "lock" || name == *format!("{}.new", layout.name),
                 "{} is not empty and not a quickstart folder (it has '{}'): choose another one with --data-dir",
                 root.display(),
                 name.to_string_lossy()
@@ -64,25 +82,31 @@ pub fn open(root: &Path) -> anyhow::Result<Folder> {
         .map_err(|error| anyhow::anyhow!("{}: {error}", marker.display()))?;
     // Each node sees to its own data directory.
     modes::tighten(root, |name| {
-        let is_a_nodes = |(stem, _)| NODES.iter().any(|(node, ..)| *node == stem);
-        ["lock", "quickstart", "tls", kubeconfig::FILE].contains(&name)
+        let mut nodes = STRETCHED.nodes.iter().chain(FAR.nodes);
+        let is_a_nodes = |(stem, _)| nodes.any(|(node, ..)| *node == stem);
+        ["lock", STRETCHED.name, FAR.name, "tls", kubeconfig::FILE].contains(&name)
             || name.split_once('.').is_some_and(is_a_nodes)
     });
     Ok(Folder {
         root: root.to_path_buf(),
+        layout,
         cluster,
         _lock: lock,
     })
 }
 
 impl Folder {
-    /// The configurations of the three nodes, with the folder's paths as in the files.
+    /// The configurations of the nodes, with the folder's paths as in the files. `choose` gets a node's index and its earlier ports.
     ///
     /// # Errors
     /// One line: a configuration that is not sound, or is another cluster's.
-    pub fn configs(&self, options: &PortOptions) -> anyhow::Result<Vec<Config>> {
+    pub fn configs(
+        &self,
+        choose: impl Fn(u16, Option<Ports>) -> Ports,
+    ) -> anyhow::Result<Vec<Config>> {
+        let nodes = self.layout.nodes;
         let mut had = Vec::new();
-        for (name, ..) in NODES {
+        for (name, ..) in nodes {
             had.push(self.existing(name)?);
         }
         let ports: Vec<Ports> = (0..)
@@ -92,24 +116,25 @@ impl Folder {
                     peer: config.listen.peer.port(),
                     api: config.listen.api.port(),
                     nbd: config.listen.nbd.map(|address| address.port()),
+                    https: config.listen.https.map(|address| address.port()),
                 });
-                options.of(index, before)
+                choose(index, before)
             })
             .collect();
         let members: Vec<Member> = (1..)
-            .zip(NODES)
+            .zip(nodes)
             .zip(&ports)
             .map(|((id, (name, domain, _)), ports)| member(id, name, domain, *ports))
             .collect();
         let mut configs = Vec::new();
-        for ((had, (name, ..)), ports) in had.into_iter().zip(NODES).zip(&ports) {
+        for ((had, (name, ..)), ports) in had.into_iter().zip(nodes).zip(&ports) {
             let mut config = had.unwrap_or_else(|| self.fresh(name));
             config.members.clone_from(&members);
             config.listen = Listen {
                 peer: local(ports.peer),
                 api: local(ports.api),
                 nbd: ports.nbd.map(local),
-                https: None,
+                https: ports.https.map(local),
                 nbds: None,
             };
             config
@@ -152,9 +177,9 @@ impl Folder {
         Config {
             node: name.to_owned(),
             data_dir: PathBuf::from(name),
-            bootstrap: name == NODES[0].0,
+            bootstrap: name == self.layout.nodes[0].0,
             cluster: Cluster {
-                name: "quickstart".to_owned(),
+                name: self.layout.name.to_owned(),
                 id: self.cluster,
             },
             listen: Listen {
@@ -180,8 +205,8 @@ impl Folder {
             metrics: Metrics::default(),
             api: isthmus_config::Api::default(),
             domains: (1..)
-                .zip(NODES)
-                .map(|(id, (_, domain, role))| Domain {
+                .zip(self.layout.nodes)
+                .map(|(id, &(_, domain, role))| Domain {
                     id,
                     name: domain.to_owned(),
                     role,
@@ -212,11 +237,13 @@ impl Folder {
                 )
             })
         };
-        for (config, (name, ..)) in configs.iter().zip(NODES) {
+        for config in configs {
+            let name = config.node.as_str();
             let files = CertificateFiles::in_folder(&folder, name);
             if !files.certificate.exists() {
                 let authority = authority()?;
                 remove(&files.key)?;
+                // A node that serves HTTPS adds its addresses to its certificate by itself.
                 authority
                     .issue(&folder, name, NodeId(config.this_member().id))
                     .with_context(|| format!("can't create the certificate of {name}"))?;

@@ -17,9 +17,14 @@ pub fn text(configs: &[Config]) -> String {
             "- name: {node}\n  context:\n    cluster: {node}\n"
         ));
     }
+    let names = || configs.iter().map(|config| config.node.as_str());
+    let current = names()
+        .find(|name| *name == DEFAULT_CONTEXT)
+        .or(names().next())
+        .unwrap_or_default();
     format!(
         "# Made by isthmusd quickstart; choose a node with kubectl --context NAME\n\
-         apiVersion: v1\nkind: Config\ncurrent-context: {DEFAULT_CONTEXT}\nclusters:\n{clusters}contexts:\n{contexts}"
+         apiVersion: v1\nkind: Config\ncurrent-context: {current}\nclusters:\n{clusters}contexts:\n{contexts}"
     )
 }
 

@@ -7,7 +7,8 @@ use isthmus_api::endpoint::Request;
 use isthmus_api::{CreateVolume, DomainState, Durability, NewVolume, OnPeerLoss, endpoints};
 use std::time::{Duration, Instant};
 
-const POLL_PERIOD: Duration = Duration::from_millis(50);
+/// The pause between two tries.
+pub const POLL_PERIOD: Duration = Duration::from_millis(50);
 const SILENCE_MAX: Duration = Duration::from_secs(6);
 
 /// Waits until the cluster at these API addresses is ready, and makes the volumes that are missing.
@@ -69,7 +70,31 @@ fn client(address: &str) -> anyhow::Result<Client> {
     Client::new(&[address.to_owned()], options).map_err(anyhow::Error::msg)
 }
 
-fn read<T: serde::de::DeserializeOwned>(address: &str, request: &Request<T>) -> anyhow::Result<T> {
+/// Asks one node for a change.
+///
+/// # Errors
+/// One line: the node's refusal, or why it does not answer.
+pub fn change<T: serde::de::DeserializeOwned>(
+    address: &str,
+    request: &Request<T>,
+) -> anyhow::Result<T> {
+    match client(address)?.call(Route::InTurn, request) {
+        Ok(answer) => Ok(answer.parse()?),
+        Err(error) => match error.refusal() {
+            Some(refusal) => bail!("{}", refusal.error),
+            None => Err(error.into()),
+        },
+    }
+}
+
+/// Reads from one node.
+///
+/// # Errors
+/// One line: the node's refusal, or why it does not answer.
+pub fn read<T: serde::de::DeserializeOwned>(
+    address: &str,
+    request: &Request<T>,
+) -> anyhow::Result<T> {
     let path = &request.path;
     match client(address)?.call(Route::InTurn, request) {
         Ok(answer) => Ok(answer.parse()?),

@@ -1,4 +1,10 @@
 use super::*;
+use ports::Ports;
+
+/// The ports of a cluster without a far one.
+fn alone(options: PortOptions) -> impl Fn(u16, Option<Ports>) -> Ports {
+    move |index, had| options.of(index, had, None)
+}
 
 #[test]
 fn a_volume_is_a_name_and_a_size() {
@@ -24,25 +30,31 @@ fn a_volume_is_a_name_and_a_size() {
 fn a_second_start_finds_what_the_first_has_made_and_moves_only_ports() {
     let parent = tempfile::tempdir().unwrap();
     let root = parent.path().join("cluster");
-    let first = folder::open(&root).unwrap();
-    let configs = first.configs(&PortOptions::default()).unwrap();
+    let first = folder::open(&root, &folder::STRETCHED).unwrap();
+    let configs = first.configs(alone(PortOptions::default())).unwrap();
     first.write(&configs).unwrap();
-    assert!(folder::open(&root).is_err(), "one quickstart at a time");
+    assert!(
+        folder::open(&root, &folder::STRETCHED).is_err(),
+        "one quickstart at a time"
+    );
     drop(first);
     let certificate = std::fs::read(root.join("tls/a1.pem")).unwrap();
-    let second = folder::open(&root).unwrap();
-    assert_eq!(second.configs(&PortOptions::default()).unwrap(), configs);
+    let second = folder::open(&root, &folder::STRETCHED).unwrap();
+    assert_eq!(
+        second.configs(alone(PortOptions::default())).unwrap(),
+        configs
+    );
     let moved = second
-        .configs(&PortOptions {
+        .configs(alone(PortOptions {
             nbd_port_a: Some(20_000),
             api_port_base: Some(20_005),
             ..PortOptions::default()
-        })
+        }))
         .unwrap();
     second.write(&moved).unwrap();
     drop(second);
-    let third = folder::open(&root).unwrap();
-    let kept = third.configs(&PortOptions::default()).unwrap();
+    let third = folder::open(&root, &folder::STRETCHED).unwrap();
+    let kept = third.configs(alone(PortOptions::default())).unwrap();
     assert_eq!(kept[0].listen.nbd.unwrap().port(), 20_000);
     assert_eq!(kept[1].members[0].nbd_address.unwrap().port(), 20_000);
     assert_eq!(kept[0].cluster, configs[0].cluster);
@@ -62,7 +74,7 @@ fn a_second_start_finds_what_the_first_has_made_and_moves_only_ports() {
 fn somebody_elses_folder_and_another_clusters_file_are_refused() {
     let foreign = tempfile::tempdir().unwrap();
     std::fs::write(foreign.path().join("thesis.tex"), "").unwrap();
-    let error = folder::open(foreign.path())
+    let error = folder::open(foreign.path(), &folder::STRETCHED)
         .map(drop)
         .unwrap_err()
         .to_string();
@@ -75,9 +87,9 @@ fn somebody_elses_folder_and_another_clusters_file_are_refused() {
 
     let roots = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     for root in &roots {
-        let folder = folder::open(root.path()).unwrap();
+        let folder = folder::open(root.path(), &folder::STRETCHED).unwrap();
         folder
-            .write(&folder.configs(&PortOptions::default()).unwrap())
+            .write(&folder.configs(alone(PortOptions::default())).unwrap())
             .unwrap();
     }
     std::fs::copy(
@@ -85,9 +97,9 @@ fn somebody_elses_folder_and_another_clusters_file_are_refused() {
         roots[0].path().join("a1.toml"),
     )
     .unwrap();
-    let error = folder::open(roots[0].path())
+    let error = folder::open(roots[0].path(), &folder::STRETCHED)
         .unwrap()
-        .configs(&PortOptions::default())
+        .configs(alone(PortOptions::default()))
         .unwrap_err()
         .to_string();
     assert!(error.contains("another cluster"), "{error}");
