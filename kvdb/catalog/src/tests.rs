@@ -10,6 +10,7 @@ mod deletions;
 mod diskless;
 mod domains;
 mod evidence;
+mod far;
 mod fencing;
 mod generations;
 mod growth;

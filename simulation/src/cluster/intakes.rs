@@ -64,7 +64,7 @@ impl Worker {
 pub(super) fn source_of(job: &JobRecord) -> Option<SnapshotId> {
     match &job.intake()?.source {
         IntakeSource::Backup { backup, .. } => backup.parse().ok().map(SnapshotId),
-        IntakeSource::Stream { .. } => None,
+        IntakeSource::Stream { .. } | IntakeSource::Peer { .. } => None,
     }
 }
 
