@@ -58,6 +58,8 @@ pub struct Options {
     pub as_in_production: bool,
     /// Whether this process runs another cluster already, whose addresses it must leave alone. Without workers.
     pub is_second: bool,
+    /// Whether its data nodes serve HTTPS.
+    pub https: bool,
 }
 
 impl Options {
@@ -76,6 +78,7 @@ impl Options {
             data: None,
             as_in_production: false,
             is_second: false,
+            https: false,
         }
         .and_volume("demo", bytes, &[])
     }
@@ -182,7 +185,7 @@ pub struct Cluster {
     network: Option<(Switch, Vec<Namespace>)>,
     addresses: [Addresses; 3],
     folder: Option<TempDir>,
-    _turn: Turn,
+    _turn: Option<Turn>,
 }
 
 impl Cluster {
@@ -211,7 +214,8 @@ impl Cluster {
     /// When they can't be made.
     #[must_use]
     pub fn lay_out(options: &Options) -> Cluster {
-        let turn = turn::take();
+        // Tests that hold one turn and wait for another could wait for each other.
+        let turn = (!options.is_second).then(turn::take);
         let folder = scratch::folder(options.as_in_production);
         let network = options.namespaces.then(network);
         let addresses = Node::ALL.map(|node| match &network {
@@ -230,9 +234,10 @@ impl Cluster {
         let workers: Vec<Worker> = (0..options.workers.len())
             .map(|index| Worker::new(index, options.workers[index], worker_address(index)))
             .collect();
+        let cluster_id = config::CLUSTER_ID + u64::from(options.is_second);
         config::write(
             folder.path(),
-            config::CLUSTER_ID + u64::from(options.is_second),
+            cluster_id,
             &addresses,
             &options.timing,
             small_journal,
@@ -240,6 +245,10 @@ impl Cluster {
             &workers,
         )
         .expect("configurations and certificates are written");
+        for node in Node::DATA.into_iter().filter(|_| options.https) {
+            config::serve_https(folder.path(), cluster_id, node, &addresses[node.index()])
+                .expect("configurations and certificates are written");
+        }
         let mount = |bytes| {
             Node::ALL.map(|node| {
                 LossyDisk::mount(&folder.path().join(node.name()), bytes)

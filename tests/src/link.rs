@@ -5,8 +5,9 @@
 //! and has them delivered at the destination's TUN device when their time has come. Nothing of it depends on what the kernel's
 //! traffic control can do. Needs root.
 //!
-//! Reading order: [`namespace`], [`tun`], [`switch`].
+//! Reading order: [`namespace`], [`tun`], [`switch`], [`bridge`].
 
+pub mod bridge;
 pub mod namespace;
 pub mod switch;
 pub mod tun;

@@ -50,6 +50,12 @@ impl Ports {
             .collect()
     }
 
+    /// The first of ten more, for a far cluster.
+    #[must_use]
+    pub fn far_base(self) -> u16 {
+        30_000 + self.base % 2500
+    }
+
     /// The NBD server at site-a.
     #[must_use]
     pub fn nbd_a(self) -> Endpoint {

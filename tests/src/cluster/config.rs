@@ -3,7 +3,7 @@
 use crate::binaries;
 use crate::cluster::Node;
 use isthmus_engine::NodeId;
-use isthmus_transport::Authority;
+use isthmus_transport::{Authority, CertificateFiles, NODE_LIFETIME};
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write as _};
@@ -15,6 +15,7 @@ use std::process::Command;
 pub const CLUSTER_ID: u64 = 0x7e57_0000_0000_0001;
 const PEER_PORT: u16 = 9540;
 const API_PORT: u16 = 9440;
+const HTTPS_PORT: u16 = 9443;
 const NBD_PORT: u16 = 10809;
 
 /// Where a node listens.
@@ -41,6 +42,12 @@ impl Addresses {
     #[must_use]
     pub fn api(&self) -> SocketAddr {
         SocketAddr::new(self.local, API_PORT)
+    }
+
+    /// Its admin API's over HTTPS, if it serves that.
+    #[must_use]
+    pub fn https(&self) -> SocketAddr {
+        SocketAddr::new(self.peer, HTTPS_PORT)
     }
 
     /// Where other nodes reach it.
@@ -118,6 +125,28 @@ pub fn write(
         fs::write(folder.join(format!("{}.toml", worker.name)), text)?;
     }
     Ok(())
+}
+
+/// Gives a node that was not started yet an HTTPS listener, and a certificate for it.
+///
+/// # Errors
+/// The folder can't be written.
+pub fn serve_https(folder: &Path, cluster_id: u64, node: Node, own: &Addresses) -> io::Result<()> {
+    let file = folder.join(format!("{}.toml", node.name()));
+    let listen = format!("[listen]\nhttps = \"{}\"", own.https());
+    fs::write(
+        &file,
+        fs::read_to_string(&file)?.replace("[listen]", &listen),
+    )?;
+    let tls = folder.join("tls");
+    let files = CertificateFiles::in_folder(&tls, node.name());
+    fs::remove_file(files.certificate)?;
+    fs::remove_file(files.key)?;
+    let (id, hosts) = (NodeId(node.index() as u32 + 1), [own.peer.to_string()]);
+    let authority = Authority::load(&tls, cluster_id)?;
+    authority
+        .issue_for(&tls, node.name(), id, &hosts, NODE_LIFETIME)
+        .map(drop)
 }
 
 /// A node that is no part of the first three: diskless, or with a store.

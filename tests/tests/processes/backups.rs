@@ -3,7 +3,7 @@
 mod faults;
 mod keeping;
 mod rounds;
-mod store;
+pub mod store;
 mod total_loss;
 mod uses;
 

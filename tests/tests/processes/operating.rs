@@ -1,7 +1,7 @@
 //! What an operator looks at: figures, links, configuration files, and the runbook's commands as they stand there.
 
 use crate::rounds::{self, DEMO, SOON, history, load_at};
-use isthmus_api::LinkState;
+use isthmus_api::{LinkState, ProtectionRole, VerdictLevel};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 use tests::cluster::{Cluster, Options, config};
 use tests::link::Condition;
+use tests::pair::{Pair, WITHIN};
 use tests::patience::wait_until;
 use tests::{Node, binaries, http};
 
@@ -22,6 +23,12 @@ fn documented() -> BTreeSet<String> {
     rows.filter_map(|row| row.split('`').next())
         .map(str::to_owned)
         .collect()
+}
+
+/// The series that only a paired cluster has.
+fn of_far_copies() -> BTreeSet<String> {
+    let is_far = |it: &String| it.contains("_protection_") || it == "isthmus_peer_reachable";
+    documented().into_iter().filter(is_far).collect()
 }
 
 /// The series of a page.
@@ -72,6 +79,7 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
         names.extend(["isthmus_job_done_bytes", "isthmus_job_size_bytes"].map(str::to_owned));
         // The tests of backups check these.
         names.extend(crate::backups::SERIES.map(str::to_owned));
+        names.extend(of_far_copies());
         let missing: BTreeSet<String> = documented().difference(&names).cloned().collect();
         (missing.len() <= 4).then_some(missing)
     });
@@ -205,7 +213,8 @@ fn every_block_of_the_runbook_is_run_by_a_test() {
         if let Some(name) = line.strip_prefix("<!-- tested: ") {
             let name = name.strip_suffix(" -->").unwrap();
             assert!(
-                own.contains(&format!("run(&cluster, \"{name}\")")),
+                own.lines()
+                    .any(|it| it.contains(" run(&") && it.contains(&format!("\"{name}\""))),
                 "{name}"
             );
             blocks += 1;
@@ -286,6 +295,60 @@ fn the_runbooks_commands_work_as_they_stand_there() {
     assert_eq!(cluster.volume(DEMO).unwrap().in_sync, ["a1", "b1"]);
     run(&cluster, "between two restarts");
     run(&cluster, "site-a is taken down");
+}
+
+#[test]
+fn the_runbooks_way_to_a_far_cluster_and_back_works_as_it_stands_there() {
+    let mut pair = Pair::start(&Options::with_volume(16 << 20));
+    let create = "create protection shop --peer far --volume demo --every 1h";
+    pair.near.done(&Vec::from_iter(create.split(' ')));
+    let until_protected = |cluster: &Cluster, role| {
+        cluster.until_protection("shop", |it| {
+            it.role == role && it.far_point.is_some() && it.transfer.is_none()
+        });
+        until_verdict(cluster, VerdictLevel::Ok);
+    };
+    until_protected(&pair.far, ProtectionRole::Receiver);
+    until_protected(&pair.near, ProtectionRole::Source);
+    for cluster in [&pair.near, &pair.far] {
+        wait_until("all series of far copies", SOON, || {
+            of_far_copies()
+                .is_subset(&served(&page(cluster, Node::A1)))
+                .then_some(())
+        });
+        let shown = cluster.done(&["status"]);
+        assert!(
+            shown.contains("\nProtection shop, ") && shown.contains("(target 2h)"),
+            "{shown}"
+        );
+    }
+    let shown = pair.far.done(&["describe", "volume", DEMO]);
+    assert!(
+        shown.contains("Standby\n") && shown.contains("is a far copy"),
+        "{shown}"
+    );
+
+    pair.near.kill_at_once(&Node::ALL);
+    run(&pair.far, "the region is lost");
+    assert_eq!(pair.far.volume(DEMO).unwrap().standby, None);
+    Node::ALL
+        .into_iter()
+        .for_each(|node| pair.near.start_node(node));
+    pair.near
+        .until_protection("shop", |it| it.role == ProtectionRole::Superseded);
+    until_verdict(&pair.near, VerdictLevel::Down);
+    run(&pair.near, "the region is back");
+    until_protected(&pair.near, ProtectionRole::Receiver);
+    until_protected(&pair.far, ProtectionRole::Source);
+    run(&pair.near, "the service moves back");
+    assert_eq!(pair.near.volume(DEMO).unwrap().standby, None);
+    until_protected(&pair.far, ProtectionRole::Receiver);
+}
+
+fn until_verdict(cluster: &Cluster, level: VerdictLevel) {
+    wait_until(level.as_str(), WITHIN, || {
+        cluster.status()?.verdict.filter(|it| it.level == level)
+    });
 }
 
 #[test]

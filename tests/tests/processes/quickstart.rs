@@ -1,6 +1,7 @@
 //! `isthmusd quickstart`, as a user runs it.
 
 use crate::rounds::SOON;
+use isthmus_api::{Protection, ProtectionRole, SyncBegun};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::Read;
@@ -10,7 +11,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 use tests::nbd::endpoint::Endpoint;
 use tests::quickstart::{Ports, Quickstart, command};
-use tests::{binaries, patience, turn, verify};
+use tests::{binaries, http, patience, turn, verify};
 
 fn node_process(folder: &Path, name: &str) -> Pid {
     let text = fs::read_to_string(folder.join(format!("{name}.pid")))
@@ -81,6 +82,63 @@ fn quickstart_serves_goes_on_with_the_same_data_and_stops_cleanly() {
         "a second quickstart says what is in its way: {said}"
     );
     assert_eq!(quickstart.stop(), Some(0));
+}
+
+#[test]
+fn a_far_cluster_goes_on_after_it_was_left_out_and_moved_to_other_ports() {
+    let _turn = turn::take();
+    let parent = tempfile::tempdir().unwrap();
+    let folder = parent.path().join("data");
+    let ports = Ports::own();
+    let (base, api) = (ports.far_base(), ([127, 0, 0, 1], ports.base + 5).into());
+    let nbd = Endpoint {
+        namespace: None,
+        address: ([127, 0, 0, 1], ports.base + 8).into(),
+    };
+    let write = |byte: u8| {
+        let mut session = verify::open(&ports.nbd_a(), "demo", SOON);
+        session.write(u64::from(byte) * 512, &[byte; 512]).unwrap();
+    };
+    let with_far = |base: u16, byte: u8| {
+        let flags = [
+            format!("--far-port-base={base}"),
+            format!("--nbd-port-far={}", nbd.address.port()),
+        ];
+        let quickstart = Quickstart::start(&folder, &["--far", &flags[0], &flags[1]]);
+        let greeting = quickstart.until("Ctrl-C");
+        for words in [
+            &nbd.uri("demo"),
+            &format!("API http://127.0.0.1:{base}"),
+            "every 10 s",
+        ] {
+            assert!(greeting.contains(words), "'{words}' in:\n{greeting}");
+        }
+        write(byte);
+        let begun: SyncBegun =
+            http::post(api, "/v1/protections/demo/sync", &serde_json::json!({})).unwrap();
+        let point = patience::wait_until("the point arrives", SOON, || {
+            let mut far: Protection =
+                http::get(([127, 0, 0, 1], base).into(), "/v1/protections/demo").ok()?;
+            assert_eq!(far.role, ProtectionRole::Receiver);
+            far.points.pop().filter(|it| it.number >= begun.number)
+        });
+        let mut copy = verify::open(&nbd, &format!("demo@{}", point.snapshot), SOON);
+        for byte in 1..=byte {
+            let mut data = [0; 512];
+            copy.read(u64::from(byte) * 512, &mut data).unwrap();
+            assert_eq!(data, [byte; 512]);
+        }
+        copy.close();
+        assert_eq!(quickstart.stop(), Some(0));
+        assert!(rustix::process::test_kill_process(node_process(&folder, "far/f1")).is_err());
+    };
+    with_far(base, 1);
+
+    let quickstart = Quickstart::start(&folder, &[]);
+    assert!(quickstart.until("Ctrl-C").contains("add --far"));
+    write(2);
+    assert_eq!(quickstart.stop(), Some(0));
+    with_far(base + 5, 3);
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! README's failover walk-through, run as it stands there: the fenced block after the line `<!-- walkthrough -->`.
+//! README's walk-throughs, run as they stand there: the fenced blocks after the lines `<!-- walkthrough -->` and `<!-- far walkthrough -->`.
 //!
-//! It runs in a scratch folder with `quickstart` beside it; a `cargo` of its own runs the programs under test, so that no
+//! They run in a scratch folder with `quickstart` beside them; a `cargo` of its own runs the programs under test, so that no
 //! folder of the user's is touched.
 
 use crate::rounds::SOON;
@@ -12,9 +12,12 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use tests::{binaries, patience, tool, turn};
 
+const MARK: &str = "<!-- walkthrough -->";
+const FAR_MARK: &str = "<!-- far walkthrough -->";
+
 /// The fenced block after the mark.
-fn block(readme: &str) -> Option<String> {
-    let (_, rest) = readme.split_once("<!-- walkthrough -->")?;
+fn block(readme: &str, mark: &str) -> Option<String> {
+    let (_, rest) = readme.split_once(mark)?;
     let (_, rest) = rest.split_once("```sh\n")?;
     let (block, _) = rest.split_once("```")?;
     Some(block.to_owned())
@@ -85,18 +88,24 @@ fn is_ours(process: Pid, folder: &Path) -> bool {
 #[test]
 fn the_readmes_walk_through_works_as_written() {
     let _turn = turn::take();
-    let readme =
-        fs::read_to_string(binaries::workspace().join("README.md")).expect("there is a README");
-    let text = block(&readme).expect("the README has a walk-through");
     let folder = tempfile::tempdir().expect("a temporary folder");
     write_cargo(folder.path());
-    let ending = Ending(folder.path());
-    let log = folder.path().join("quickstart.log");
+    walk(folder.path(), MARK, "quickstart");
+    walk(folder.path(), FAR_MARK, "quickstart --far");
+}
+
+/// Starts `isthmusd` with these arguments, runs the block after the mark, and stops everything.
+fn walk(folder: &Path, mark: &str, arguments: &str) {
+    let readme =
+        fs::read_to_string(binaries::workspace().join("README.md")).expect("there is a README");
+    let text = block(&readme, mark).expect("the README has a walk-through");
+    let ending = Ending(folder);
+    let log = folder.join("quickstart.log");
     let file = File::create(&log).expect("a file in a temporary folder");
     let mut quickstart = shell(
-        folder.path(),
+        folder,
         Duration::from_secs(300),
-        "exec cargo run --profile try --bin isthmusd -- quickstart",
+        &format!("exec cargo run --profile try --bin isthmusd -- {arguments}"),
     );
     quickstart
         .stdout(file.try_clone().expect("a file can be opened twice"))
@@ -116,7 +125,7 @@ fn the_readmes_walk_through_works_as_written() {
         said().contains("Ctrl-C").then_some(())
     });
     assert!(ready.is_some(), "quickstart is not ready: {}", said());
-    let output = shell(folder.path(), Duration::from_secs(120), &text)
+    let output = shell(folder, Duration::from_secs(120), &text)
         .output()
         .expect("bash is there");
     let printed = [&output.stdout[..], &output.stderr[..]]
@@ -140,6 +149,6 @@ fn the_readmes_walk_through_works_as_written() {
 #[test]
 fn the_block_after_the_mark_is_the_walk_through() {
     let text = "```sh\nnot this\n```\n<!-- walkthrough -->\n\n```sh\n# two\nthree\n```\n```sh\nnor this\n```\n";
-    assert_eq!(block(text).as_deref(), Some("# two\nthree\n"));
-    assert_eq!(block("```sh\nnothing marked\n```"), None);
+    assert_eq!(block(text, MARK).as_deref(), Some("# two\nthree\n"));
+    assert_eq!(block("```sh\nnothing marked\n```", MARK), None);
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 const RANKS: [&str; 4] = ["anyone", "viewer", "operator", "admin"];
 /// Whatever the description says, these need an admin.
-const FOR_ADMINS: [&str; 14] = [
+const FOR_ADMINS: [&str; 19] = [
     "DELETE /v1/snapshots",
     "/restore",
     "/accept-half-restore",
@@ -20,6 +20,11 @@ const FOR_ADMINS: [&str; 14] = [
     "/finish",
     "/credentials",
     "/authority/",
+    "POST /v1/peer",
+    "DELETE /v1/peers",
+    "/protections/{name}/failover",
+    "/protections/{name}/relocate",
+    "/protections/{name}/reverse",
 ];
 
 #[test]
@@ -41,6 +46,14 @@ fn every_route_is_refused_to_each_role_that_lacks_it() {
         for (method, operation) in operations.as_object().unwrap() {
             let method = method.to_uppercase();
             let route = format!("{method} {path}$");
+            if operation["x-role"] == "peer" {
+                assert!(path.starts_with("/v1/peering/"), "{route}");
+                for (rank, role) in RANKS.iter().enumerate() {
+                    let (status, said) = ask(rank, path, &["-X", &method, "-d", "{}"]);
+                    assert_eq!(status, 401, "{role}, {route}: {said}");
+                }
+                continue;
+            }
             let needed = RANKS.iter().position(|it| operation["x-role"] == *it);
             let needed = needed.unwrap_or_else(|| panic!("{route} has no x-role"));
             assert_eq!(needed == 0, path == "/ca.pem", "{route}");

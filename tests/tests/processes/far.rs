@@ -1,0 +1,10 @@
+//! Far copies between two real clusters: the [`copies`], a planned [`relocation`], the loss of a [`region`], [`interruptions`], [`bases`]
+//! that are missing, and a peer's [`rights`]. They share their [`steps`].
+
+mod bases;
+mod copies;
+mod interruptions;
+mod region;
+mod relocation;
+mod rights;
+mod steps;

@@ -1,0 +1,103 @@
+//! Transfers go on after restarts, site failovers and new authorities, at either end.
+
+use super::steps::*;
+use isthmus_api::{Job, ObservedJob};
+use tests::length::short_or_long;
+use tests::link::Condition;
+use tests::link::bridge::Bridge;
+
+const BYTES: usize = 48 * MIB;
+
+fn restart(cluster: &mut Cluster) {
+    cluster.kill_at_once(&Node::ALL);
+    for node in Node::ALL {
+        cluster.start_node(node);
+    }
+}
+
+/// Loses the site that does the transfer's work, or else site-a.
+fn lose_site(cluster: &mut Cluster) -> Node {
+    let job = || -> Option<Job> {
+        let id = cluster.protection(NAME)?.transfer?.job?;
+        Some(cluster.get::<ObservedJob>(&["describe", "job", &id])?.job)
+    };
+    let worker = job().and_then(|it| it.worker);
+    let node = if worker.as_deref() == Some("b1") {
+        Node::B1
+    } else {
+        Node::A1
+    };
+    cluster.kill(node);
+    cluster.until_done(
+        &["deactivate", "clusterdomain", node.domain(), "--wait"],
+        SOON,
+    );
+    node
+}
+
+/// Overwrites the volume, and interrupts its transfer when most of it has crossed. The rest must not be a new beginning.
+fn interrupt(pair: &mut Pair, bridge: &Bridge, seed: u8, fault: impl FnOnce(&mut Pair)) {
+    run(&pair.far, "set peer near --limit 8MiB/s");
+    until(&pair.near, |it| it.bytes_per_second_max == Some(8 << 20));
+    write(&pair.near, Node::A1, DEMO, (0, BYTES), seed);
+    let before = bridge.carried();
+    let crossed = || (bridge.carried() - before) as usize;
+    run(&pair.near, "sync protection shop");
+    wait_until("most has crossed", WITHIN, || {
+        (crossed() > BYTES * 3 / 4).then_some(())
+    });
+    assert!(pair.far.protection(NAME).unwrap().transfer.is_some());
+    fault(pair);
+    until(&pair.far, |it| {
+        it.transfer.is_none()
+            && it.points.last().map(|it| it.number)
+                == pair
+                    .near
+                    .protection(NAME)
+                    .and_then(|it| Some(it.points.last()?.number))
+    });
+    sync_and_compare(&pair.near, &pair.far, &[DEMO]);
+    println!("{} bytes have crossed for {BYTES}", crossed());
+    assert!(crossed() < BYTES * 7 / 4, "{}", crossed());
+}
+
+fn start() -> (Pair, Bridge) {
+    let mut bridge = Bridge::start(Condition::GOOD).unwrap();
+    let pair = Pair::start_across(&Options::with_volume(BYTES as u64), &mut bridge);
+    protect(&pair, "--volume demo");
+    sync(&pair.near, &pair.far);
+    (pair, bridge)
+}
+
+#[test]
+fn a_transfer_resumes_after_a_restart_of_either_end() {
+    let (mut pair, bridge) = start();
+    interrupt(&mut pair, &bridge, 1, |pair| restart(&mut pair.far));
+    if short_or_long(false, true) {
+        interrupt(&mut pair, &bridge, 2, |pair| restart(&mut pair.near));
+    }
+}
+
+#[test]
+fn a_transfer_resumes_after_a_site_failover_at_either_end() {
+    let (mut pair, bridge) = start();
+    interrupt(&mut pair, &bridge, 1, |pair| {
+        lose_site(&mut pair.far);
+        lose_site(&mut pair.near);
+    });
+}
+
+#[test]
+fn a_pair_outlives_new_authorities_at_both_ends() {
+    let mut pair = Pair::start(&Options::with_volume(MIB as u64));
+    protect(&pair, "--volume demo");
+    for (seed, end) in (1..).zip([&pair.near, &pair.far]) {
+        run(end, "rotate authority --pause 0s --wait");
+        write(&pair.near, Node::A1, DEMO, (0, MIB), seed);
+        sync_and_compare(&pair.near, &pair.far, &[DEMO]);
+    }
+    // No connection from before the rotations is left after this.
+    restart(&mut pair.near);
+    write(&pair.near, Node::A1, DEMO, (0, MIB), 3);
+    sync_and_compare(&pair.near, &pair.far, &[DEMO]);
+}
