@@ -2,9 +2,12 @@
 //!
 //! This is a crate of its own, so that test builds can optimize the ciphers and nothing else.
 
+mod derivations;
+
 use aes::cipher::{BlockCipherEncrypt, KeyInit, KeyIvInit, StreamCipher};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use derivations::Derivations;
 use poly1305::Poly1305;
 use poly1305::universal_hash::UniversalHash;
 use ring::rand::{SecureRandom, SystemRandom};
@@ -14,6 +17,8 @@ use serde_json::{Value, json};
 pub const IV_BYTES: usize = 16;
 /// The IV and the MAC.
 pub const OVERHEAD_BYTES: usize = 32;
+
+static DERIVATIONS: Derivations = Derivations::new();
 
 /// The AES key, then the MAC's `k` and `r`.
 #[derive(Clone)]
@@ -136,9 +141,11 @@ impl Key {
             return None;
         }
         let parameters = scrypt::Params::new(n.ilog2() as u8, r, p).ok()?;
-        let mut key = [0; 64];
-        scrypt::scrypt(password.as_bytes(), salt, &parameters, &mut key).ok()?;
-        Some(Self(key))
+        DERIVATIONS.get_or_derive(password, salt, [n, r, p], || {
+            let mut key = [0; 64];
+            scrypt::scrypt(password.as_bytes(), salt, &parameters, &mut key).ok()?;
+            Some(Self(key))
+        })
     }
 
     fn part<const N: usize>(&self, offset: usize) -> [u8; N] {
