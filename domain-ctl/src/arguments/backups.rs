@@ -88,7 +88,7 @@ pub enum BackUp {
         /// The repository to write to
         #[arg(long, value_name = "NAME")]
         repository: String,
-        /// Read at most at this rate, e.g. 50MiB/s; by default, the repository's limit
+        /// Read at most at this rate, e.g. 50MiB/s; by default, the repository's limit. With none, the backup also does not yield to clients
         #[arg(long, value_name = "RATE", value_parser = rate)]
         limit: Option<u64>,
         /// Show its progress until it ends; exit code 1 unless it succeeds

@@ -2,6 +2,7 @@
 
 use super::attempt::{Attempt, confirmed};
 use super::upkeep;
+use super::yielding::{Load, YieldingImage};
 use crate::repositories::peers;
 use crate::transfers::reading::ImageReader;
 use isthmus_advice::backups::view::saved_schedules;
@@ -21,9 +22,15 @@ pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Err
     attempt.limit(task.bytes_per_second_max.or(settings.bytes_per_second_max));
     (peers::check_folder(&attempt.own, (repository, &settings.url), false).await)
         .map_err(Error::Invalid)?;
-    let request = request(attempt, task);
+    let load = Load::default();
+    let request = request(attempt, task, &load);
     let request = request.ok_or_else(|| Error::Invalid("the job's snapshot is gone".to_owned()))?;
-    let backup = repository.backup(request, &attempt.meter).await?;
+    // `--limit none` asks for full speed.
+    let is_yielding = task.bytes_per_second_max != Some(0);
+    let backup = tokio::select! {
+        backup = repository.backup(request, &attempt.meter) => backup?,
+        never = load.follow(&attempt.own), if is_yielding => match never {},
+    };
     let summary = format!(
         "read {}, stored {}",
         size::format(backup.read_bytes),
@@ -50,7 +57,11 @@ pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Err
     Ok(result)
 }
 
-fn request(attempt: &Attempt, task: &BackupTask) -> Option<BackupRequest<ImageReader>> {
+fn request(
+    attempt: &Attempt,
+    task: &BackupTask,
+    load: &Load,
+) -> Option<BackupRequest<YieldingImage<ImageReader>>> {
     let (catalog, id, writer) = (&attempt.catalog, task.snapshot?, attempt.writer());
     let snapshot = catalog.snapshots.get(&id)?;
     let volumes = task.volumes.iter().map(|&volume| {
@@ -58,7 +69,11 @@ fn request(attempt: &Attempt, task: &BackupTask) -> Option<BackupRequest<ImageRe
         let base = catalog.backup_base(&attempt.name, volume);
         Some(BackupVolume {
             description: descriptions::describe(catalog, volume, bytes)?,
-            image: ImageReader::new(Arc::clone(&attempt.own), volume, id, bytes),
+            image: YieldingImage {
+                image: ImageReader::new(Arc::clone(&attempt.own), volume, id, bytes),
+                load: load.clone(),
+                origin: attempt.own.since,
+            },
             parent: base
                 .filter(|(_, base)| *base < id)
                 .map(|(backup, base)| Parent {

@@ -8,8 +8,19 @@ use tests::cluster::{Cluster, Options};
 use tests::length::short_or_long;
 use tests::{Node, nbd, verify};
 
+/// A backup that yields to the test's load could take longer than [`finished`] waits.
 fn begin_backup(cluster: &Cluster) -> String {
-    let out = cluster.done(&["backup", "volume", DEMO, "--repository", NAME, "-o", "json"]);
+    let out = cluster.done(&[
+        "backup",
+        "volume",
+        DEMO,
+        "--repository",
+        NAME,
+        "--limit",
+        "none",
+        "-o",
+        "json",
+    ]);
     serde_json::from_str::<ObservedJob>(&out).unwrap().job.id
 }
 

@@ -1,0 +1,159 @@
+//! Yielding: while this node serves clients, backups read volumes only during a short turn each second (decision 73).
+//!
+//! The load comes from the counters that the host keeps for the metrics, so requests pay nothing for it.
+
+use crate::own_state::OwnState;
+use bytes::Bytes;
+use isthmus_engine::VolumeId;
+use isthmus_transfer::{Changes, Image, VolumeError};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// A trickle of requests, such as an idle file system's, must not slow backups down.
+const BUSY_REQUESTS_PER_SECOND_MIN: u64 = 50;
+/// The interval between turns, and between samples of the load. It is far below the time after which a job counts as blocked or idle.
+const PERIOD: Duration = Duration::from_secs(1);
+/// Any backup work delays the requests that meet it, whatever its priority, so it must meet few enough to stay out of the 99th percentile.
+/// This is 2 % of the time, and about 1 % of the requests, since clients that wait for answers send fewer during a turn.
+const TURN: Duration = Duration::from_millis(20);
+/// A backup runs at full speed until the first sample, so that one comes early.
+const FIRST_SAMPLE_AFTER: Duration = Duration::from_millis(100);
+/// Volumes that the host is asked for at a time, so that its clients do not notice.
+const PAGE_VOLUMES: usize = 128;
+
+/// The clients' load on this node. It is zero unless [`Load::follow`] runs.
+#[derive(Clone, Default)]
+pub struct Load {
+    requests_per_second: Arc<AtomicU64>,
+}
+
+/// An image whose reads wait for the backups' turn.
+pub struct YieldingImage<I> {
+    pub image: I,
+    pub load: Load,
+    /// The start of the first turn. It is the same for all backups of a node, so that they share their turns.
+    pub origin: Instant,
+}
+
+/// A replica's counters.
+#[derive(Clone, Copy)]
+struct Counts {
+    /// Requests answered here.
+    served: u64,
+    /// The end of the log. A secondary answers no requests, and sees clients' writes only as records.
+    records: u64,
+}
+
+impl Load {
+    /// Samples the load until it is dropped.
+    pub async fn follow(&self, own: &OwnState) -> Infallible {
+        let (mut before, mut before_at) = (counts(own).await, Instant::now());
+        sleep(FIRST_SAMPLE_AFTER).await;
+        loop {
+            let (now, now_at) = (counts(own).await, Instant::now());
+            let rate = requests_between(&before, &now) as f64 / (now_at - before_at).as_secs_f64();
+            self.requests_per_second.store(rate as u64, Relaxed);
+            (before, before_at) = (now, now_at);
+            sleep(PERIOD).await;
+        }
+    }
+}
+
+impl<I: Image> Image for YieldingImage<I> {
+    fn bytes(&self) -> u64 {
+        self.image.bytes()
+    }
+
+    async fn changes(&self, base: Option<u64>, offset: u64) -> Result<Changes, VolumeError> {
+        self.image.changes(base, offset).await
+    }
+
+    async fn read(&self, offset: u64, length: u64) -> Result<Bytes, VolumeError> {
+        let requests_per_second = self.load.requests_per_second.load(Relaxed);
+        // A read waits only once. If it wakes too late for its turn it still runs, so the backup always progresses.
+        if let Some(delay) = read_delay(requests_per_second, self.origin.elapsed()) {
+            sleep(delay).await;
+        }
+        self.image.read(offset, length).await
+    }
+}
+
+/// How long a read must wait, at `elapsed` after the start of the first turn. At most [`PERIOD`].
+fn read_delay(requests_per_second: u64, elapsed: Duration) -> Option<Duration> {
+    let phase = Duration::from_nanos((elapsed.as_nanos() % PERIOD.as_nanos()) as u64);
+    (requests_per_second >= BUSY_REQUESTS_PER_SECOND_MIN && phase >= TURN).then(|| PERIOD - phase)
+}
+
+/// A replica that was opened or closed in between counts for nothing.
+fn requests_between(before: &BTreeMap<VolumeId, Counts>, now: &BTreeMap<VolumeId, Counts>) -> u64 {
+    let increases = now.iter().filter_map(|(volume, now)| {
+        let before = before.get(volume)?;
+        let served = now.served.saturating_sub(before.served);
+        Some(served.max(now.records.saturating_sub(before.records)))
+    });
+    increases.sum()
+}
+
+async fn counts(own: &OwnState) -> BTreeMap<VolumeId, Counts> {
+    let mut counts = BTreeMap::new();
+    loop {
+        let after = counts.keys().next_back().copied();
+        let rows = own.data_path.figures(after, PAGE_VOLUMES).await.rows;
+        for row in &rows {
+            let it = &row.figures;
+            let kinds = [&it.reads, &it.writes, &it.trims, &it.flushes];
+            let served = kinds.iter().map(|kind| kind.latency.count()).sum();
+            let records = row.status.end.0;
+            counts.insert(row.status.volume, Counts { served, records });
+        }
+        if rows.len() < PAGE_VOLUMES {
+            return counts;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_waits_for_the_next_turn_only_on_a_busy_node() {
+        let ms = Duration::from_millis;
+        for (requests_per_second, elapsed_ms, delay_ms) in [
+            (0, 500, None),
+            (49, 500, None),
+            (50, 500, Some(500)),
+            (50, 0, None),
+            (50, 19, None),
+            (50, 20, Some(980)),
+            (u64::MAX, 7999, Some(1)),
+            (u64::MAX, 8000, None),
+        ] {
+            assert_eq!(
+                read_delay(requests_per_second, ms(elapsed_ms)),
+                delay_ms.map(ms),
+                "{requests_per_second} requests a second, at {elapsed_ms} ms"
+            );
+        }
+    }
+
+    #[test]
+    fn a_request_counts_once_on_a_primary_and_on_a_secondary() {
+        let one = |volume, served, records| {
+            BTreeMap::from([(VolumeId(volume), Counts { served, records })])
+        };
+        let before = one(1, 100, 1000);
+        assert_eq!(requests_between(&before, &one(1, 130, 1020)), 30, "primary");
+        assert_eq!(
+            requests_between(&before, &one(1, 100, 1020)),
+            20,
+            "secondary"
+        );
+        assert_eq!(requests_between(&before, &one(1, 0, 1000)), 0, "reopened");
+        assert_eq!(requests_between(&before, &one(2, 0, 5000)), 0, "new");
+    }
+}
