@@ -1,6 +1,7 @@
 //! Compares our backups of a volume with `restic backup` of the same image, each into a folder on the same disk.
 //!
-//! `bench-backups [GIB]`, by default 4. The data can't be compressed. Prints one table in Markdown.
+//! `bench-backups [GIB]`, by default 4. The data can't be compressed. Prints two tables in Markdown: the times, and clients'
+//! latency beside a backup.
 
 use anyhow::{Context, ensure};
 use isthmus_api::{Backup, ObservedJob, size};
@@ -17,7 +18,9 @@ use tests::random::Random;
 use tests::{Node, verify};
 
 const MIB: u64 = 1 << 20;
-const LOAD_TIME: Duration = Duration::from_secs(5);
+const LOAD_TIME: Duration = Duration::from_secs(20);
+/// The loads take turns, since a virtual machine's speed drifts.
+const ROUNDS: usize = 3;
 
 struct Bench<'a> {
     cluster: Cluster,
@@ -42,7 +45,7 @@ fn main() -> anyhow::Result<()> {
         bytes,
     };
     fs::write(folder.path().join("password"), "bench")?;
-    bench.add_repository("ours");
+    bench.add_repository("ours", folder.path());
     bench.restic(&["init"])?;
     println!(
         "| Job | Isthmus, s | restic, s | Multiple | Isthmus stores | Of that, metadata | restic stores |"
@@ -66,8 +69,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 impl Bench<'_> {
-    fn add_repository(&self, name: &str) {
-        let url = format!("file://{}/{name}", self.folder.display());
+    fn add_repository(&self, name: &str, parent: &Path) {
+        let url = format!("file://{}/{name}", parent.display());
         let password = format!("{}/password", self.folder.display());
         (self.cluster).done(&[
             "create",
@@ -203,30 +206,70 @@ impl Bench<'_> {
             bytes: 256 * MIB,
         };
         fio::fill(&place)?;
-        let alone = fio::run(&place, &JOBS[0], Some(LOAD_TIME))?;
-        self.add_repository("second");
-        let job: ObservedJob =
-            (self
-                .cluster
-                .get(&["backup", "volume", "demo", "--repository", "second"]))
-            .context("no job")?;
-        let beside = fio::run(&place, &JOBS[0], Some(LOAD_TIME))?;
+        println!(
+            "\n| {} | Round | p99, µs | Multiple | Requests/s | Backup, MiB/s |",
+            JOBS[0].name
+        );
+        println!("| --- | ---: | ---: | ---: | ---: | ---: |");
+        for round in 1..=ROUNDS {
+            let alone = fio::run(&place, &JOBS[0], Some(LOAD_TIME))?;
+            println!(
+                "| Alone | {round} | {:.0} | | {:.0} | |",
+                alone.high_us, alone.per_second
+            );
+            for (what, name, flags) in [
+                ("Beside a backup", "usual", &[][..]),
+                (
+                    "Beside one with `--limit none`",
+                    "unlimited",
+                    &["--limit", "none"],
+                ),
+            ] {
+                let (beside, rate) =
+                    self.load_beside_backup(&place, &format!("{name}-{round}"), flags)?;
+                println!(
+                    "| {what} | {round} | {:.0} | {:.2} | {:.0} | {rate:.0} |",
+                    beside.high_us,
+                    beside.high_us / alone.high_us,
+                    beside.per_second
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the client's figures, and the backup's MiB a second.
+    fn load_beside_backup(
+        &self,
+        place: &Place<'_>,
+        repository: &str,
+        flags: &[&str],
+    ) -> anyhow::Result<(fio::Figures, f64)> {
+        // A real repository is not on the nodes' disk.
+        let memory = tempfile::tempdir_in("/dev/shm")?;
+        self.add_repository(repository, memory.path());
+        let backup = ["backup", "volume", "demo", "--repository", repository];
         let job: ObservedJob = self
             .cluster
-            .get(&["describe", "job", &job.job.id])
+            .get(&[&backup, flags].concat())
+            .context("no job")?;
+        let (id, begun) = (job.job.id, Instant::now());
+        let figures = fio::run(place, &JOBS[0], Some(LOAD_TIME))?;
+        let job: ObservedJob = self
+            .cluster
+            .get(&["describe", "job", &id])
             .context("no job")?;
         let progress = job
             .job
             .progress
             .context("the backup did not run all the while: use a larger volume")?;
-        println!(
-            "\n{}: p99 {:.0} µs alone, and {:.0} µs during a backup at {}/s.",
-            JOBS[0].name,
-            alone.high_us,
-            beside.high_us,
-            size::format(progress.bytes_per_second)
+        let rate = progress.done_bytes as f64 / MIB as f64 / begun.elapsed().as_secs_f64();
+        self.cluster.done(&["cancel", "job", &id]);
+        (self.cluster).until_done(
+            &["delete", "repository", repository],
+            Duration::from_secs(60),
         );
-        Ok(())
+        Ok((figures, rate))
     }
 }
 
