@@ -6,11 +6,11 @@ use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_advice::{explain, verdict, volumes};
 use isthmus_api::{KvdbView, Verdict, VerdictLevel};
 use isthmus_catalog::{
-    Announcement, Answer, Catalog, Cause, ClusterCommand, Command, Contact, Destination, Direction,
-    DomainRecord, DomainRole, DomainState, FarCommand, Fingerprint, IntakePlan, IntakeSource,
-    JobCommand, Level, NewVolume, NodeCommand, NodeEntry, Pace, Pairing, PeerCommand,
-    PlannedVolume, PointId, ProtectionCommand, ProtectionPlan, ProtectionState, Request, RequestId,
-    Role, Standing, Subjects, VolumeCommand, starts_counted,
+    Announcement, Answer, BootId, Catalog, Cause, ClusterCommand, Command, Contact, Destination,
+    Direction, DomainRecord, DomainRole, DomainState, FarCommand, Fingerprint, IntakePlan,
+    IntakeSource, JobCommand, Level, NewVolume, NodeCommand, NodeEntry, NodeTerms, Pace, Pairing,
+    PeerCommand, PlannedVolume, PointId, ProtectionCommand, ProtectionPlan, ProtectionState,
+    Request, RequestId, Role, Standing, Subjects, VolumeCommand, starts_counted,
 };
 use isthmus_engine::{DomainId, Incarnation, NodeId, VolumeId};
 use std::sync::Arc;
@@ -55,11 +55,15 @@ impl Cluster {
             nodes: vec![(NODE, node)],
             level: Level::THIRD,
         }));
-        cluster.apply(Command::Node(NodeCommand::Started {
+        cluster.apply(Command::Node(NodeCommand::StartedWith {
             node: NODE,
             incarnation: Incarnation(1),
             starts: 1,
-            boot: None,
+            boot: BootId(1),
+            terms: NodeTerms {
+                newest: Level::THIRD,
+                lease_ms: 1000,
+            },
         }));
         let pairing = Pairing {
             cluster_id: PEER_ID,

@@ -127,6 +127,9 @@ pub fn group(
             Some((own, _)) if own == name => "is a former copy".to_owned(),
             Some((other, _)) => format!("belongs to protection {other}"),
             None if volume.is_closed() => "is being restored".to_owned(),
+            None if !may_join(catalog, name, subjects, *id) => format!(
+                "was chosen only by the peer (to add it, run domain-ctl set protection {name} with --selector or --volume)"
+            ),
             None => return true,
         };
         left_out.push(format!("{} {why}", volume.name));
@@ -135,6 +138,25 @@ pub fn group(
     let note = (!left_out.is_empty())
         .then(|| format!("volumes are left out: {:.400}", left_out.join(", ")));
     (volumes, note)
+}
+
+/// The peer reads a protection's volumes, and can take them over. So a choice that it has made adds only volumes that were created after
+/// this end became the source, under names that it may create, and that carry a label which it asks for.
+fn may_join(catalog: &Catalog, name: &str, subjects: &Subjects, id: VolumeId) -> bool {
+    let record = catalog.far.protections.get(name);
+    let Some(record) = record.filter(|it| it.chosen.as_ref() != Some(subjects)) else {
+        return true;
+    };
+    let is_specific = match subjects {
+        Subjects::Named(_) => true,
+        Subjects::Selected(it) => {
+            (it.parse::<Selector>()).is_ok_and(|it| !it.selects(&BTreeMap::new()))
+        }
+    };
+    let peer = catalog.far.peer_with_id(record.peer);
+    is_specific
+        && id >= record.first_new_volume
+        && peer.is_some_and(|it| it.1.may_create(&catalog.volumes[&id].name))
 }
 
 /// This cluster's own rate limit for the peer now.

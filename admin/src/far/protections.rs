@@ -63,6 +63,8 @@ impl Handler for endpoints::create_protection {
 impl Handler for endpoints::change_protection {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
         let (name, catalog) = (self.name, shared::catalog(&api).await?);
+        let chooses_volumes =
+            self.body.plan.selector.is_some() || !self.body.plan.volumes.is_empty();
         let plan = plan::protection(
             &catalog,
             self.body.plan,
@@ -73,7 +75,10 @@ impl Handler for endpoints::change_protection {
             &api,
             (&call, &self.body.reason),
             &name,
-            ProtectionCommand::Change(plan),
+            ProtectionCommand::Change {
+                plan,
+                chooses_volumes,
+            },
         )
         .await?;
         shown(&api, &name).await

@@ -2,6 +2,7 @@
 
 use super::view;
 use crate::rejection::Rejection;
+use crate::streams::image_bytes;
 use isthmus_api::RoleChange;
 use isthmus_catalog::{Catalog, Membership, PointRecord, ProtectionRecord, Role};
 
@@ -58,6 +59,18 @@ pub fn reverse(catalog: &Catalog, name: &str, now_ms: u64) -> Result<RoleChange,
         change.warnings.push(
             "This cluster serves these volumes too. Its clients are disconnected.".to_owned(),
         );
+    }
+    for id in record.volumes(Membership::Current) {
+        let (volume, then) = (
+            &catalog.volumes[&id],
+            point.map_or(0, |it| image_bytes(catalog, it.snapshot, id)),
+        );
+        if (1..volume.bytes).contains(&then) {
+            change.warnings.push(format!(
+                "Volume {0} has grown here since that point. Unless it is as large at the peer, it is renamed here and copied in full: first run domain-ctl expand volume {0} --size {1} there.",
+                volume.name, volume.bytes
+            ));
+        }
     }
     if point.is_none() {
         change.warnings.push(

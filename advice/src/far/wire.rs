@@ -5,6 +5,9 @@ use isthmus_catalog::{Announcement, Contact, Fingerprint, PointId};
 use isthmus_transfer::stream::Header;
 use serde::{Deserialize, Serialize};
 
+/// Begins the reason of a stream's abort if the point can't be read now, but may be later.
+pub const UNAVAILABLE_PREFIX: &str = "the source must wait: ";
+
 /// Pairs the sender with the cluster whose peer token it presents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PairRequest {

@@ -13,6 +13,7 @@ use isthmus_catalog::{
     Answer, Catalog, Cause, Command, Contact, FarCommand, Pairing, PeerCommand, PointId,
     ProtectionCommand,
 };
+use isthmus_kvdb::KvdbError;
 use isthmusd_admin::access::ClusterAccess;
 use isthmusd_admin::login::trusted_authorities;
 use isthmusd_data_path::clock::now_ms;
@@ -128,12 +129,13 @@ impl Poller {
             point,
             base,
         };
-        // If this fails, `listen` hears why: of a newer point, or that the peer can't be reached.
         let client = PeerClient::of(&self.own, pairing).await.ok()?;
-        let manifest: Manifest = client
-            .call(endpoints::peering_point::PATH, &request)
-            .await
-            .ok()?;
+        let manifest: Manifest = match client.call(endpoints::peering_point::PATH, &request).await {
+            Ok(manifest) => manifest,
+            Err(PeerError::Refused(why)) => return self.note_problem(name, &why).await,
+            // `listen` hears why: of a newer point, or that the peer can't be reached.
+            Err(_) => return None,
+        };
         let catalog = self.own.kvdb.catalog();
         // A snapshot of the copies takes only a moment, and is no problem.
         if (catalog.protection(name).ok()?.members.keys())
@@ -141,17 +143,21 @@ impl Poller {
         {
             return None;
         }
-        let about = |command| FarCommand::Protection(name.to_owned(), command);
-        let Err(why) = self
-            .commit(about(transfer::plan(&catalog, name, point, &manifest)))
+        let command = transfer::plan(&catalog, name, point, &manifest);
+        match self
+            .commit(FarCommand::Protection(name.to_owned(), command))
             .await
-        else {
-            return Some(());
-        };
+        {
+            Ok(()) => Some(()),
+            Err(why) => self.note_problem(name, &why).await,
+        }
+    }
+
+    /// Records why no transfer begins, and returns `None`.
+    async fn note_problem(&self, name: &str, why: &str) -> Option<()> {
+        let problem = ProtectionCommand::Problem(format!("no point can be received: {why}"));
         let _ = self
-            .commit(about(ProtectionCommand::Problem(format!(
-                "no point can be received: {why}"
-            ))))
+            .commit(FarCommand::Protection(name.to_owned(), problem))
             .await;
         None
     }
@@ -202,11 +208,13 @@ impl Poller {
             .kvdb
             .catalog()
             .would_change(command.clone(), cause.clone());
-        if changes.map_err(|it| it.to_string())?
-            && let Ok(Answer::Refused(refusal)) = self.own.kvdb.propose_boxed(command, cause).await
-        {
-            return Err(refusal.to_string());
+        if !changes.map_err(|it| it.to_string())? {
+            return Ok(());
         }
-        Ok(())
+        match self.own.kvdb.propose_boxed(command, cause).await {
+            Ok(Answer::Refused(refusal)) => Err(refusal.to_string()),
+            Err(error @ KvdbError::TooLarge(_)) => Err(error.to_string()),
+            _ => Ok(()),
+        }
     }
 }

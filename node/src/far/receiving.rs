@@ -11,7 +11,7 @@ use crate::transfers::stream_job;
 use crate::transfers::writing::{VolumeWriter, commit_step};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use isthmus_advice::far::transfer::image_name;
-use isthmus_advice::far::wire::{ImageName, ImageRequest};
+use isthmus_advice::far::wire::{ImageName, ImageRequest, UNAVAILABLE_PREFIX};
 use isthmus_advice::streams::provenance;
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
@@ -23,7 +23,7 @@ use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_transfer::digests::{differing, digests};
 use isthmus_transfer::stream::receive::is_unchanged;
 use isthmus_transfer::stream::{Decoder, Header, Item, Record, StreamError};
-use isthmus_transfer::{Target, VolumeError};
+use isthmus_transfer::{Image, Target, VolumeError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -178,6 +178,11 @@ impl Worker {
             aborts = if part.position > start { 0 } else { aborts };
             let why = match (result, method) {
                 (Ok(()), _) => return Ok(part.writer.done().await?),
+                (Err(Error::Stream(StreamError::Aborted(why))), _)
+                    if why.starts_with(UNAVAILABLE_PREFIX) =>
+                {
+                    why
+                }
                 // The peer can't read the base, or the point.
                 (
                     Err(Error::Peer(PeerError::NoBase) | Error::Stream(StreamError::Aborted(_))),
@@ -216,7 +221,7 @@ impl Worker {
                 .of(id)
                 .rfind(|(_, it)| !it.is_deleted && it.provenances.contains_key(&id));
             return match imported {
-                Some((seed, _)) if self.equals(before, id, seed).await => Ok(Method::Compare),
+                Some((seed, _)) if self.equals(before, id, seed).await? => Ok(Method::Compare),
                 _ => Err(failed(&format!(
                     "the receiver's volume {} was written since it was imported, so it is no first copy: delete it there, or restore it to the import",
                     catalog.volumes[&id].name
@@ -227,7 +232,7 @@ impl Worker {
             .points(record)
             .rfind(|it| catalog.snapshots[&it.snapshot].members.contains_key(&id));
         if let Some(base) = base
-            && self.equals(before, id, base.snapshot).await
+            && self.equals(before, id, base.snapshot).await?
         {
             return Ok(Method::Stream(Some(image_name(catalog, base, id))));
         }
@@ -239,16 +244,21 @@ impl Worker {
         Ok(Method::Compare)
     }
 
-    /// False also if that can't be told.
-    async fn equals(&self, image: &ImageReader, id: VolumeId, older: SnapshotId) -> bool {
+    /// False also if only the older snapshot can't be read.
+    async fn equals(
+        &self,
+        image: &ImageReader,
+        id: VolumeId,
+        older: SnapshotId,
+    ) -> Result<bool, VolumeError> {
         let reader = ImageReader::of(&self.own, id, older);
         for _ in 0..READ_TRIES {
             match is_unchanged(image, (older.0, &reader), || self.pace.note_activity()).await {
-                Ok(is_equal) => return is_equal,
+                Ok(is_equal) => return Ok(is_equal),
                 Err(_) => sleep(RETRY_PAUSE * 4).await,
             }
         }
-        false
+        image.changes(None, 0).await.map(|_| false)
     }
 
     async fn client(&self) -> Result<Arc<PeerClient>, PeerError> {

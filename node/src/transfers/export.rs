@@ -7,9 +7,10 @@ use crate::transfer_reports::Transfer;
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, stream};
-use isthmus_transfer::VolumeError;
+use isthmus_advice::far::wire::UNAVAILABLE_PREFIX;
 use isthmus_transfer::digests::Chosen;
 use isthmus_transfer::stream::{Encoder, Header, Record, send};
+use isthmus_transfer::{Image, VolumeError};
 use isthmusd_admin::access::{ByteStream, ExportOrder};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -134,6 +135,14 @@ impl Export {
                     }
                     batches = send::records(image, base, self.position).ready_chunks(BATCH_MAX);
                     sleep(RETRY_PAUSE).await;
+                }
+                // A peer asks again. Only if the base alone is unreadable should it do without the base.
+                Some(VolumeError::Unavailable(why))
+                    if self.transfer.is_none()
+                        && (base.is_none()
+                            || image.changes(None, self.position).await.is_err()) =>
+                {
+                    return Err(format!("{UNAVAILABLE_PREFIX}{why}"));
                 }
                 Some(error) => return Err(error.to_string()),
             }

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// How long one replica may take for one piece.
@@ -131,9 +132,7 @@ impl ImageReader {
 
     async fn read_piece(&self, node: NodeId, offset: u64, length: u64) -> Result<Bytes, Failure> {
         let weight = if node == self.own.store.node { 1 } else { 2 };
-        let _permits = READS
-            .acquire_many((length * weight).div_ceil(PERMIT_BYTES) as u32)
-            .await;
+        let permits = (length * weight).div_ceil(PERMIT_BYTES) as u32;
         let (volume, snapshot) = (self.volume, self.snapshot);
         let question = Question::Read {
             volume,
@@ -141,12 +140,18 @@ impl ImageReader {
             offset,
             length,
         };
-        match timeout(PIECE_WITHIN, calls::ask(&self.own, node, &question)).await {
-            Ok(Ok(data)) if data.len() as u64 != length => Err(Failure::Unable(
+        // In a task, so that a caller who waits for a slow link, and does not poll this read, keeps no permits.
+        let (own, mut task) = (Arc::clone(&self.own), JoinSet::new());
+        task.spawn(async move {
+            let _permits = READS.acquire_many(permits).await;
+            timeout(PIECE_WITHIN, calls::ask(&own, node, &question)).await
+        });
+        match task.join_next().await {
+            Some(Ok(Ok(Ok(data)))) if data.len() as u64 != length => Err(Failure::Unable(
                 "its answer has the wrong length".to_owned(),
             )),
-            Ok(answer) => answer,
-            Err(_) => Err(no_answer()),
+            Some(Ok(Ok(answer))) => answer,
+            _ => Err(no_answer()),
         }
     }
 

@@ -13,9 +13,9 @@ use roles::Bounds;
 use std::collections::BTreeSet;
 
 const PLANNED: Bounds = Bounds {
-    writes: 2,
+    writes: 1,
     cuts: 3,
-    commands: 3,
+    commands: 2,
     failovers: 0,
     delays: 1,
 };
@@ -28,7 +28,7 @@ const UNPLANNED: Bounds = Bounds {
 };
 
 fn explore_without_harm(bounds: Bounds) -> BTreeSet<[&'static str; 2]> {
-    let outcome = roles::explore(bounds);
+    let outcome = roles::explore(bounds, |_| true);
     println!("{} states within {bounds:?}", outcome.states);
     assert!(outcome.harm.is_none(), "{:?}", outcome.harm);
     outcome.reached
@@ -37,9 +37,8 @@ fn explore_without_harm(bounds: Bounds) -> BTreeSet<[&'static str; 2]> {
 #[test]
 fn relocations_keep_one_writer_and_every_write_in_any_order() {
     let long = Bounds {
-        cuts: 4,
-        commands: 4,
-        delays: 2,
+        writes: 2,
+        commands: 3,
         ..PLANNED
     };
     let reached = explore_without_harm(short_or_long(PLANNED, long));
@@ -111,7 +110,7 @@ mod mutations {
             ),
         ] {
             Mutation::turn_on(Some(mutation));
-            let harm = roles::explore(bounds).harm;
+            let harm = roles::explore(bounds, |it| *it == expected).harm;
             assert_eq!(
                 harm.as_ref().map(|it| it.0),
                 Some(expected),

@@ -29,8 +29,8 @@ pub struct Outcome {
     pub reached: BTreeSet<[&'static str; 2]>,
 }
 
-/// Explores breadth first, to the end or to the first harm.
-pub fn explore(bounds: Bounds) -> Outcome {
+/// Explores breadth first, to the end or to the first harm that counts.
+pub fn explore(bounds: Bounds, counts: impl Fn(&Harm) -> bool) -> Outcome {
     let first = State::new(bounds);
     let (mut seen, mut settled) = (HashSet::from([first.clone()]), HashSet::new());
     let mut queue = VecDeque::from([(first, Vec::new())]);
@@ -41,7 +41,7 @@ pub fn explore(bounds: Bounds) -> Outcome {
         // Recovery depends neither on the bounds that are left nor on late messages.
         let is_new = settled.insert((state.ends.clone(), state.has_failed_over));
         let harm = (state.harm()).or_else(|| is_new.then(|| state.harm_in_recovery())?);
-        if let Some(harm) = harm {
+        if let Some(harm) = harm.filter(&counts) {
             outcome.harm = Some((harm, way));
             break;
         }

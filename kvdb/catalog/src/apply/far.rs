@@ -82,7 +82,10 @@ impl Catalog {
                 plan,
                 volumes,
             } => self.create_protection(name, (*id, peer), plan, volumes, at_ms),
-            C::Change(plan) => self.change_protection(name, plan, at_ms),
+            C::Change {
+                plan,
+                chooses_volumes,
+            } => self.change_protection(name, plan, *chooses_volumes, at_ms),
             C::Delete { force } => self.delete_protection(name, *force),
             C::Sync => self.want_point(name),
             C::Cut {

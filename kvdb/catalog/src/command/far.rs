@@ -50,8 +50,11 @@ pub enum ProtectionCommand {
         plan: ProtectionPlan,
         volumes: BTreeSet<VolumeId>,
     },
-    /// Changes its settings.
-    Change(ProtectionPlan),
+    /// Changes its settings. `chooses_volumes` is set if the operator has named the volumes or the selector.
+    Change {
+        plan: ProtectionPlan,
+        chooses_volumes: bool,
+    },
     /// Ends it here. Without `force`, only if its volumes can't then be served at both ends.
     Delete { force: bool },
     /// Makes a point due now.

@@ -19,6 +19,10 @@ pub struct ProtectionRecord {
     pub peer: u64,
     /// What the source has chosen.
     pub plan: ProtectionPlan,
+    /// The volumes that an operator of this cluster chose last. The plan's may be the peer's choice.
+    pub chosen: Option<Subjects>,
+    /// Volumes from this id on were created after this end last became the source.
+    pub first_new_volume: VolumeId,
     /// This end's role.
     pub standing: Standing,
     /// Since when it has that role.
@@ -47,6 +51,8 @@ pub struct ProtectionRecord {
     pub verified: Option<(PointId, u64)>,
     /// The point that is being received.
     pub transfer: Option<TransferRecord>,
+    /// The labels that its seeds get if it succeeds.
+    pub seed_labels: BTreeMap<VolumeId, BTreeMap<String, String>>,
     /// The last one that was.
     pub last_transfer: Option<TransferFigures>,
     /// How many transfers in a row have failed, and when the last one did.

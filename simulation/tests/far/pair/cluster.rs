@@ -3,8 +3,8 @@
 use super::{PROTECTION, Pair};
 use isthmus_advice::far::wire::Manifest;
 use isthmus_catalog::{
-    Announcement, Catalog, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level,
-    Membership, NodeCommand, NodeEntry, PointId, ProtectionRecord, Role,
+    Announcement, BootId, Catalog, ClusterCommand, Command, DomainRecord, DomainRole, DomainState,
+    Level, Membership, NodeCommand, NodeEntry, NodeTerms, PointId, ProtectionRecord, Role,
 };
 use isthmus_control::far::Points;
 use isthmus_control::{Controller, View};
@@ -112,11 +112,15 @@ impl Pair {
             nodes: vec![(REPLICA.node, node)],
             level: Level::THIRD,
         };
-        let started = NodeCommand::Started {
+        let started = NodeCommand::StartedWith {
             node: REPLICA.node,
             incarnation: REPLICA.incarnation,
             starts: 1,
-            boot: None,
+            boot: BootId(1),
+            terms: NodeTerms {
+                newest: Level::THIRD,
+                lease_ms: 1000,
+            },
         };
         assert!(self.apply(at, Command::Cluster(form)) && self.apply(at, Command::Node(started)));
     }

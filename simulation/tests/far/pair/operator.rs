@@ -157,7 +157,10 @@ impl Pair {
     fn protection_command(&mut self, at: usize, trouble: Trouble) -> Option<ProtectionCommand> {
         let turn = self.next_number();
         Some(match trouble {
-            Trouble::ChangePlan => ProtectionCommand::Change(self.plan()),
+            Trouble::ChangePlan => ProtectionCommand::Change {
+                plan: self.plan(),
+                chooses_volumes: true,
+            },
             Trouble::Sync => ProtectionCommand::Sync,
             Trouble::Yield => ProtectionCommand::Yield("the disk is nearly full".to_owned()),
             Trouble::Relocate => {

@@ -78,3 +78,28 @@ fn a_peer_gets_only_its_rights_and_a_removed_one_goes_on_after_pairing_again() {
     );
     until(far, |it| it.points.len() == 1);
 }
+
+#[test]
+fn a_selector_that_the_peer_chose_takes_no_older_volume_until_an_operator_here_agrees() {
+    let pair = Pair::start(&Options::with_volume(MIB as u64));
+    let Pair { near, far } = &pair;
+    let create = |cluster, name: &str| {
+        run(cluster, &format!("create volume {name} --size 1MiB"));
+        run(cluster, &format!("label volume {name} app=shop"));
+    };
+    run(near, "label volume demo app=shop");
+    create(far, "payroll");
+    protect(&pair, "--selector app=shop");
+    sync(near, far);
+    run(near, "relocate protection shop");
+    until_roles(far, near);
+
+    create(far, "orders");
+    run(far, "set protection shop --keep 3");
+    sync_and_compare(far, near, &[DEMO, "orders"]);
+    until_problem(far, "payroll was chosen only by the peer");
+    assert_eq!(near.volume("payroll"), None);
+
+    run(far, "set protection shop --selector app=shop");
+    sync_and_compare(far, near, &[DEMO, "orders", "payroll"]);
+}

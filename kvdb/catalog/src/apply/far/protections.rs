@@ -4,10 +4,13 @@ use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
 use crate::record::{
     Catalog, Direction, Far, Keep, Membership, ProtectionPlan, ProtectionRecord, Role,
-    ScheduleAction, SchedulePlan, Standing, VolumeRecord,
+    ScheduleAction, SchedulePlan, Standing, Subjects, VolumeRecord,
 };
 use isthmus_engine::VolumeId;
 use std::collections::BTreeSet;
+
+/// All plans that are shared with a peer travel in one request to its kvdb.
+const NAMES_BYTES_MAX: usize = 96 << 10;
 
 impl Catalog {
     /// The protection with this name.
@@ -119,10 +122,13 @@ impl Catalog {
                 Far::PROTECTIONS_MAX
             )));
         }
+        self.check_names_fit(name, peer, plan)?;
         let record = ProtectionRecord {
             id,
             peer,
             plan: plan.clone(),
+            chosen: standing.role.sends().then(|| plan.subjects.clone()),
+            first_new_volume: VolumeId(self.next_volume),
             standing,
             role_since_ms: at_ms,
             is_doubted: false,
@@ -137,6 +143,7 @@ impl Catalog {
             read: Vec::new(),
             verified: None,
             transfer: None,
+            seed_labels: [].into(),
             last_transfer: None,
             failures: (0, 0),
             restore: None,
@@ -155,16 +162,38 @@ impl Catalog {
         &mut self,
         name: &str,
         plan: &ProtectionPlan,
+        chooses_volumes: bool,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
-        self.serving_protection(name)?;
+        let peer = self.serving_protection(name)?.peer;
         plan.check()?;
-        self.edit_protection(name, |it| it.plan = plan.clone());
+        self.check_names_fit(name, peer, plan)?;
+        self.edit_protection(name, |it| {
+            it.plan = plan.clone();
+            if chooses_volumes {
+                it.chosen = Some(plan.subjects.clone());
+            }
+        });
         self.prune_points(name, at_ms);
         Ok(Outcome::Audited(
             Answer::Done,
             format!("changed protection {name}"),
         ))
+    }
+
+    fn check_names_fit(&self, name: &str, peer: u64, plan: &ProtectionPlan) -> Result<(), Refusal> {
+        let bytes = |plan: &ProtectionPlan| match &plan.subjects {
+            Subjects::Named(names) => names.iter().map(|it| it.len() + 1).sum(),
+            Subjects::Selected(selector) => selector.len(),
+        };
+        let others = self.far.shared_with(peer).filter(|it| it.0 != name);
+        match others.map(|it| bytes(&it.1.plan)).sum::<usize>() + bytes(plan) <= NAMES_BYTES_MAX {
+            true => Ok(()),
+            false => Err(Refusal::Invalid(format!(
+                "the protections with one peer list at most {} KiB of volume names: choose volumes by a selector",
+                NAMES_BYTES_MAX >> 10
+            ))),
+        }
     }
 
     pub(super) fn delete_protection(

@@ -447,7 +447,11 @@ impl Catalog {
         if !standing.role.sends() {
             self.stop_cutting(name);
         }
+        let next_volume = VolumeId(self.next_volume);
         self.edit_protection(name, |it| {
+            if !it.standing.role.sends() && standing.role.sends() {
+                it.first_new_volume = next_volume;
+            }
             if it.standing.role != standing.role {
                 (it.problem, it.failures, it.request, it.refusal) = (None, (0, 0), None, None);
                 it.role_since_ms = at_ms;

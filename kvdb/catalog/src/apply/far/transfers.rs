@@ -98,10 +98,14 @@ impl Catalog {
             .get(job)
             .and_then(JobRecord::intake)
             .map(|it| it.volumes.clone());
+        let mut seed_labels = BTreeMap::new();
         for (id, part) in volumes.unwrap_or_default() {
             if let Some(labels) = labels.get(&id) {
                 Catalog::check_labels(labels)?;
-                self.volumes.edit(id, |it| it.labels = labels.clone());
+                match record.members.contains_key(&id) {
+                    true => self.volumes.edit(id, |it| it.labels = labels.clone()),
+                    false => _ = seed_labels.insert(id, labels.clone()),
+                }
             }
             // A seed joins only with the transfer's success, since it may turn out to have been written.
             if part.is_new {
@@ -119,6 +123,7 @@ impl Catalog {
                 point,
                 bytes: 0,
             });
+            it.seed_labels = seed_labels;
             // A transfer that fails again and again stays a problem until one succeeds.
             it.problem.take_if(|_| record.failures.0 == 0);
         });
@@ -197,6 +202,10 @@ impl Catalog {
         let (Some((name, transfer)), Some(job)) = (found, self.jobs.get(id).cloned()) else {
             return false;
         };
+        let mut seed_labels = BTreeMap::new();
+        self.edit_protection(&name, |it| {
+            seed_labels = std::mem::take(&mut it.seed_labels)
+        });
         let result = job
             .intake()
             .and_then(|it| self.snapshots.named(it.snapshot.as_ref()?));
@@ -214,6 +223,9 @@ impl Catalog {
                 return false;
             }
         };
+        for (id, labels) in seed_labels {
+            self.volumes.edit(id, |it| it.labels = labels);
+        }
         self.edit_protection(&name, |it| {
             it.last_transfer = Some(TransferFigures {
                 bytes: transfer.bytes,
