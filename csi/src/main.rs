@@ -1,7 +1,7 @@
 //! `isthmus-csi`: the CSI driver, as controller, as node service, or both, on one Unix socket.
 //!
 //! Reading order: [`server`], [`identity`], [`controller`], [`node`], [`attachment`]; what they share: [`cluster`] (the admin API),
-//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`log`].
+//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`kubernetes`], [`log`].
 
 mod attachment;
 mod capabilities;
@@ -9,6 +9,7 @@ mod cluster;
 mod contact;
 mod controller;
 mod identity;
+mod kubernetes;
 mod log;
 mod names;
 mod node;

@@ -2,14 +2,18 @@
 //! neither a restart nor a crash makes it wrong.
 //!
 //! Reading order: [`stage`], [`publish`], [`stats`], [`expand`], [`filesystem`], [`medium`], [`content`].
+//! For attachments that die: [`record`], [`recovery`], [`watchdog`].
 
 mod content;
 mod expand;
 pub mod filesystem;
 mod medium;
 mod publish;
+mod record;
+mod recovery;
 mod stage;
 mod stats;
+pub mod watchdog;
 
 use crate::attachment::Attacher;
 use crate::controller::describe;
@@ -181,10 +185,8 @@ pub struct NodeService {
 
 impl NodeService {
     /// For this machine.
-    pub fn new(machine: Machine) -> NodeService {
-        NodeService {
-            machine: Arc::new(machine),
-        }
+    pub fn new(machine: Arc<Machine>) -> NodeService {
+        NodeService { machine }
     }
 }
 

@@ -7,7 +7,8 @@ use crate::cluster::Cluster;
 use crate::contact::Contact;
 use crate::controller::ControllerService;
 use crate::identity::{Driver, IdentityService};
-use crate::node::{Machine, NodeService, filesystem};
+use crate::kubernetes::Kubernetes;
+use crate::node::{Machine, NodeService, filesystem, watchdog};
 use anyhow::{Context, bail};
 use isthmus_attach::Attachments;
 use isthmus_attach::device::kernel;
@@ -82,6 +83,12 @@ pub struct Options {
     /// Path of the program that keeps a volume attached, as the launcher sees it; defaults to this program
     #[arg(long, value_name = "PATH")]
     attach_program: Option<PathBuf>,
+    /// This machine's name in Kubernetes; if set, pods whose attachment has died get a warning event, and are deleted if a controller replaces them
+    #[arg(long, value_name = "NAME")]
+    kubernetes_node: Option<String>,
+    /// The Kubernetes API server; defaults to the pod's own. An http:// address, such as that of `kubectl proxy`, gets no token
+    #[arg(long, value_name = "URL", requires = "kubernetes_node")]
+    kubernetes_api: Option<String>,
     /// Address to serve Prometheus metrics on, e.g. 127.0.0.1:9444
     #[arg(long, value_name = "ADDRESS")]
     metrics_listen: Option<SocketAddr>,
@@ -149,7 +156,8 @@ async fn serve(options: Options) -> anyhow::Result<()> {
         router = router.add_service(ControllerServer::new(service));
     }
     if driver.node {
-        let machine = machine(&options, &driver)?;
+        let machine = Arc::new(machine(&options, &driver)?);
+        start_watchdog(&options, &machine)?;
         router = router.add_service(NodeServer::new(NodeService::new(machine)));
     }
     let path = socket_path(&options.endpoint)?;
@@ -245,6 +253,14 @@ fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
         attacher,
         options.node_name.clone(),
     ))
+}
+
+fn start_watchdog(options: &Options, machine: &Arc<Machine>) -> anyhow::Result<()> {
+    let Some(node) = &options.kubernetes_node else {
+        return Ok(());
+    };
+    let kubernetes = Kubernetes::new(node, options.kubernetes_api.as_deref())?;
+    watchdog::start(Arc::clone(machine), kubernetes).context("can't start the watchdog")
 }
 
 fn socket_path(endpoint: &str) -> anyhow::Result<PathBuf> {

@@ -1,7 +1,7 @@
 //! Shows a staged volume where its user looks for it.
 
 use super::stage::{hide, is_at, show_device, staged_device, unlisted, untold, users};
-use super::{Machine, filesystem, path, unattached, volume_id};
+use super::{Machine, filesystem, path, recovery, unattached, volume_id};
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
 use crate::refusals::{needed, status};
@@ -28,6 +28,7 @@ pub fn publish(
     let staging = path("staging_target_path", &request.staging_target_path)?;
     let id = volume_id(&request.volume_id)?;
     let _claim = machine.claim(id)?;
+    recovery::restage_if_needed(machine, id, &staging, request)?;
     let Some(device) = machine.attachments.device(id).map_err(unattached)? else {
         machine.driver.cluster.volume(id).map_err(status)?;
         return Err(not_staged(id, &staging));

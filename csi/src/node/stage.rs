@@ -2,7 +2,8 @@
 //! there as the file `volume`: so the kernel's list of mounts says what is staged, and where.
 
 use super::medium::{self, Medium, Note, published_to};
-use super::{Machine, filesystem, path, unattached, volume_id};
+use super::record::Record;
+use super::{Machine, filesystem, path, recovery, unattached, volume_id};
 use crate::attachment::Wanted;
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
@@ -35,13 +36,22 @@ pub fn stage(
     request: &NodeStageVolumeRequest,
 ) -> Result<NodeStageVolumeResponse, Status> {
     let id = volume_id(&request.volume_id)?;
+    let _claim = machine.claim(id)?;
+    stage_claimed(machine, id, request).map(|()| NodeStageVolumeResponse {})
+}
+
+/// Stages a volume that the caller has claimed.
+pub fn stage_claimed(
+    machine: &Machine,
+    id: &str,
+    request: &NodeStageVolumeRequest,
+) -> Result<(), Status> {
     let staging = path("staging_target_path", &request.staging_target_path)?;
     let access = capabilities::read(request.volume_capability.as_ref())?;
     let default = match request.volume_context.get(FS_TYPE) {
         Some(name) => Some(parameters::file_system(name).map_err(Status::invalid_argument)?),
         None => None,
     };
-    let _claim = machine.claim(id)?;
     let cluster = &machine.driver.cluster;
     let volume = match Note::may_be(&machine.attachments.folder, id) {
         true => cluster.volume_confirmed(id),
@@ -53,7 +63,7 @@ pub fn stage(
     let since_ms = published.since_ms;
     let asked = request.publish_context.get(READ_ONLY).map(String::as_str);
     let read_only = access.read_only || asked == Some("true") || published.read_only;
-    check_not_over(machine, id, since_ms)?;
+    recovery::clear_ended(machine, id, since_ms, &staging)?;
     let wanted = Wanted {
         volume: id,
         node: &node.name,
@@ -77,32 +87,12 @@ pub fn stage(
             warn!(volume = id, ?error, "could not detach after staging failed");
         }
     }
-    shown.map(|()| NodeStageVolumeResponse {})
+    shown?;
+    Record::of(machine, id).write(&staging)
 }
 
-/// What a dead attachment, or one of an earlier publication, left mounted can't be brought back to life below those who use it.
-fn check_not_over(machine: &Machine, id: &str, since_ms: u64) -> Result<(), Status> {
-    let Some(device) = machine.attachments.device(id).map_err(unattached)? else {
-        return Ok(());
-    };
-    if machine
-        .attachments
-        .serves(id, since_ms)
-        .map_err(unattached)?
-    {
-        return Ok(());
-    }
-    let users = users(device)?;
-    if users.is_empty() {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(format!(
-        "an earlier attachment of volume {id} to this node has ended but is still mounted at {}; unpublish and unstage it first",
-        listed(&users)
-    )))
-}
-
-fn listed(paths: &[PathBuf]) -> String {
+/// Paths for a message.
+pub fn listed(paths: &[PathBuf]) -> String {
     let paths: Vec<String> = paths
         .iter()
         .map(|path| path.display().to_string())
@@ -211,6 +201,7 @@ pub fn unstage(
         return Ok(done);
     };
     let _claim = machine.claim(id)?;
+    Record::of(machine, id).remove(&staging)?;
     machine.attachments.fail_if_dead(id).map_err(unattached)?;
     let device = machine.attachments.device(id).map_err(unattached)?;
     let staged = staged_device(&staging);

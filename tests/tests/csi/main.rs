@@ -10,6 +10,7 @@ mod attachment;
 mod calls;
 mod conformance;
 mod content;
+mod dead_attachment;
 mod diskless;
 mod kernel_nbd;
 mod kubelet;
