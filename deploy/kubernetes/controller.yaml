@@ -6,6 +6,11 @@ metadata:
   name: isthmus-csi-controller
 spec:
   replicas: 2
+  # A machine has room for one of these pods, so an old pod must go before a new one can start. With a single usable machine,
+  # the second replica is always unavailable, and any lower limit would block the update.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}
   selector:
     matchLabels: {app: isthmus-csi-controller}
   template:

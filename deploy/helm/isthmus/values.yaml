@@ -14,6 +14,10 @@ kubeletDir: /var/lib/kubelet
 # Creates the classes isthmus and isthmus-suspend.
 storageClasses: true
 
+controller:
+  # Pods of the CSI controller: one is active, and the others stand by. Each needs its own labelled machine.
+  replicas: 2
+
 operator:
   # If false, only the CSI driver is installed. Add --skip-crds to leave out the definitions, too.
   enabled: true

@@ -11,23 +11,33 @@ kustomization lists, with the values applied. Helm makes the namespace, and inst
 {{- end }}
 {{- $image := print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) }}
 {{- $kustomization := .Files.Get "kubernetes/kustomization.yaml" | fromYaml }}
+{{- $files := required "the link `kubernetes` is broken: use the chart in its source tree, or `helm package` it there" $kustomization.resources }}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+  {{- $files = append $files "openshift/constraints.yaml" }}
+{{- end }}
 
-{{- range $file := required "the link `kubernetes` is broken: use the chart in its source tree, or `helm package` it there" $kustomization.resources }}
+{{- range $file := $files }}
 {{- if not (has $file $skipped) }}
   {{- $text := $.Files.Get (print "kubernetes/" $file) }}
   {{- $text = replace "namespace: isthmus-system" (print "namespace: " (quote $.Release.Namespace)) $text }}
+  {{- $text = replace "serviceaccount:isthmus-system:" (print "serviceaccount:" $.Release.Namespace ":") $text }}
   {{- $text = replace (print "image: isthmus-csi:" $.Chart.AppVersion) (print "image: " (quote $image)) $text }}
   {{- $text = replace "/var/lib/kubelet" $.Values.kubeletDir $text }}
   {{- range splitList "\n---\n" $text }}
     {{- $object := fromYaml . }}
-    {{- if not (has $object.kind (list "CSIDriver" "ClusterRole" "ClusterRoleBinding" "StorageClass")) }}
+    {{- if not (has $object.kind (list "CSIDriver" "ClusterRole" "ClusterRoleBinding" "SecurityContextConstraints" "StorageClass")) }}
       {{- $_ := set $object.metadata "namespace" $.Release.Namespace }}
     {{- end }}
     {{- with dig "spec" "template" "spec" nil $object }}
       {{- include "isthmus.pod" (dict "pod" . "values" $.Values) }}
     {{- end }}
+    {{- if and (eq $file "controller.yaml") ($.Values.controller).replicas }}
+      {{- $_ := set $object.spec "replicas" (int $.Values.controller.replicas) }}
+    {{- end }}
+    {{- if or $.Values.operator.enabled (ne $object.metadata.name "isthmus-operator") }}
 ---
 {{ toYaml $object }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- end }}
