@@ -34,6 +34,30 @@ rules:
   - apiGroups: [batch]
     resources: [cronjobs, jobs]
     verbs: [get, list, create, update, delete]
+  # A copied CronJob keeps its last schedule time, so that a failover does not repeat that run.
+  - apiGroups: [batch]
+    resources: [cronjobs/status]
+    verbs: [update]
+  # Copied, stopped and started.
+  - apiGroups: [""]
+    resources: [replicationcontrollers]
+    verbs: [get, list, create, update, delete]
+  # Copied.
+  - apiGroups: [""]
+    resources: [podtemplates]
+    verbs: [get, list, create, update, delete]
+  # Copied.
+  - apiGroups: [autoscaling]
+    resources: [horizontalpodautoscalers]
+    verbs: [get, list, create, update, delete]
+  # Copied if they were made by hand.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [get, list, create, update, delete]
+  # Copied, because pods name them.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceclaimtemplates]
+    verbs: [get, list, create, update, delete]
   # Copied.
   - apiGroups: [networking.k8s.io]
     resources: [ingresses, networkpolicies]
@@ -62,10 +86,10 @@ rules:
   - apiGroups: [scheduling.k8s.io]
     resources: [priorityclasses]
     verbs: [list]
-  # The same.
+  # The same. Either account also relaxes a webhook's failurePolicy while its server is stopped, and restores it afterwards.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
-    verbs: [list]
+    verbs: [get, list, update]
   # The other cluster needs a claim's class.
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]
@@ -82,6 +106,10 @@ rules:
   - apiGroups: [kubevirt.io]
     resources: [virtualmachines]
     verbs: [get, list, create, update, delete]
+  # KubeVirt: starts a machine whose runStrategy is Manual.
+  - apiGroups: [subresources.kubevirt.io]
+    resources: [virtualmachines/start]
+    verbs: [update]
   # KubeVirt: copied, because machines name them.
   - apiGroups: [instancetype.kubevirt.io]
     resources: [virtualmachineinstancetypes, virtualmachinepreferences]
@@ -106,6 +134,58 @@ rules:
   - apiGroups: [template.openshift.io]
     resources: [templates]
     verbs: [get, list, create, update, delete]
+  # Gateway API: copied.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [backendtlspolicies, gateways, grpcroutes, httproutes, listenersets, referencegrants, tcproutes, tlsroutes, udproutes]
+    verbs: [get, list, create, update, delete]
+  # cert-manager: copied.
+  - apiGroups: [cert-manager.io]
+    resources: [certificates, issuers]
+    verbs: [get, list, create, update, delete]
+  # Prometheus operator: copied.
+  - apiGroups: [monitoring.coreos.com]
+    resources: [alertmanagerconfigs, podmonitors, probes, prometheusrules, scrapeconfigs, servicemonitors]
+    verbs: [get, list, create, update, delete]
+  # CloudNativePG: copied, stopped and started. Catalogs are only copied.
+  - apiGroups: [postgresql.cnpg.io]
+    resources: [clusters, imagecatalogs, poolers, scheduledbackups]
+    verbs: [get, list, create, update, delete]
+  # CloudNativePG: copied, because clusters name them.
+  - apiGroups: [barmancloud.cnpg.io]
+    resources: [objectstores]
+    verbs: [get, list, create, update, delete]
+  # Zalando Postgres: copied, stopped and started.
+  - apiGroups: [acid.zalan.do]
+    resources: [postgresqls]
+    verbs: [get, list, create, update, delete]
+  # Percona Server for MySQL: copied, stopped and started.
+  - apiGroups: [ps.percona.com]
+    resources: [perconaservermysqls]
+    verbs: [get, list, create, update, delete]
+  # Percona XtraDB Cluster: copied, stopped and started.
+  - apiGroups: [pxc.percona.com]
+    resources: [perconaxtradbclusters]
+    verbs: [get, list, create, update, delete]
+  # ClickHouse: copied, stopped and started. Templates are only copied.
+  - apiGroups: [clickhouse.altinity.com]
+    resources: [clickhouseinstallations, clickhouseinstallationtemplates]
+    verbs: [get, list, create, update, delete]
+  # Cassandra: copied, stopped and started.
+  - apiGroups: [cassandra.datastax.com]
+    resources: [cassandradatacenters]
+    verbs: [get, list, create, update, delete]
+  # Dragonfly: copied, stopped and started.
+  - apiGroups: [dragonflydb.io]
+    resources: [dragonflies]
+    verbs: [get, list, create, update, delete]
+  # RabbitMQ: copied, stopped and started.
+  - apiGroups: [rabbitmq.com]
+    resources: [rabbitmqclusters]
+    verbs: [get, list, create, update, delete]
+  # A migration names the objects that it leaves out, whatever their kind. This right also reveals their contents.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -123,7 +203,8 @@ roleRef:
   name: isthmus-applications
   apiGroup: rbac.authorization.k8s.io
 ---
-# Your own kinds. Kubernetes adds the rules of every ClusterRole with this label: see examples/registration.yaml.
+# Your own kinds. Kubernetes adds the rules of every ClusterRole with this label: see examples/registration.yaml and
+# examples/all-custom-kinds.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -64,7 +64,7 @@ rules:
   # Copied if they call one of the application's Services.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
-    verbs: [get, create, update, delete]
+    verbs: [create, delete]
   # A claim's class is made if it is missing.
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]

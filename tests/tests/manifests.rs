@@ -91,16 +91,89 @@ fn the_kustomization_installs_every_file_and_all_that_they_refer_to() {
 }
 
 #[test]
-fn no_right_is_a_wildcard_and_each_of_the_operator_has_its_reason() {
-    for object in installed() {
-        let rules = object["rules"].to_string();
-        assert!(!rules.contains('*'), "{}", object["metadata"]["name"]);
-    }
+fn the_only_wildcard_right_is_to_list_and_each_of_the_operator_has_its_reason() {
+    let objects = installed();
+    let wildcards: Vec<&Value> = (objects.iter())
+        .flat_map(|object| each(&object["rules"]))
+        .filter(|rule| rule.to_string().contains('*'))
+        .collect();
+    let listing = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["list"]});
+    assert_eq!(wildcards, [&listing]);
     for name in ["operator", "pair", "applications"] {
         let text = text(&manifests().join(format!("{name}-rbac.yaml")));
         for (before, line) in text.lines().zip(text.lines().skip(1)) {
             let is_rule = line.starts_with("  - apiGroups:");
             assert!(!is_rule || before.starts_with("  # "), "{name}: {line}");
+        }
+    }
+}
+
+#[test]
+fn each_shipped_kind_has_its_rights_and_is_documented() {
+    let role = &documents(&manifests().join("applications-rbac.yaml"))[0];
+    let page = text(&workspace().join("docs/custom-kinds.md"));
+    let shipped = text(&workspace().join("operator/applications/src/shipped.rs"));
+    let mut checked = 0;
+    for row in shipped.lines().filter(|line| line.starts_with("    (")) {
+        let quoted: Vec<&str> = row.split('"').skip(1).step_by(2).collect();
+        let (group, kind) = (quoted[0], quoted[2]);
+        let singular = kind.to_lowercase();
+        let plural = match singular.strip_suffix('y') {
+            Some(stem) if !stem.ends_with('a') => format!("{stem}ies"),
+            _ => format!("{singular}s"),
+        };
+        let is_granted = each(&role["rules"]).any(|rule| {
+            words(&rule["apiGroups"]) == [group]
+                && words(&rule["resources"]).contains(&plural.as_str())
+                && words(&rule["verbs"]) == ["get", "list", "create", "update", "delete"]
+        });
+        assert!(is_granted, "no rule for {plural}.{group}");
+        assert!(page.contains(group), "{group}");
+        assert!(page.contains(kind), "{kind}");
+        checked += 1;
+    }
+    assert!(checked > 0);
+}
+
+#[test]
+fn an_update_of_the_controller_needs_no_spare_machine() {
+    let controller = &documents(&manifests().join("controller.yaml"))[0];
+    let limits = json!({"maxSurge": 0, "maxUnavailable": "100%"});
+    assert_eq!(controller["spec"]["strategy"]["rollingUpdate"], limits);
+}
+
+#[test]
+fn openshift_allows_each_pod_the_host_access_and_volumes_that_it_uses() {
+    let constraints = documents(&manifests().join("openshift/constraints.yaml"));
+    let objects = installed();
+    let pods: Vec<&Value> = (objects.iter())
+        .filter_map(|object| object.pointer("/spec/template/spec"))
+        .collect();
+    assert_eq!(pods.len(), constraints.len());
+    for pod in pods {
+        let account = pod["serviceAccountName"].as_str().unwrap();
+        let users = json!([format!("system:serviceaccount:isthmus-system:{account}")]);
+        let allowed = constraints.iter().find(|one| one["users"] == users);
+        let allowed = allowed.unwrap();
+        let is_privileged = each(&pod["containers"])
+            .any(|container| container["securityContext"]["privileged"] == true);
+        for (field, is_used) in [
+            ("allowHostNetwork", pod["hostNetwork"] == true),
+            ("allowHostPID", pod["hostPID"] == true),
+            ("allowHostIPC", pod["hostIPC"] == true),
+            ("allowPrivilegedContainer", is_privileged),
+        ] {
+            assert_eq!(allowed[field], is_used, "{account}: {field}");
+        }
+        // Kubernetes adds a projected volume for the account's token.
+        let mut used = BTreeSet::from(["projected"]);
+        for volume in each(&pod["volumes"]) {
+            used.extend(volume.as_object().unwrap().keys().map(String::as_str));
+        }
+        used.remove("name");
+        assert_eq!(words(&allowed["volumes"]), Vec::from_iter(used));
+        if let Some(user) = pod.pointer("/securityContext/runAsUser") {
+            assert_eq!(allowed["runAsUser"]["uid"], *user, "{account}");
         }
     }
 }
