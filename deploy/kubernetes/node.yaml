@@ -48,6 +48,10 @@ spec:
             - --attach-launcher=nsenter --target=1 --mount --uts --ipc --net -- systemd-run --quiet --collect --slice=system-isthmus_csi.slice --property=After=network-online.target --property=After=network.target --property=After=isthmusd.service --property=RefuseManualStop=yes --property=TimeoutStopSec=120 --unit=isthmus-attached-{volume} --
             - --metrics-listen=127.0.0.1:9445
             - --log-format=json
+            - --kubernetes-node=$(NODE_NAME)
+          env:
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
           securityContext:
             privileged: true
           volumeMounts:

@@ -85,3 +85,29 @@ roleRef:
   kind: Role
   name: isthmus-csi-controller
   apiGroup: rbac.authorization.k8s.io
+---
+# The node service warns and replaces the pods of an attachment that has died.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: isthmus-csi-node
+rules:
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, delete]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: isthmus-csi-node
+subjects:
+  - kind: ServiceAccount
+    name: isthmus-csi-node
+    namespace: isthmus-system
+roleRef:
+  kind: ClusterRole
+  name: isthmus-csi-node
+  apiGroup: rbac.authorization.k8s.io

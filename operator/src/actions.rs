@@ -17,10 +17,12 @@
 //!
 //! Reading order: `course` (which stage follows which), `record` (the status), `worker` (whose turn it is), `validation`,
 //! `job` (what a stage works with), `stages` (how one is run), and their steps: `stopping`, `last_mile`, `switching`, `starting`.
+//! `readiness` follows a successful action.
 
 mod course;
 mod job;
 mod last_mile;
+mod readiness;
 mod record;
 mod stages;
 mod starting;

@@ -8,6 +8,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use kube::api::{ObjectMeta, PostParams};
 
+/// Names that a message shows at most.
+const NAMES_MAX: usize = 5;
+
 /// Whether somebody should look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
@@ -67,5 +70,14 @@ pub async fn record<K: Kind>(
         .await
     {
         tracing::warn!(subject, %error, "can't record the event");
+    }
+}
+
+/// The first few of a list, for a message.
+pub fn some_of(all: &[String]) -> String {
+    let shown = all[..all.len().min(NAMES_MAX)].join("; ");
+    match all.len().saturating_sub(NAMES_MAX) {
+        0 => shown,
+        more => format!("{shown}; and {more} more"),
     }
 }

@@ -6,6 +6,7 @@ use crate::events::{self, Severity};
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{self, Scope, Wish};
+use isthmus_applications::{moves, webhooks};
 use isthmus_resources::cluster::{edit, list};
 use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
@@ -84,6 +85,9 @@ async fn stop_moved(
     claims::retain(&site.cluster, &in_use).await?;
     let selection = site.selection(schedule, &moved.replaced)?;
     let claims = claims::list(&site.cluster, &selection).await?;
+    if let Err(error) = webhooks::relax(&site.cluster, &selection).await {
+        tracing::warn!(%error, "the application's webhooks stay strict");
+    }
     for step in scale::plan(
         &site.cluster,
         &selection,
@@ -123,7 +127,12 @@ async fn moved(
     let Some(copy) = copy.filter(|copy| copy.status.application_activated) else {
         return Ok(None);
     };
-    let running = site.running_at(destination, &copy).await?;
+    let running = moves::running_at(
+        destination,
+        &copy,
+        &site.selection(&copy, &copy.namespaces())?,
+    )
+    .await?;
     // Copies that somebody started by hand are a failover only if this site is fenced. Otherwise they may be a trial.
     let replaced = match is_fenced {
         true => running.clone(),

@@ -1,6 +1,6 @@
 //! Carrying out one migration. Copying is idempotent, so a restarted operator begins it again.
 
-use crate::events::{self, Severity};
+use crate::events::{self, Severity, some_of};
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
 use isthmus_api::SyncStatus;
@@ -9,8 +9,8 @@ use isthmus_applications::{Selection, claims};
 use isthmus_resources::cluster::{edit_status, word};
 use isthmus_resources::kind::Kind;
 use isthmus_resources::migration::{
-    MigrationSpec, MigrationStage, MigrationState, MigrationStatus, MigrationSummary, ResourceInfo,
-    VolumeInfo,
+    MigrationSpec, MigrationStage, MigrationState, MigrationStatus, MigrationSummary, Omission,
+    ResourceInfo, VolumeInfo,
 };
 use isthmus_resources::{Error, Migration, MigrationSchedule, marks, times};
 use jiff::Timestamp;
@@ -23,6 +23,7 @@ use tokio::time::Instant;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Objects, and volumes, that a status lists: it must fit into etcd's 1.5 MiB. Failed ones come first.
 const LISTED_MAX: usize = 1500;
+const OMISSIONS_LISTED_MAX: usize = 300;
 const REASON_CHARACTERS_MAX: usize = 400;
 
 /// Runs a migration to its end. Deleting the object cancels it.
@@ -232,6 +233,11 @@ fn note_changes(status: &mut MigrationStatus, changes: &[Change]) {
     let (skipped, mut done): (Vec<&Change>, Vec<&Change>) = changes.iter().partition(is_skipped);
     done.retain(|change| !change.is_groundwork() || change.error.is_some());
     status.resources = done.iter().map(|change| resource(change)).collect();
+    status.left_out = skipped
+        .iter()
+        .take(OMISSIONS_LISTED_MAX)
+        .map(|change| omission(change))
+        .collect();
     status.resource_migration_finish_timestamp = Some(times::now());
     let failed: Vec<(&Change, &String)> = (done.iter())
         .filter_map(|change| Some((*change, change.error.as_ref()?)))
@@ -251,12 +257,40 @@ fn note_changes(status: &mut MigrationStatus, changes: &[Change]) {
             match (&first.object, first.notes.join("; "), skipped.len() - 1) {
                 (object, why, 0) => format!("left out {object}: {why}"),
                 (object, why, more) => {
-                    format!("left out {object} and {more} more; of the first: {why}")
+                    let others =
+                        Vec::from_iter(skipped[1..].iter().map(|it| it.object.to_string()));
+                    format!(
+                        "left out {object} and {more} more; of the first: {why}. The others, with reasons in status.leftOut: {}",
+                        some_of(&others)
+                    )
                 }
             },
         ),
         (None, None) => (MigrationState::Successful, String::new()),
     };
+}
+
+fn omission(change: &Change) -> Omission {
+    let ResourceInfo {
+        name,
+        namespace,
+        group,
+        kind,
+        ..
+    } = resource(change);
+    let reason = change
+        .notes
+        .join("; ")
+        .chars()
+        .take(REASON_CHARACTERS_MAX)
+        .collect();
+    Omission {
+        name,
+        namespace,
+        group,
+        kind,
+        reason,
+    }
 }
 
 fn resource(change: &Change) -> ResourceInfo {

@@ -43,6 +43,9 @@ pub struct Options {
     /// How long a cluster domain may take to become inactive, or active and in sync
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub sync_timeout: Duration,
+    /// How long started workloads may take to become Ready before the action warns
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
+    pub ready_timeout: Duration,
     /// How often pairs and schedules are checked
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub check_interval: Duration,

@@ -21,6 +21,9 @@ use std::sync::Arc;
 const ACTIVE_THERE: &str =
     "Suspending migration schedule since migrated apps on remote cluster are active";
 const INACTIVE_HERE: &str = "Suspending migration schedule since local clusterdomain is inactive";
+const WHILE_ACTIVE_THERE: &str = "suspended while the applications are activated at the destination; fail back, or run `domain-ctl deactivate migrations` there and resume it";
+const WHILE_INACTIVE_HERE: &str =
+    "suspended while this site's cluster domain is inactive; activate it, and resume the schedule";
 
 /// Looks after one schedule for as long as it exists.
 pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
@@ -29,7 +32,7 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
     loop {
         let schedule = watched.latest();
         let outcome = match schedule.is_static_copy() {
-            true => Ok(()),
+            true => Ok(None),
             false => round(&site, schedule.clone()).await,
         };
         let wait = match outcome.is_err() || runs::is_busy(&schedule) {
@@ -37,15 +40,17 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
             false => site.options.check_interval,
         };
         // A hook that can't run should be known before the failover that needs it.
-        let trouble = outcome
-            .and_then(|()| hook::check(&site.options, &schedule))
-            .err();
-        let trouble = trouble.map(|error| error.to_string()).unwrap_or_default();
+        let outcome =
+            outcome.and_then(|paused| hook::check(&site.options, &schedule).map(|()| paused));
+        let (trouble, reason) = match outcome {
+            Ok(paused) => (String::new(), paused.unwrap_or_default().to_owned()),
+            Err(error) => (error.to_string(), error.to_string()),
+        };
         let api = site
             .cluster
             .within::<MigrationSchedule>(&namespace_of(&schedule));
         let name = schedule.name_any();
-        let written = edit_status(&api, &name, |it| it.status.reason.clone_from(&trouble)).await;
+        let written = edit_status(&api, &name, |it| it.status.reason.clone_from(&reason)).await;
         complaint.note(&subject(&schedule), written);
         if trouble != reported && !trouble.is_empty() {
             events::record(
@@ -66,9 +71,11 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
     }
 }
 
-async fn round(site: &Site, schedule: MigrationSchedule) -> Result<(), Error> {
-    let mut schedule = runs::follow(site, &schedule).await?;
+/// Returns why the schedule can't be resumed, if that is so.
+async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'static str>, Error> {
+    let (mut schedule, mut paused) = (runs::follow(site, &schedule).await?, None);
     if site.is_inactive() {
+        paused = Some(WHILE_INACTIVE_HERE);
         schedule = suspend(site, schedule, INACTIVE_HERE).await?;
     }
     let paces = paces(site, &schedule).await;
@@ -80,13 +87,14 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<(), Error> {
         && copy.status.application_activated
     {
         if schedule.spec.auto_suspend || !copy.status.failed_over.is_empty() {
+            paused = Some(WHILE_ACTIVE_THERE);
             schedule = suspend(site, schedule, ACTIVE_THERE).await?;
         }
         leftovers::stop(site, &schedule, &destination).await?;
     }
     copy::renew(site, &schedule, &destination).await?;
     if schedule.spec.suspend {
-        return Ok(());
+        return Ok(paused);
     }
     if marks::get(&schedule, marks::STOPPED_BY).is_some() {
         // Somebody resumed it. If they suspend it again, a failback must leave that alone.
@@ -100,7 +108,9 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<(), Error> {
         };
         edit(&api, &schedule.name_any(), unmark).await?;
     }
-    runs::start_due(site, &schedule, &paces?).await
+    runs::start_due(site, &schedule, &paces?)
+        .await
+        .map(|()| None)
 }
 
 async fn paces(site: &Site, schedule: &MigrationSchedule) -> Result<Vec<Pace>, Error> {

@@ -83,6 +83,7 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
     let own = || Arc::clone(&site);
     tokio::join!(
         domains::keep(&site),
+        restore_webhooks(&site),
         keep(cluster.all(), |update| domains::update(own(), update)),
         keep(cluster.all(), |pair| pairs::keep(own(), pair)),
         keep(cluster.all(), |migration| migrations::run(own(), migration)),
@@ -90,6 +91,18 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
         keep(cluster.all(), |action| actions::follow_own(own(), action)),
     );
     Ok(())
+}
+
+/// A started application's webhooks become strict again once their server is up, however long that takes.
+async fn restore_webhooks(site: &Site) {
+    let mut complaint = Complaint::default();
+    loop {
+        tokio::time::sleep(site.options.check_interval).await;
+        complaint.note(
+            "webhooks",
+            isthmus_applications::webhooks::restore(&site.cluster).await,
+        );
+    }
 }
 
 /// Creates the definitions and default policies that are missing.

@@ -3,7 +3,6 @@
 use crate::options::Options;
 use crate::storage::Storage;
 use isthmus_applications::Selection;
-use isthmus_applications::scale::{self, Scope, Wish};
 use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
 use tokio::sync::{Mutex, watch};
@@ -69,28 +68,6 @@ impl Site {
             spec: schedule.spec.template.spec.clone(),
             driver: self.options.driver_name.clone(),
         })
-    }
-
-    /// The namespaces of a static copy that have failed over, or whose copies `activate migrations` has started.
-    pub async fn running_at(
-        &self,
-        destination: &Cluster,
-        copy: &MigrationSchedule,
-    ) -> Result<Vec<String>, Error> {
-        if !copy.status.application_activated {
-            return Ok(Vec::new());
-        }
-        let mut running = copy.status.failed_over.clone();
-        let mut others = copy.namespaces();
-        others.retain(|name| !running.contains(name));
-        if !others.is_empty() {
-            let (selection, stop) = (self.selection(copy, &others)?, Wish::Stop { by: None });
-            let steps = scale::plan(destination, &selection, &stop, Scope::Copies).await?;
-            running.extend(steps.into_iter().map(|step| step.object.namespace));
-        }
-        running.sort();
-        running.dedup();
-        Ok(running)
     }
 
     /// The cluster that a schedule of this site copies to.

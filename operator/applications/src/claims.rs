@@ -82,6 +82,10 @@ pub(crate) fn is_retained(volume: &Object) -> bool {
     matches!(volume.text(POLICY), "Retain" | "")
 }
 
+pub(crate) fn has_ended(pod: &Object) -> bool {
+    matches!(pod.text(&["status", "phase"]), "Succeeded" | "Failed")
+}
+
 fn retain_volume(volume: &mut Object) {
     if !is_retained(volume) {
         let old = volume.text(POLICY).to_owned();
@@ -100,8 +104,7 @@ pub(crate) async fn users(
     let pods = Inventory::read(cluster, &[Kind::pod()], &namespaces).await?;
     let users = pods.all().filter(|pod| {
         let mut used = workload::claims(pod.at(&["spec"])).into_iter();
-        !matches!(pod.text(&["status", "phase"]), "Succeeded" | "Failed")
-            && used.any(|name| claims.contains(&(pod.namespace(), name)))
+        !has_ended(pod) && used.any(|name| claims.contains(&(pod.namespace(), name)))
     });
     let names = users.map(|pod| format!("{}/{}", pod.namespace(), pod.name()));
     Ok(names.collect())

@@ -1,7 +1,7 @@
 //! The rules for which objects of a cluster belong to an application. They read no cluster.
 
 use crate::inventory::Inventory;
-use crate::kinds::{CLAIM, VOLUME};
+use crate::kinds::{CLAIM, Origin, VOLUME};
 use crate::object::{Object, items, text};
 use crate::selection::{Selection, is_skipped};
 use crate::workload;
@@ -10,6 +10,10 @@ use std::collections::BTreeSet;
 
 const INCLUDE: &str = "stork.libopenstorage.org/include-resource";
 const SKIP_OWNER_CHECK: &str = "stork.libopenstorage.org/skip-owner-ref-check";
+const SERVICE_CA: [&str; 2] = [
+    "service.beta.openshift.io/originating-service-name",
+    "service.alpha.openshift.io/originating-service-name",
+];
 
 /// The accounts that a cluster makes in every namespace.
 const STOCK_ACCOUNTS: [&str; 3] = ["default", "builder", "deployer"];
@@ -139,14 +143,25 @@ fn passes_rule_of_kind(object: &Object, inventory: &Inventory, selection: &Selec
                 && (object.annotation(INCLUDE).is_some() || is_made_by_hand(object, inventory))
         }
         "ConfigMap" => !matches!(name, "kube-root-ca.crt" | "openshift-service-ca.crt"),
-        "Secret" => !is_stock_secret(name),
+        "EndpointSlice" => {
+            let manager = object.label("endpointslice.kubernetes.io/managed-by");
+            name != "kubernetes" && !manager.is_some_and(|it| it.ends_with("-controller.k8s.io"))
+        }
+        "ReplicationController" => object.owners().is_empty(),
+        // OpenShift's service CA differs between clusters, and each issues its own certificates.
+        "Secret" => {
+            !is_stock_secret(name)
+                && SERVICE_CA
+                    .iter()
+                    .all(|key| object.annotation(key).is_none())
+        }
         "ServiceAccount" => {
             let mut secrets = object.items(&["imagePullSecrets"]).iter();
             !STOCK_ACCOUNTS.contains(&name)
                 || secrets.any(|secret| !is_stock_secret(text(&secret["name"])))
         }
         "ResourceQuota" => name != "gke-resource-quotas",
-        "NetworkPolicy" => selection.spec.include_network_policy_with_cidr || !names_range(object),
+        "NetworkPolicy" => !lacks_consent(object, selection),
         "Role" => !name.starts_with("system:"),
         "RoleBinding" => !name.starts_with("system:") || name.starts_with("system:openshift:scc"),
         "ClusterRoleBinding" => !is_system(object) && binds_selected(object, selection),
@@ -185,9 +200,12 @@ fn is_left_to_owner(
     if selection.spec.ignore_owner_references_check || object.is_marked(SKIP_OWNER_CHECK) {
         return false;
     }
+    let is_made_again = MADE_BY_OWNERS.contains(&object.id())
+        || matches!(object.kind.origin, Origin::Added | Origin::Shipped);
     owners.any(|owner| {
         owner["kind"] == "Pod"
-            || (MADE_BY_OWNERS.contains(&object.id()) && taken.contains(text(&owner["uid"])))
+            || object.kind.origin == Origin::Found
+            || (is_made_again && taken.contains(text(&owner["uid"])))
     })
 }
 
@@ -208,6 +226,11 @@ fn is_made_by_hand(endpoints: &Object, inventory: &Inventory) -> bool {
         && addresses.all(|address| address["targetRef"].is_null())
         && labels.iter().all(|key| endpoints.label(key).is_none())
         && (annotations.iter()).all(|key| endpoints.annotation(key).is_none())
+}
+
+/// Whether a NetworkPolicy stays behind: its address ranges may mean other machines at the other site.
+pub(crate) fn lacks_consent(policy: &Object, selection: &Selection) -> bool {
+    !selection.spec.include_network_policy_with_cidr && names_range(policy)
 }
 
 fn names_range(policy: &Object) -> bool {

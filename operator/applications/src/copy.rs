@@ -11,12 +11,13 @@
 //! - On the way back, only namespaced objects, missing namespaces and volumes of our driver are written.
 //!
 //! Reading order: `change` (the terms), `survey`, `merge` and `arrival` (what an object becomes; no requests), `write`,
-//! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `ports`, `purge`, `order`.
+//! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `ports`, `purge`, `omissions`, `order`.
 
 mod arrival;
 mod change;
 mod groundwork;
 mod merge;
+mod omissions;
 mod order;
 mod ports;
 mod purge;
@@ -28,4 +29,4 @@ mod volumes;
 mod write;
 
 pub use change::{Change, Direction, Route, Stamp, Verb};
-pub use order::{plan, run};
+pub use order::{plan, run, selected};

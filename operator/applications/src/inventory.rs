@@ -1,4 +1,4 @@
-//! What one cluster serves and holds. A read that fails is an error, never an empty answer.
+//! What one cluster serves and holds. A read that fails is an error or is noted, and never an empty answer.
 
 use crate::kinds::Kind;
 use crate::object::Object;
@@ -13,6 +13,8 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(crate) struct Inventory {
     objects: BTreeMap<(String, String, String), Object>,
+    /// The kinds that [may fail](Kind::may_fail_with) and could not be listed, with the reason.
+    pub unreadable: Vec<(Arc<Kind>, String)>,
 }
 
 impl Inventory {
@@ -23,11 +25,18 @@ impl Inventory {
     ) -> Result<Inventory, Error> {
         let mut jobs = Vec::new();
         for kind in kinds {
-            jobs.push(store::list(cluster, kind, namespaces).boxed());
+            let listed = store::list(cluster, kind, namespaces).map(move |found| match found {
+                Err(error) if kind.may_fail_with(error.code()) => Ok(Err(error.to_string())),
+                found => found.map(Ok),
+            });
+            jobs.push(listed.boxed());
         }
         let mut inventory = Inventory::default();
-        for object in together(READERS, jobs).await?.into_iter().flatten() {
-            inventory.insert(object);
+        for (kind, found) in kinds.iter().zip(together(READERS, jobs).await?) {
+            match found {
+                Ok(objects) => objects.into_iter().for_each(|it| inventory.insert(it)),
+                Err(why) => inventory.unreadable.push((Arc::clone(kind), why)),
+            }
         }
         Ok(inventory)
     }
@@ -39,6 +48,13 @@ impl Inventory {
 
     pub fn absorb(&mut self, other: Inventory) {
         self.objects.extend(other.objects);
+        self.unreadable.extend(other.unreadable);
+    }
+
+    /// Why a kind could not be listed, if that is so.
+    pub fn failure(&self, kind: &Kind) -> Option<&str> {
+        let found = self.unreadable.iter().find(|it| it.0.id == kind.id);
+        found.map(|it| it.1.as_str())
     }
 
     pub fn get(&self, id: &str, namespace: &str, name: &str) -> Option<&Object> {
@@ -105,13 +121,49 @@ pub(crate) async fn served(cluster: &Cluster, kinds: Vec<Kind>) -> Result<Vec<Ar
     Ok(served)
 }
 
+/// The namespaced kinds that a cluster serves besides the known ones, each in its most preferred version.
+///
+/// A group whose own server is down is passed over: the API server does not store its objects.
+pub(crate) async fn others(cluster: &Cluster, known: &[Kind]) -> Result<Vec<Kind>, Error> {
+    let mut versions = vec![(String::new(), "v1".to_owned(), "v1".to_owned())];
+    for group in cluster.client().list_api_groups().await?.groups {
+        let rest =
+            (group.versions.iter()).filter(|it| Some(*it) != group.preferred_version.as_ref());
+        let all = group.preferred_version.iter().chain(rest);
+        versions.extend(all.map(|it| {
+            (
+                group.name.clone(),
+                it.version.clone(),
+                it.group_version.clone(),
+            )
+        }));
+    }
+    let mut jobs = Vec::new();
+    for (.., path) in &versions {
+        let listed = resources(cluster, path).map(|found| match found {
+            Err(error) if matches!(error.code(), Some(404 | 503)) => Ok(Vec::new()),
+            found => found,
+        });
+        jobs.push(listed.boxed());
+    }
+    let mut kinds: Vec<Kind> = Vec::new();
+    for ((group, version, _), list) in versions.iter().zip(together(READERS, jobs).await?) {
+        for kind in list.iter().filter_map(|it| Kind::found(group, version, it)) {
+            if !known.iter().chain(&kinds).any(|it| it.is_same(&kind)) {
+                kinds.push(kind);
+            }
+        }
+    }
+    Ok(kinds)
+}
+
 fn version(groups: &[APIGroup], kind: &Kind) -> Option<String> {
     if kind.group.is_empty() {
         return Some("v1".to_owned());
     }
     let group = groups.iter().find(|group| group.name == kind.group)?;
     let named = (group.versions.iter()).find(|served| served.version == kind.version);
-    let preferred = (group.preferred_version.as_ref()).filter(|_| kind.registration.is_some());
+    let preferred = (group.preferred_version.as_ref()).filter(|_| kind.is_registered());
     Some(named.or(preferred)?.version.clone())
 }
 

@@ -1,8 +1,11 @@
-//! The kinds that can be collected: those that are built in, and those that an ApplicationRegistration names.
+//! The kinds that can be collected: those that are built in, those that a registration names, and on request all others.
 
+use crate::shipped::SHIPPED;
 use crate::switch::Switch;
 use isthmus_resources::ApplicationRegistration;
 use isthmus_resources::kind::{GROUP, VERSION};
+use isthmus_resources::registration::{self, RegisteredKind};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
 use std::sync::Arc;
 
 pub(crate) const CLAIM: &str = "PersistentVolumeClaim";
@@ -46,6 +49,16 @@ const NAMESPACED: &[Row] = &[
     (INSTANCE_TYPES, "v1beta1", "VirtualMachinePreference", "virtualmachinepreferences"),
 ];
 
+/// The rights that 0.2 installed do not cover these.
+#[rustfmt::skip]
+const ADDED: &[Row] = &[
+    ("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices"),
+    ("autoscaling", "v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
+    ("", "v1", "ReplicationController", "replicationcontrollers"),
+    ("", "v1", "PodTemplate", "podtemplates"),
+    ("resource.k8s.io", "v1", "ResourceClaimTemplate", "resourceclaimtemplates"),
+];
+
 #[rustfmt::skip]
 const CLUSTER_SCOPED: &[Row] = &[
     ("", "v1", VOLUME, "persistentvolumes"),
@@ -63,7 +76,34 @@ const NEVER: &[&str] = &[
     "DataVolume",
     "VirtualMachineInstance",
     "VirtualMachineInstanceMigration",
+    "VolumeGroupSnapshot",
+    "ResourceClaim",
 ];
+
+/// A cluster's own records, by group and kind. Nobody misses them in the other cluster.
+const RECORDS: &[(&str, &str)] = &[
+    ("", "Event"),
+    ("events.k8s.io", "Event"),
+    ("apps", "ControllerRevision"),
+    ("coordination.k8s.io", "Lease"),
+    ("storage.k8s.io", "CSIStorageCapacity"),
+];
+
+/// Why a kind is known.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Origin {
+    BuiltIn,
+    /// It is built in, but an installation may lack the rights for it.
+    Added,
+    /// The ApplicationRegistration of this name has it.
+    Registered(String),
+    /// One of our own registrations has it.
+    Shipped,
+    /// Only the cluster's discovery has it.
+    Found,
+    /// The same, and it is never copied.
+    Local,
+}
 
 /// One kind of object.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,38 +118,93 @@ pub(crate) struct Kind {
     pub namespaced: bool,
     pub switches: Vec<Switch>,
     pub keep_status: bool,
-    /// The ApplicationRegistration that names it.
-    pub registration: Option<String>,
+    pub origin: Origin,
+    /// Why its registration can't stop it. Then its objects must not be copied.
+    pub flaw: Option<String>,
 }
 
 impl Kind {
-    /// The built-in kinds and the registered ones. A registration can't redefine a kind.
+    /// The built-in kinds, the registered ones, and the shipped ones. Of two for one kind, the first counts.
     pub fn all(registrations: &[ApplicationRegistration]) -> Vec<Kind> {
         let namespaced = NAMESPACED.iter().map(|row| Kind::built_in(*row, true));
         let others = CLUSTER_SCOPED.iter().map(|row| Kind::built_in(*row, false));
-        let mut kinds: Vec<Kind> = namespaced.chain(others).collect();
-        for registration in registrations {
-            for entry in &registration.resources {
-                let is_known = |kind: &Kind| kind.group == entry.group && kind.name == entry.kind;
-                // A copied schedule or action would be carried out at the other side.
-                let is_ours = entry.group == GROUP;
-                if is_ours || NEVER.contains(&entry.kind.as_str()) || kinds.iter().any(is_known) {
-                    continue;
-                }
-                kinds.push(Kind {
-                    id: format!("{}.{}", entry.kind, entry.group),
-                    group: entry.group.clone(),
-                    version: entry.version.clone(),
-                    name: entry.kind.clone(),
-                    plural: String::new(),
-                    namespaced: true,
-                    switches: Switch::registered(entry),
-                    keep_status: entry.keep_status,
-                    registration: registration.metadata.name.clone(),
-                });
+        let added = ADDED.iter().map(|row| Kind {
+            origin: Origin::Added,
+            ..Kind::built_in(*row, true)
+        });
+        let mut kinds: Vec<Kind> = namespaced.chain(others).chain(added).collect();
+        let registered = registrations.iter().flat_map(|it| {
+            let name = it.metadata.name.clone().unwrap_or_default();
+            (it.resources.iter())
+                .map(move |entry| Kind::custom(entry, Origin::Registered(name.clone())))
+        });
+        for kind in registered.chain(SHIPPED.iter().map(Kind::shipped)) {
+            // A copied schedule or action would be carried out at the other side.
+            let is_barred = kind.group == GROUP || NEVER.contains(&kind.name.as_str());
+            if !is_barred && !kinds.iter().any(|it| it.is_same(&kind)) {
+                kinds.push(kind);
             }
         }
         kinds
+    }
+
+    /// A kind from a cluster's discovery; none if it can't be part of an application.
+    pub fn found(group: &str, version: &str, resource: &APIResource) -> Option<Kind> {
+        // Views of other objects, and metrics, lack one of these.
+        let is_stored = ["create", "list", "watch"]
+            .iter()
+            .all(|verb| resource.verbs.iter().any(|it| it == verb));
+        let is_record = group == GROUP || RECORDS.contains(&(group, resource.kind.as_str()));
+        let origin = match NEVER.contains(&resource.kind.as_str()) || !group.contains('.') {
+            true => Origin::Local,
+            false => Origin::Found,
+        };
+        (resource.namespaced && is_stored && !is_record && !resource.name.contains('/')).then(
+            || Kind {
+                id: match origin {
+                    Origin::Local if !group.contains('.') => resource.kind.clone(),
+                    _ => format!("{}.{group}", resource.kind),
+                },
+                group: group.to_owned(),
+                version: version.to_owned(),
+                name: resource.kind.clone(),
+                plural: resource.name.clone(),
+                namespaced: true,
+                switches: Vec::new(),
+                keep_status: false,
+                origin,
+                flaw: None,
+            },
+        )
+    }
+
+    pub fn is_same(&self, other: &Kind) -> bool {
+        self.group == other.group && self.name == other.name
+    }
+
+    pub fn job() -> Arc<Kind> {
+        Arc::new(Kind::built_in(("batch", "v1", "Job", "jobs"), true))
+    }
+
+    pub fn cron_job() -> Arc<Kind> {
+        Arc::new(Kind::built_in(("batch", "v1", "CronJob", "cronjobs"), true))
+    }
+
+    pub fn replica_set() -> Arc<Kind> {
+        Arc::new(Kind::built_in(
+            ("apps", "v1", "ReplicaSet", "replicasets"),
+            true,
+        ))
+    }
+
+    pub fn endpoint_slice() -> Arc<Kind> {
+        Arc::new(Kind::built_in(ADDED[0], true))
+    }
+
+    pub fn webhook_configurations() -> Vec<Arc<Kind>> {
+        let rows = CLUSTER_SCOPED.iter().filter(|row| row.0 == ADMISSION);
+        rows.map(|row| Arc::new(Kind::built_in(*row, false)))
+            .collect()
     }
 
     pub fn claim() -> Arc<Kind> {
@@ -153,7 +248,25 @@ impl Kind {
 
     /// Whether a CustomResourceDefinition may stand behind it.
     pub fn is_custom(&self) -> bool {
-        self.registration.is_some() || self.group.ends_with("kubevirt.io")
+        self.is_registered() || self.origin == Origin::Found || self.group.ends_with("kubevirt.io")
+    }
+
+    /// Whether a registration names it, ours or a user's.
+    pub fn is_registered(&self) -> bool {
+        matches!(self.origin, Origin::Registered(_) | Origin::Shipped)
+    }
+
+    /// Whether a list that fails with this status only leaves the kind out. Nobody has asked for such a kind by its name.
+    pub fn may_fail_with(&self, code: Option<u16>) -> bool {
+        match (&self.origin, code) {
+            (Origin::BuiltIn | Origin::Registered(_), _) => false,
+            (_, Some(403)) => true,
+            // Its own server, or its conversion webhook, is down.
+            (Origin::Shipped | Origin::Found | Origin::Local, Some(404 | 405 | 500..)) => {
+                !self.is_workload()
+            }
+            _ => false,
+        }
     }
 
     pub fn is_workload(&self) -> bool {
@@ -170,7 +283,42 @@ impl Kind {
             namespaced,
             switches: Switch::built_in(name),
             keep_status: false,
-            registration: None,
+            origin: Origin::BuiltIn,
+            flaw: None,
         }
+    }
+
+    fn custom(entry: &RegisteredKind, origin: Origin) -> Kind {
+        let (switches, flaw) = Switch::registered(entry);
+        Kind {
+            id: format!("{}.{}", entry.kind, entry.group),
+            group: entry.group.clone(),
+            version: entry.version.clone(),
+            name: entry.kind.clone(),
+            plural: String::new(),
+            namespaced: true,
+            switches,
+            keep_status: entry.keep_status,
+            origin,
+            flaw,
+        }
+    }
+
+    fn shipped(&(group, version, kind, stops): &crate::shipped::Row) -> Kind {
+        let stops = stops
+            .iter()
+            .map(|&(path, r#type, value)| registration::Switch {
+                path: path.to_owned(),
+                r#type: r#type.to_owned(),
+                value: value.to_owned(),
+            });
+        let entry = RegisteredKind {
+            group: group.to_owned(),
+            version: version.to_owned(),
+            kind: kind.to_owned(),
+            custom_suspend_options: stops.collect(),
+            ..RegisteredKind::default()
+        };
+        Kind::custom(&entry, Origin::Shipped)
     }
 }

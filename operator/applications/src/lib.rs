@@ -4,19 +4,26 @@
 //!
 //! Reading order: `kinds` (what can be collected), `object`, `store` (requests), `inventory`,
 //! [`Selection`] and `collect` (what is taken), `switch` and `workload` (stopping), `portable` (what belongs to no
-//! cluster). On these stand [`claims`], [`scale`] and [`copy`].
+//! cluster). On these stand [`claims`], [`scale`] and [`copy`], and on those [`users`] and [`moves`].
 
 pub mod claims;
+mod cloudnativepg;
 mod collect;
 pub mod copy;
+pub mod cron;
 mod inventory;
 mod kinds;
+mod machines;
+pub mod moves;
 mod object;
 mod portable;
 pub mod scale;
 mod selection;
+mod shipped;
 mod store;
 mod switch;
+pub mod users;
+pub mod webhooks;
 mod workload;
 
 pub use isthmus_resources::Error;

@@ -7,7 +7,7 @@ use crate::collect::{is_selected_subject, is_stock_secret};
 use crate::kinds::{CLAIM, MACHINE, VOLUME};
 use crate::object::{Object, text};
 use crate::selection::Selection;
-use crate::workload;
+use crate::{cloudnativepg, machines, webhooks, workload};
 use isthmus_resources::marks::{ACTIVATED, MIGRATED, MIGRATION_REPLICAS, STOPPED_BY};
 use serde_json::json;
 
@@ -40,6 +40,7 @@ const MARKS: &[&str] = &[
     ORIGIN,
     ACTIVATED,
     STOPPED_BY,
+    webhooks::AWAITS_SERVER,
 ];
 
 /// The starts of the labels and annotations in which a cluster's controllers keep their own state.
@@ -60,6 +61,8 @@ const ASSIGNED: &[&str] = &[
     "storageclass.beta.kubernetes.io/is-default-class",
     "kubevirt.io/latest-observed-api-version",
     "kubevirt.io/storage-observed-api-version",
+    "service.alpha.openshift.io/serving-cert-signed-by",
+    "service.beta.openshift.io/serving-cert-signed-by",
     "cloud.google.com/neg-status",
     "metallb.io/ip-allocated-from-pool",
     "metallb.universe.tf/ip-allocated-from-pool",
@@ -68,7 +71,9 @@ const ASSIGNED: &[&str] = &[
 /// The portable form, and in words what a person would miss in it.
 pub(crate) fn portable(original: &Object, selection: &Selection) -> (Object, Vec<String>) {
     let mut object = original.clone();
+    cloudnativepg::release(&mut object);
     if object.id() == MACHINE {
+        machines::note_if_running(&mut object);
         object.remove(&["spec", "running"]);
     }
     for switch in &original.kind.switches {

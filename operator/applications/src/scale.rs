@@ -4,10 +4,10 @@
 //! be repeated, and none needs a memory outside the object.
 
 use crate::inventory::{self, Inventory};
-use crate::kinds::Kind;
+use crate::kinds::{Kind, Origin};
 use crate::object::{Object, ObjectName};
 use crate::selection::Selection;
-use crate::{collect, store, workload};
+use crate::{cloudnativepg, collect, machines, store, workload};
 use isthmus_resources::marks::{ACTIVATED, STOPPED_BY};
 use isthmus_resources::{Cluster, Error};
 use serde::Serialize;
@@ -45,6 +45,9 @@ pub struct Step {
     pub object: ObjectName,
     /// Such as `replicas 0 -> 3`.
     pub change: String,
+    /// The GitOps tool that manages it.
+    #[serde(skip)]
+    pub manager: Option<&'static str>,
     #[serde(skip)]
     kind: Arc<Kind>,
     #[serde(skip)]
@@ -57,7 +60,8 @@ impl fmt::Display for Step {
     }
 }
 
-/// The steps that a wish needs, sorted. Workloads that are as wished have none. It writes nothing.
+/// The steps that a wish needs. CronJobs stop first and start last. Custom kinds stop before the others, which may be their controllers,
+/// and start after them. Workloads that are as wished have none. It writes nothing.
 ///
 /// # Errors
 /// If the workloads can't be listed.
@@ -67,13 +71,7 @@ pub async fn plan(
     wish: &Wish,
     scope: Scope,
 ) -> Result<Vec<Step>, Error> {
-    let mut kinds = Kind::all(&inventory::registrations(cluster).await?);
-    // A registered kind without a switch may still own workloads.
-    kinds.retain(|kind| {
-        selection.takes_kind(kind) && (kind.is_workload() || kind.registration.is_some())
-    });
-    let kinds = inventory::served(cluster, kinds).await?;
-    let inventory = Inventory::read(cluster, &kinds, &selection.namespaces).await?;
+    let inventory = workloads(cluster, selection).await?;
     let mut steps = Vec::new();
     for before in collect::objects(&inventory, selection) {
         if workload::is_revision(before) || (scope == Scope::Copies && !before.is_copy()) {
@@ -81,8 +79,9 @@ pub async fn plan(
         }
         let mut after = before.clone();
         grant(wish, &mut after);
-        if after != *before {
+        if after != *before || (wish.starts() && machines::is_to_start(before)) {
             steps.push(Step {
+                manager: workload::manager(before),
                 object: before.full_name(),
                 change: describe(before, &after),
                 kind: Arc::clone(&before.kind),
@@ -90,10 +89,64 @@ pub async fn plan(
             });
         }
     }
+    steps.sort_by_key(|step| {
+        let place = 2 * i8::from(step.is_cron_job()) + i8::from(step.is_custom());
+        if wish.starts() { place } else { -place }
+    });
     Ok(steps)
 }
 
+/// The running workloads that are not Ready; none if no workload runs.
+///
+/// # Errors
+/// If the workloads can't be listed.
+pub async fn not_ready(
+    cluster: &Cluster,
+    selection: &Selection,
+) -> Result<Option<Vec<String>>, Error> {
+    let inventory = workloads(cluster, selection).await?;
+    let mut running = collect::objects(&inventory, selection);
+    running.retain(|it| workload::runs(it) && !workload::is_revision(it));
+    let late = running.iter().filter(|it| !workload::is_ready(it));
+    Ok((!running.is_empty()).then(|| late.map(|it| it.full_name().to_string()).collect()))
+}
+
+/// The objects of all selected kinds that can be stopped.
+pub(crate) async fn workloads(
+    cluster: &Cluster,
+    selection: &Selection,
+) -> Result<Inventory, Error> {
+    let mut kinds = Kind::all(&inventory::registrations(cluster).await?);
+    // A registered kind without a switch may still own workloads.
+    kinds.retain(|kind| {
+        selection.takes_kind(kind)
+            && (kind.is_workload() || matches!(kind.origin, Origin::Registered(_)))
+    });
+    let kinds = inventory::served(cluster, kinds).await?;
+    Inventory::read(cluster, &kinds, &selection.namespaces).await
+}
+
+impl Wish {
+    /// Whether it starts workloads.
+    #[must_use]
+    pub fn starts(&self) -> bool {
+        matches!(self, Wish::Start { .. })
+    }
+}
+
 impl Step {
+    /// Whether a controller outside of Kubernetes itself carries it out.
+    #[must_use]
+    pub fn is_custom(&self) -> bool {
+        self.kind.is_custom()
+    }
+
+    /// Whether it suspends or resumes a CronJob.
+    #[must_use]
+    pub fn is_cron_job(&self) -> bool {
+        self.kind.id == "CronJob"
+    }
+
     /// A step of the same workload, for another wish.
     #[must_use]
     pub fn for_wish(self, wish: &Wish) -> Step {
@@ -119,6 +172,9 @@ impl Step {
         let Some(object) = store::edit(cluster, &named, &change).await? else {
             return Ok(format!("Skipped {name}: it was deleted"));
         };
+        if self.wish.starts() && machines::is_to_start(&object) {
+            machines::start(cluster, &object).await?;
+        }
         let Some(switch) = self.kind.switches.first() else {
             return Ok(format!("Updated CR for {name}"));
         };
@@ -147,6 +203,7 @@ fn stop(object: &mut Object, by: Option<&str>) {
     if !workload::runs(object) && !workload::is_activated(object) {
         return;
     }
+    machines::note_if_running(object);
     for switch in workload::switches(object) {
         let wanted = workload::wanted(object, &switch);
         workload::turn_off(object, &switch, &wanted);
@@ -176,6 +233,7 @@ fn start(object: &mut Object) {
             object.remove_annotation(&switch.annotation);
         }
     }
+    cloudnativepg::release(object);
     object.remove_annotation(STOPPED_BY);
     if object.is_copy() {
         object.annotate(ACTIVATED, "true");

@@ -1,7 +1,7 @@
 //! Which namespaces, kinds and labels make up an application.
 
 use crate::DRIVER;
-use crate::kinds::{CLAIM, Kind, VOLUME};
+use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::Object;
 use crate::store::{self, READERS, together};
 use futures_util::FutureExt;
@@ -81,14 +81,18 @@ impl Selection {
     }
 
     pub(crate) fn takes_kind(&self, kind: &Kind) -> bool {
-        let is_in = |names: &[String]| {
-            names.iter().any(|name| {
-                name.eq_ignore_ascii_case(&kind.name) || name.eq_ignore_ascii_case(&kind.plural)
-            })
+        let is_asked_for = match kind.origin {
+            Origin::Found => self.spec.include_custom_resources,
+            Origin::Local => false,
+            _ => kind.id != "Job" || names(&self.spec.include_optional_resource_types, kind),
         };
         (self.spec.include_resources || kind.id == CLAIM || kind.id == VOLUME)
-            && (kind.id != "Job" || is_in(&self.spec.include_optional_resource_types))
-            && !is_in(&self.spec.exclude_resource_types)
+            && is_asked_for
+            && !self.excludes_kind(kind)
+    }
+
+    pub(crate) fn excludes_kind(&self, kind: &Kind) -> bool {
+        names(&self.spec.exclude_resource_types, kind)
     }
 
     /// Whether an object's labels and annotations let it through.
@@ -117,6 +121,12 @@ pub(crate) async fn read_namespaces(
     let found = together(READERS, jobs).await?.into_iter();
     let living = found.map(|found| found.filter(|namespace| !namespace.is_being_deleted()));
     Ok(living.collect())
+}
+
+fn names(list: &[String], kind: &Kind) -> bool {
+    (list.iter()).any(|name| {
+        name.eq_ignore_ascii_case(&kind.name) || name.eq_ignore_ascii_case(&kind.plural)
+    })
 }
 
 fn has(object: &Object, (key, value): (&String, &String)) -> bool {

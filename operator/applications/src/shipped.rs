@@ -32,7 +32,7 @@ pub(crate) const SHIPPED: &[Row] = &[
     ("monitoring.coreos.com", "v1", "PrometheusRule", &[]),
     ("monitoring.coreos.com", "v1alpha1", "ScrapeConfig", &[]),
     ("monitoring.coreos.com", "v1", "ServiceMonitor", &[]),
-    // CloudNativePG. It hibernates only a healthy Cluster, which a new copy is not: see the documentation.
+    // CloudNativePG. See also `cloudnativepg.rs`.
     ("postgresql.cnpg.io", "v1", "Cluster", &[("metadata.annotations.cnpg.io/hibernation", "string", "on")]),
     ("postgresql.cnpg.io", "v1", "ImageCatalog", &[]),
     ("postgresql.cnpg.io", "v1", "Pooler", &[("spec.instances", "int", "")]),

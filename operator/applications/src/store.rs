@@ -83,6 +83,31 @@ pub(crate) async fn refresh(cluster: &Cluster, object: &Object) -> Result<Option
     get(cluster, &object.kind, object.namespace(), object.name()).await
 }
 
+/// What would be stored if the object were created.
+pub(crate) async fn preview(cluster: &Cluster, object: &Object) -> Result<Object, Error> {
+    post(cluster, object, true).await
+}
+
+/// Asks KubeVirt to start a machine.
+pub(crate) async fn start_machine(cluster: &Cluster, machine: &Object) -> Result<(), Error> {
+    let kind = Kind {
+        group: "subresources.kubevirt.io".to_owned(),
+        ..Kind::clone(&machine.kind)
+    };
+    let (name, options) = (segment(machine.name()), PostParams::default());
+    let request = collection(&kind, machine.namespace()).replace_subresource(
+        "start",
+        &name,
+        &options,
+        b"{}".to_vec(),
+    );
+    cluster
+        .client()
+        .request_text(request.map_err(unsendable)?)
+        .await?;
+    Ok(())
+}
+
 pub(crate) async fn create(cluster: &Cluster, object: &Object) -> Result<Object, Error> {
     post(cluster, object, false).await
 }

@@ -27,7 +27,9 @@ pub(crate) struct Switch {
 impl Switch {
     pub fn built_in(kind: &str) -> Vec<Switch> {
         match kind {
-            "Deployment" | "ReplicaSet" | "DeploymentConfig" => vec![Switch::replicas()],
+            "Deployment" | "ReplicaSet" | "ReplicationController" | "DeploymentConfig" => {
+                vec![Switch::replicas()]
+            }
             // With the policy Delete, scaling to nothing would delete every claim.
             "StatefulSet" => vec![
                 Switch::replicas(),
@@ -49,18 +51,26 @@ impl Switch {
         }
     }
 
-    pub fn registered(kind: &RegisteredKind) -> Vec<Switch> {
+    /// Its switches, and why one of its paths can't be used.
+    pub fn registered(kind: &RegisteredKind) -> (Vec<Switch>, Option<String>) {
         let options = std::iter::once(&kind.suspend_options).chain(&kind.custom_suspend_options);
-        let mut switches: Vec<Switch> = Vec::new();
-        for switch in options.filter_map(Switch::of_option) {
-            if switches.iter().all(|other| other.path != switch.path) {
-                switches.push(switch);
+        let (mut switches, mut flaw) = (Vec::<Switch>::new(), None);
+        for option in options.filter(|it| !it.path.is_empty()) {
+            match Switch::of_option(option) {
+                Some(switch) if switches.iter().any(|other| other.path == switch.path) => {}
+                Some(switch) => switches.push(switch),
+                None => {
+                    flaw = Some(format!(
+                        "it can't be stopped, because its ApplicationRegistration has the path {:.100}; name a field, a label or an annotation, without list indexes",
+                        option.path
+                    ))
+                }
             }
         }
         if switches.is_empty() && kind.group == "ibp.com" && kind.kind.starts_with("IBP") {
             switches.push(Switch::replicas());
         }
-        switches
+        (switches, flaw)
     }
 
     pub fn is_replicas(&self) -> bool {
@@ -120,10 +130,17 @@ impl Switch {
 
     fn of_option(option: &registration::Switch) -> Option<Switch> {
         // A switch must not turn an object into another one, such as one of another namespace.
-        let keys: Vec<&str> = option.path.splitn(4, '.').collect();
-        let is_field = match keys[..] {
+        let keys = keys(&option.path);
+        let is_field = match Vec::from_iter(keys.iter().map(String::as_str))[..] {
+            ref all
+                if all.iter().any(|key| {
+                    key.is_empty() || key.contains('[') || key.parse::<u32>().is_ok()
+                }) =>
+            {
+                false
+            }
             ["metadata", "labels" | "annotations", _] => true,
-            ["" | "metadata" | "apiVersion" | "kind", ..] => false,
+            ["metadata" | "apiVersion" | "kind", ..] => false,
             _ => true,
         };
         let off = match option.r#type.as_str() {
@@ -136,7 +153,8 @@ impl Switch {
     }
 
     fn field(path: &str, off: Value, off_text: &str) -> Switch {
-        let name = if path.len() > ANNOTATION_BYTES_MAX {
+        let is_name = (path.bytes()).all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it));
+        let name = if path.len() > ANNOTATION_BYTES_MAX || !is_name {
             format!(
                 "path-{:.16}",
                 blake3::hash(path.as_bytes()).to_hex().as_str()
@@ -145,11 +163,32 @@ impl Switch {
             path.to_owned()
         };
         Switch {
-            path: path.splitn(PATH_KEYS_MAX, '.').map(str::to_owned).collect(),
+            path: keys(path),
             off,
             unset: Value::Null,
             annotation: format!("{STORK}{name}"),
             suffix: format!(",{off_text}"),
         }
     }
+}
+
+/// Splits a path at its dots. `\.` is a dot within a key, and so is any dot in the key of a label, an annotation or a node selector.
+fn keys(path: &str) -> Vec<String> {
+    let mut keys: Vec<String> = Vec::new();
+    for part in path.splitn(PATH_KEYS_MAX, '.') {
+        let is_in_map = match &keys[..] {
+            [.., map, _] if map == "nodeSelector" => true,
+            [.., parent, map, _] => {
+                parent == "metadata" && (map == "labels" || map == "annotations")
+            }
+            _ => false,
+        };
+        match keys.last_mut() {
+            Some(key) if is_in_map || key.ends_with('\\') => {
+                *key = format!("{}.{part}", key.trim_end_matches('\\'))
+            }
+            _ => keys.push(part.to_owned()),
+        }
+    }
+    keys
 }

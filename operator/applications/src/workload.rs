@@ -97,23 +97,60 @@ pub(crate) fn turn(object: &mut Object, switch: &Switch, value: &Value) {
     }
 }
 
-fn run_strategy<'a>(machine: &Object, strategy: Option<&'a str>) -> &'a str {
-    // A machine that is just being started still shows Stopped.
-    let observed = machine.at(&["status", "runStrategy"]).as_str();
-    let is_stopped = machine.text(&["status", "printableStatus"]) == "Stopped"
+/// Whether a machine has stopped. One that is just being started still shows Stopped.
+pub(crate) fn is_shut_down(machine: &Object) -> bool {
+    let observed = machine.at(&["status", "runStrategy"]);
+    machine.text(&["status", "printableStatus"]) == "Stopped"
         && machine.items(&["status", "stateChangeRequests"]).is_empty()
-        && (observed.is_none() || observed == strategy);
+        && (observed.is_null() || observed == machine.at(&["spec", "runStrategy"]))
+}
+
+/// Whether all that a running workload should have is Ready, as far as its status tells.
+pub(crate) fn is_ready(object: &Object) -> bool {
+    let number = |part: &str, field: &str| object.at(&[part, field]).as_u64();
+    let has = |field: &str, wanted: Option<u64>| {
+        number("status", "observedGeneration") >= number("metadata", "generation")
+            && number("status", field).or(Some(0)) >= wanted
+    };
+    match object.id() {
+        "CronJob" | "Job" => true,
+        "DaemonSet" => has("numberReady", number("status", "desiredNumberScheduled")),
+        MACHINE => {
+            object.at(&["status", "ready"]) == true
+                || (is_shut_down(object) && object.at(&["spec", "runStrategy"]) == "Manual")
+        }
+        _ if object.kind.is_custom() => (object.items(&["status", "conditions"]).iter())
+            .all(|it| it["type"] != "Ready" || it["status"] == "True"),
+        _ => has("readyReplicas", number("spec", "replicas")),
+    }
+}
+
+/// The GitOps tool whose mark it carries.
+pub(crate) fn manager(object: &Object) -> Option<&'static str> {
+    let marks = [
+        (
+            "Argo CD",
+            object.annotation("argocd.argoproj.io/tracking-id"),
+        ),
+        ("Argo CD", object.label("argocd.argoproj.io/instance")),
+        ("Flux", object.label("kustomize.toolkit.fluxcd.io/name")),
+        ("Flux", object.label("helm.toolkit.fluxcd.io/name")),
+    ];
+    marks
+        .into_iter()
+        .find_map(|(tool, mark)| mark.map(|_| tool))
+}
+
+fn run_strategy<'a>(machine: &Object, strategy: Option<&'a str>) -> &'a str {
     match strategy {
         None if machine.at(RUNNING) == true => "Always",
         None => "Halted",
-        // No field starts a manual machine, so one that runs must come back under another strategy.
-        Some("Manual") if machine.at(&["status", "created"]) == true && !is_stopped => "Always",
-        Some("Once" | "RerunOnFailure") if is_stopped => "Halted",
+        Some("Once" | "RerunOnFailure") if is_shut_down(machine) => "Halted",
         Some(strategy) => strategy,
     }
 }
 
-fn has_ended(job: &Object) -> bool {
+pub(crate) fn has_ended(job: &Object) -> bool {
     job.items(&["status", "conditions"]).iter().any(|state| {
         state["status"] == "True" && (state["type"] == "Complete" || state["type"] == "Failed")
     })

@@ -123,6 +123,13 @@ pub struct ActionStatus {
     /// When it ended.
     #[schemars(with = "Option<String>")]
     pub finish_timestamp: Option<Timestamp>,
+    /// Isthmus only: when all the started workloads were Ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub ready_timestamp: Option<Timestamp>,
+    /// Isthmus only: the workloads that were not Ready in time.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub not_ready: String,
     /// The outcome for each namespace.
     pub summary: Option<ActionSummary>,
     /// Isthmus only: what the operators of the two clusters have agreed on.
@@ -148,6 +155,12 @@ pub struct Progress {
     pub source_is_down: bool,
     /// The destination has gone on without the source's operator.
     pub without_source: bool,
+    /// Applications have run at the destination, so no last migration replaces its objects.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_copies: bool,
+    /// What a person should know once it has succeeded.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// This action deactivated the source's cluster domain, so undoing it activates the domain.
     pub deactivated: bool,
     /// The proof that the source's cluster domain serves no more.

@@ -64,6 +64,9 @@ pub struct MigrationSpec {
     /// Kinds that are copied only on request: Job.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub include_optional_resource_types: Vec<String>,
+    /// Isthmus only: also copies the custom kinds that no registration names. Nothing stops them, so they run in both clusters.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub include_custom_resources: bool,
     /// Kinds to leave out.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exclude_resource_types: Vec<String>,
@@ -94,6 +97,7 @@ impl Default for MigrationSpec {
             pre_exec_rule: String::new(),
             post_exec_rule: String::new(),
             include_optional_resource_types: Vec::new(),
+            include_custom_resources: false,
             exclude_resource_types: Vec::new(),
             skip_deleted_namespaces: true,
             transform_specs: Vec::new(),
@@ -115,6 +119,9 @@ pub struct MigrationStatus {
     pub reason: String,
     /// The outcome for each object.
     pub resources: Vec<ResourceInfo>,
+    /// Isthmus only: the objects that were not copied.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<Omission>,
     /// The outcome for each volume.
     pub volumes: Vec<VolumeInfo>,
     /// When it ended.
@@ -198,6 +205,22 @@ pub struct ResourceInfo {
     pub reason: String,
     /// Always empty.
     pub transformed_by: String,
+}
+
+/// An object that was not copied.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Omission {
+    /// Its name, or * for all objects of its kind.
+    pub name: String,
+    /// Empty if it is cluster-scoped.
+    pub namespace: String,
+    /// Its API group, or "core".
+    pub group: String,
+    /// Its kind.
+    pub kind: String,
+    /// Why, and how to have it copied.
+    pub reason: String,
 }
 
 /// The outcome for one volume.

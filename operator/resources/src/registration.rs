@@ -42,7 +42,7 @@ pub struct RegisteredKind {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Switch {
-    /// Such as spec.replicas. If empty, there is no such field.
+    /// Such as spec.replicas or metadata.annotations.example.com/asleep. If empty, there is no such field.
     pub path: String,
     /// int, bool or string.
     pub r#type: String,

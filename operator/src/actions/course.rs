@@ -76,6 +76,7 @@ pub fn succeed(action: &mut Action, has_hook: bool) {
         (Stage::ScaleDownSource, false) | (Stage::ScaleDownDestination, true) => {
             Stage::WaitAfterScaleDown
         }
+        (Stage::WaitAfterScaleDown, false) if progress.keeps_copies => Stage::DeactivateSource,
         (Stage::WaitAfterScaleDown, _) => Stage::LastMileMigration,
         (Stage::LastMileMigration, false) => Stage::DeactivateSource,
         (Stage::LastMileMigration, true) => Stage::ScaleUpSource,
@@ -92,7 +93,10 @@ pub fn succeed(action: &mut Action, has_hook: bool) {
             _,
         ) => Stage::Final,
     };
-    enter(action, next, "");
+    match next {
+        Stage::Final => enter(action, next, &progress.warnings.join("; ")),
+        _ => enter(action, next, ""),
+    }
 }
 
 /// The current stage has failed.

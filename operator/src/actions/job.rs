@@ -2,20 +2,18 @@
 
 use super::course;
 use super::record::Record;
+use crate::events::some_of;
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{LOOK_EVERY, subject};
 use isthmus_api::DomainState;
-use isthmus_applications::Selection;
-use isthmus_applications::scale::{self, Scope, Wish};
+use isthmus_applications::scale::{self, Scope, Step, Wish};
+use isthmus_applications::{Selection, webhooks};
 use isthmus_resources::action::Progress;
 use isthmus_resources::cluster::edit_status;
 use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Names that a status shows at most.
-const NAMES_MAX: usize = 5;
 
 /// One stage of one action.
 #[derive(Debug)]
@@ -122,7 +120,26 @@ impl<'a> Job<'a> {
         wish: &Wish,
         scope: Scope,
     ) -> Result<(), Error> {
-        for step in scale::plan(cluster, selection, wish, scope).await? {
+        if !wish.starts() {
+            self.warn_if_failed(webhooks::relax(cluster, selection).await);
+        }
+        self.apply(
+            cluster,
+            &scale::plan(cluster, selection, wish, scope).await?,
+        )
+        .await
+    }
+
+    /// For what must not hold up an action.
+    pub fn warn_if_failed(&self, outcome: Result<(), Error>) {
+        if let Err(error) = outcome {
+            tracing::warn!(subject = self.cause(), %error, "going on despite this");
+        }
+    }
+
+    /// Takes these steps in their order.
+    pub async fn apply(&self, cluster: &Cluster, steps: &[Step]) -> Result<(), Error> {
+        for step in steps {
             step.apply(cluster)
                 .await
                 .map_err(|error| error.about(&step.object))?;
@@ -172,12 +189,4 @@ impl<'a> Job<'a> {
 
 fn superseded() -> Error {
     Error::Refused("a newer action has taken over this MigrationSchedule".to_owned())
-}
-
-fn some_of(all: &[String]) -> String {
-    let shown = all[..all.len().min(NAMES_MAX)].join("; ");
-    match all.len().saturating_sub(NAMES_MAX) {
-        0 => shown,
-        more => format!("{shown}; and {more} more"),
-    }
 }

@@ -4,12 +4,15 @@ use super::job::Job;
 use super::{course, stopping, switching};
 use crate::{domains, schedules};
 use isthmus_api::{DomainState, SyncStatus};
-use isthmus_applications::claims;
 use isthmus_applications::scale::{self, Scope, Wish};
+use isthmus_applications::{claims, cron, webhooks};
 use isthmus_resources::action::{ActionState, NamespaceSummary};
 use isthmus_resources::{Cluster, Error};
 use kube::ResourceExt;
+use std::time::Duration;
 
+/// After this, custom kinds are started without their webhooks.
+const WEBHOOKS_UP_WITHIN: Duration = Duration::from_secs(60);
 const ALL: Wish = Wish::Start { stopped_by: None };
 
 /// Failover: starts the destination's workloads.
@@ -17,6 +20,9 @@ pub async fn fail_over(job: &Job<'_>) -> Result<(), Error> {
     job.set_failed_over(true).await?;
     // The operator may have been away since the fence, and somebody may have lifted it.
     switching::fence(job).await?;
+    if job.progress.without_source || job.progress.keeps_copies {
+        job.warn_if_failed(cron::skip_missed_runs(&job.destination, &job.selection()?).await);
+    }
     start(job, &job.destination, &ALL).await?;
     // The applications run, so nothing may fail the action now. Both of these are done again later.
     drop(domains::report(job.site).await);
@@ -95,6 +101,26 @@ async fn resume_unless(job: &Job<'_>, are_others_there: bool) -> Result<(), Erro
     }
 }
 
+/// If there are custom kinds, starts the other workloads of all namespaces first, and gives their webhooks time to come up.
+async fn start_controllers(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Error> {
+    let selection = job.selection()?;
+    job.warn_if_failed(webhooks::expect_servers(cluster, &selection).await);
+    let steps = scale::plan(cluster, &selection, wish, Scope::All).await?;
+    let Some(first_custom) = steps.iter().position(scale::Step::is_custom) else {
+        return Ok(());
+    };
+    job.apply(cluster, &steps[..first_custom]).await?;
+    let (flag, limit) = job.stop_timeout();
+    job.wait((flag, limit.min(WEBHOOKS_UP_WITHIN)), || async {
+        let waiting = webhooks::restore(cluster).await?.into_iter();
+        let own = waiting.filter(|(_, namespace)| selection.namespaces.contains(namespace));
+        Ok(own
+            .map(|(name, _)| format!("the server of webhook {name} is not up"))
+            .collect())
+    })
+    .await
+}
+
 /// Starts each namespace, also after one has failed, and records how each went.
 async fn start(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Error> {
     let action = &job.record.action;
@@ -105,6 +131,7 @@ async fn start(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Erro
     // No later stage undoes a failover whose source is gone.
     let is_alone = !course::is_failback(action)
         && (job.progress.without_source || job.progress.source_is_down);
+    job.warn_if_failed(start_controllers(job, cluster, wish).await);
     let mut summary = Vec::new();
     let mut first_error = None;
     for namespace in &job.progress.namespaces {

@@ -5,21 +5,57 @@ use crate::schedules;
 use crate::site::namespace_of;
 use isthmus_api::DomainState;
 use isthmus_applications::claims::{self, Claim};
-use isthmus_applications::scale::{Scope, Wish};
+use isthmus_applications::scale::{self, Scope, Step, Wish};
+use isthmus_applications::{users, webhooks};
 use isthmus_resources::cluster::{edit, list, word};
 use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
 
 /// Failover: stops the source's workloads.
 pub async fn stop_source(job: &Job<'_>) -> Result<(), Error> {
-    pause_schedule(job).await?;
     let (source, selection) = (&job.site.cluster, job.selection()?);
+    check_stoppable(job, source).await?;
+    pause_schedule(job).await?;
     // From now on, cleaning up the source must not delete a volume that the destination uses.
     claims::retain(source, &claims::list(source, &selection).await?).await?;
     let wish = Wish::Stop {
         by: Some(job.record.action.name_any()),
     };
-    job.scale(source, &selection, &wish, Scope::All).await
+    stop_in_order(job, source, &wish).await
+}
+
+/// The pods of a source that is down are fenced, so they need not end.
+async fn check_stoppable(job: &Job<'_>, cluster: &Cluster) -> Result<(), Error> {
+    match job.progress.source_is_down {
+        true => Ok(()),
+        false => users::check_stoppable(cluster, &job.selection()?).await,
+    }
+}
+
+/// CronJobs, then custom kinds, and then the rest, which may include their controllers.
+async fn stop_in_order(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Error> {
+    let selection = job.selection()?;
+    let steps = scale::plan(cluster, &selection, wish, Scope::All).await?;
+    let (cron_jobs, steps) = steps.split_at(steps.partition_point(Step::is_cron_job));
+    let (custom, rest) = steps.split_at(steps.partition_point(Step::is_custom));
+    if !cron_jobs.is_empty() {
+        job.apply(cluster, cron_jobs).await?;
+        // One of them may have begun a Job since the first check.
+        check_stoppable(job, cluster).await?;
+    }
+    job.warn_if_failed(webhooks::relax(cluster, &selection).await);
+    job.apply(cluster, custom).await?;
+    if !rest.is_empty() && !job.progress.source_is_down {
+        job.wait(job.stop_timeout(), || async {
+            let pods = users::of_custom_kinds(cluster, &selection).await?;
+            Ok(pods
+                .iter()
+                .map(|pod| format!("{pod} has not ended"))
+                .collect())
+        })
+        .await?;
+    }
+    job.apply(cluster, rest).await
 }
 
 /// Failover: lets the source's pods end cleanly before their storage is taken away.
@@ -60,6 +96,7 @@ pub async fn undo_destination(job: &Job<'_>) -> Result<(), Error> {
 
 /// Failback: stops the destination's workloads, also those that were created there.
 pub async fn stop_destination(job: &Job<'_>) -> Result<(), Error> {
+    check_stoppable(job, &job.destination).await?;
     // A schedule in the other direction would soon copy old objects over the source's.
     let schedules = job
         .destination
@@ -79,13 +116,7 @@ pub async fn stop_destination(job: &Job<'_>) -> Result<(), Error> {
         &claims::list(&job.destination, &selection).await?,
     )
     .await?;
-    job.scale(
-        &job.destination,
-        &selection,
-        &Wish::Stop { by: None },
-        Scope::All,
-    )
-    .await
+    stop_in_order(job, &job.destination, &Wish::Stop { by: None }).await
 }
 
 /// Waits until the source could have the volumes to itself.

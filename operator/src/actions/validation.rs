@@ -5,8 +5,7 @@ use super::record::Record;
 use crate::domains;
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_api::{DomainRole, DomainState};
-use isthmus_applications::claims;
-use isthmus_applications::scale::{self, Scope, Wish};
+use isthmus_applications::moves::{self, Move};
 use isthmus_resources::action::{ActionStage, ActionState, ActionType, Progress};
 use isthmus_resources::cluster::{edit_status, list, word};
 use isthmus_resources::{Action, Cluster, Error, MigrationSchedule, marks, times};
@@ -81,10 +80,24 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
         ..Progress::default()
     };
     find_domains(site, &copy, &destination, &mut progress).await?;
-    let running = site.running_at(&destination, &copy).await?;
-    match course::is_failback(action) {
-        true => check_failback(&running, &mut progress)?,
-        false => check_failover(site, action, &copy, &running, &mut progress).await?,
+    let selection = site.selection(&copy, &progress.namespaces)?;
+    site.check_namespaces(&namespace, &copy.namespaces())?;
+    let Move {
+        namespaces,
+        running,
+        keeps_copies,
+        warnings,
+    } = match course::is_failback(action) {
+        true => moves::failback(&destination, &copy, &selection).await?,
+        false => moves::failover(&destination, &copy, &selection).await?,
+    };
+    (
+        progress.namespaces,
+        progress.keeps_copies,
+        progress.warnings,
+    ) = (namespaces, keeps_copies, warnings);
+    if !course::is_failback(action) {
+        check_failover(site, action, &mut progress).await?;
     }
 
     let uid = action.uid().unwrap_or_default();
@@ -235,45 +248,8 @@ async fn find_domains(
 async fn check_failover(
     site: &Site,
     action: &Action,
-    copy: &MigrationSchedule,
-    running: &[String],
     progress: &mut Progress,
 ) -> Result<(), Error> {
-    progress.without_source = action
-        .spec
-        .action_parameter
-        .failover_parameter
-        .skip_source_operations;
-    if copy.status.application_activated || marks::get(copy, marks::COPIED).is_none() {
-        let selection = site.selection(copy, &progress.namespaces)?;
-        let stopped = scale::plan(
-            &site.cluster,
-            &selection,
-            &Wish::Start { stopped_by: None },
-            Scope::All,
-        )
-        .await?;
-        let has_stopped = |name: &String| stopped.iter().any(|step| step.object.namespace == *name);
-        progress
-            .namespaces
-            .retain(|name| !copy.status.failed_over.contains(name) || has_stopped(name));
-        if progress.namespaces.is_empty() {
-            return refuse("the applications have already failed over to this cluster");
-        }
-        // Where applications have run here, this cluster has the newer objects, and no last mile may replace them.
-        progress.without_source |= progress
-            .namespaces
-            .iter()
-            .any(|name| running.contains(name));
-        if running.is_empty()
-            && stopped.is_empty()
-            && claims::list(&site.cluster, &selection).await?.is_empty()
-        {
-            return refuse(
-                "no migration of this schedule has succeeded, so there is nothing to start; see `domain-ctl get migrations` at the source",
-            );
-        }
-    }
     let own = site.storage.domain(&progress.destination_domain).await?;
     if own.state != DomainState::Active {
         return refuse(&format!(
@@ -287,17 +263,10 @@ async fn check_failover(
     }
     progress.source_is_down =
         source.state != DomainState::Active || !site.storage.is_heard(&source.name).await?;
-    Ok(())
-}
-
-fn check_failback(running: &[String], progress: &mut Progress) -> Result<(), Error> {
-    progress.namespaces.retain(|name| running.contains(name));
-    if progress.namespaces.is_empty() {
-        return refuse(&format!(
-            "the applications of MigrationSchedule {} have not failed over",
-            progress.schedule
-        ));
-    }
+    // A source that serves is stopped before it is fenced, also if nothing is to be copied from it.
+    progress.without_source = (action.spec.action_parameter.failover_parameter)
+        .skip_source_operations
+        || (progress.keeps_copies && progress.source_is_down);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use super::course::{self, Party};
 use super::job::Job;
 use super::record::Record;
-use super::{stages, validation};
+use super::{readiness, stages, validation};
 use crate::site::{Site, namespace_of};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
 use isthmus_resources::action::ActionStage;
@@ -68,7 +68,15 @@ impl Worker {
             let seen = watched.latest();
             let is_held = self.pair.is_none() && seen.finalizers().iter().any(|it| it == FINALIZER);
             if seen.status.stage == ActionStage::Final && !is_held {
-                return;
+                let reported =
+                    readiness::report(&self.site, &self.cluster, self.pair.as_deref(), &seen).await;
+                let is_passing = reported.as_ref().is_err_and(Error::is_passing);
+                complaint.note(&subject(&seen), reported);
+                if !is_passing {
+                    return;
+                }
+                tokio::time::sleep(RETRY_AFTER).await;
+                continue;
             }
             if complaint
                 .note(&subject(&seen), self.turn(&seen).await)

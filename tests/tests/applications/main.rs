@@ -5,6 +5,7 @@
     reason = "a test may fail loudly in its helpers, too"
 )]
 
+mod checks;
 mod commands;
 mod failover;
 mod killed;

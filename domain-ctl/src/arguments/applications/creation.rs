@@ -177,6 +177,9 @@ pub struct NewSchedule {
     /// Also copy Jobs
     #[arg(long)]
     pub include_jobs: bool,
+    /// Also copy custom kinds that no registration names; nothing stops them, so they run in both clusters
+    #[arg(long)]
+    pub include_custom_resources: bool,
     /// Also copy NetworkPolicies that name address ranges
     #[arg(long)]
     pub include_network_policy_with_cidr: bool,

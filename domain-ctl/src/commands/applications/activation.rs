@@ -5,8 +5,8 @@ use super::place::{Place, refused, tell};
 use crate::arguments::applications::Migrated;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_applications::Selection;
 use isthmus_applications::scale::{self, Scope, Wish};
+use isthmus_applications::{Selection, cron, webhooks};
 use isthmus_resources::{Cluster, Error, MigrationSchedule, cluster, marks};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -61,6 +61,17 @@ pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(),
         for copy in &copies {
             warn_if_unfenced(&cluster, copy).await;
         }
+    }
+    let prepared = match active {
+        true => (cron::skip_missed_runs(&cluster, &selection).await)
+            .and(webhooks::expect_servers(&cluster, &selection).await),
+        false if steps.is_empty() => Ok(()),
+        false => webhooks::relax(&cluster, &selection).await,
+    };
+    if let Err(error) = prepared {
+        output::complain(&format!(
+            "warning: CronJobs or webhooks were not prepared: {error}"
+        ));
     }
     let mut failures = 0;
     for step in &steps {

@@ -96,6 +96,7 @@ fn schedule(name: &str, new: &NewSchedule) -> Result<MigrationSchedule, Failure>
         purge_deleted_resources: new.purge_deleted_resources,
         skip_service_update: new.skip_service_update,
         include_network_policy_with_cidr: new.include_network_policy_with_cidr,
+        include_custom_resources: new.include_custom_resources,
         selectors: map(&new.selectors),
         exclude_selectors: map(&new.exclude_selectors),
         include_optional_resource_types: Vec::from_iter(new.include_jobs.then(|| "Job".to_owned())),

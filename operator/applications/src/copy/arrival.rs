@@ -7,9 +7,9 @@ use super::survey::Task;
 use crate::claims::POLICY;
 use crate::collect::{holder, is_selected_subject};
 use crate::kinds::{CLAIM, VOLUME};
-use crate::object::{Object, text};
+use crate::object::Object;
 use crate::portable::{self, RECLAIM_POLICY, STORAGE_CLASS, portable};
-use crate::workload;
+use crate::{cloudnativepg, webhooks, workload};
 use isthmus_resources::marks::{MIGRATED, STOPPED_BY};
 use isthmus_resources::times;
 use serde_json::{Value, json};
@@ -37,6 +37,9 @@ impl Arrival {
             hash: portable::hash(&wanted),
         };
         arrival.settle(task, &wanted, None);
+        if !workload::runs(&arrival.object) {
+            cloudnativepg::hold(&mut arrival.object);
+        }
         if source.id() == VOLUME {
             // Reserved from its first moment, so that no other claim can take it.
             let (namespace, name) = holder(source);
@@ -166,19 +169,11 @@ pub(super) fn needs_replacement(source: &Object, existing: &Object) -> bool {
 
 fn wanted(task: Task<'_>, source: &Object) -> (Object, Vec<String>) {
     let (mut wanted, mut notes) = portable(source, task.selection);
-    if source.id().ends_with("WebhookConfiguration") && !task.selection.spec.start_applications {
-        // Its server arrives stopped. A webhook that must answer would refuse every request, even the one that starts it.
-        for webhook in wanted.items_mut(&["webhooks"]) {
-            let service = webhook.get("clientConfig").map(|config| &config["service"]);
-            let namespace = service.map_or("", |service| text(&service["namespace"]));
-            if task.selection.has_namespace(namespace)
-                && webhook.insert("failurePolicy".to_owned(), json!("Ignore"))
-                    != Some(json!("Ignore"))
-            {
-                notes.push("failurePolicy Fail -> Ignore, as its server is stopped".to_owned());
-            }
-        }
-        notes.dedup();
+    if source.id().ends_with("WebhookConfiguration")
+        && !task.selection.spec.start_applications
+        && webhooks::relax_in(&mut wanted, task.selection)
+    {
+        notes.push("failurePolicy Fail -> Ignore, as its server is stopped".to_owned());
     }
     (wanted, notes)
 }

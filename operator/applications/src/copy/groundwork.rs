@@ -3,7 +3,7 @@
 use super::arrival::Arrival;
 use super::change::{Change, Failure, Verb};
 use super::survey::{Side, Task};
-use crate::kinds::Kind;
+use crate::kinds::{Kind, Origin};
 use crate::object::Object;
 use crate::portable::portable;
 use crate::selection::is_skipped;
@@ -32,8 +32,11 @@ pub(super) async fn lay(task: Task<'_>, from: &Side, to: &mut Side) -> Result<Ve
     }
     let mut registrations = BTreeSet::new();
     for kind in kinds.values() {
-        registrations.extend(kind.registration.clone());
-        if to.serves(kind) {
+        if let Origin::Registered(name) = &kind.origin {
+            registrations.insert(name.clone());
+        }
+        // The definitions of shipped kinds come with their own installers, which refuse ones that they have not made.
+        if to.serves(kind) || to.objects.failure(kind).is_some() || kind.origin == Origin::Shipped {
             continue;
         }
         let name = format!("{}.{}", kind.plural, kind.group);

@@ -3,17 +3,17 @@
 use super::arrival::is_as_copied;
 use super::change::{Change, Failure, Route, Stamp, Verb};
 use super::groundwork::{self, NOT_BACK};
-use super::survey::{Side, Task, survey};
+use super::survey::{Side, Task, read_from, survey};
 use super::volumes::{self, Bound};
 use super::write::{Done, put};
 use super::{ports, purge, receipts};
-use crate::collect;
-use crate::kinds::{CLAIM, VOLUME};
-use crate::object::Object;
+use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
+use crate::object::{Object, ObjectName};
 use crate::selection::Selection;
 use crate::store::together;
+use crate::{collect, cron, inventory};
 use futures_util::FutureExt;
-use isthmus_resources::Error;
+use isthmus_resources::{Cluster, Error};
 
 /// Objects that are written at once.
 const WORKERS: usize = 4;
@@ -49,8 +49,32 @@ pub async fn run(
     carry_out(task).boxed().await
 }
 
+/// The objects that a copy from this cluster would take, in its order.
+///
+/// # Errors
+/// If the cluster can't be read.
+pub async fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<ObjectName>, Error> {
+    let mut kinds = Kind::all(&inventory::registrations(cluster).await?);
+    if selection.spec.include_custom_resources {
+        kinds.extend(inventory::others(cluster, &kinds).await?);
+    }
+    let side = read_from(cluster, selection, kinds).await?;
+    let claims = collect::claims(&side.objects, selection);
+    let volumes = claims.iter().filter_map(|it| it.1.clone().ok());
+    let mut objects = collect::objects(&side.objects, selection);
+    objects.sort_by_key(|it| rank(it) as u8);
+    let all = volumes.chain(claims.iter().map(|it| it.0)).chain(objects);
+    Ok(all.map(Object::full_name).collect())
+}
+
 async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
-    let (from, mut to) = survey(task).await?;
+    let (from, to, omissions) = survey(task).await?;
+    let mut changes = write(task, from, to).await?;
+    changes.extend(omissions);
+    Ok(changes)
+}
+
+async fn write(task: Task<'_>, from: Side, mut to: Side) -> Result<Vec<Change>, Error> {
     let mut changes = groundwork::lay(task, &from, &mut to).await?;
     let done = copy_volumes(task, &from, &to).await?;
     note(done, &mut changes, &mut to);
@@ -113,7 +137,12 @@ fn rank(object: &Object) -> Rank {
         "ServiceAccount" | "Role" | "ClusterRole" | "PriorityClass" => Rank::Rights,
         "ResourceQuota" | "LimitRange" => Rank::Guards,
         "ValidatingWebhookConfiguration" | "MutatingWebhookConfiguration" => Rank::Guards,
-        _ if object.kind.is_workload() || object.kind.registration.is_some() => Rank::Workloads,
+        _ if object.kind.is_workload()
+            || object.kind.is_registered()
+            || object.kind.origin == Origin::Found =>
+        {
+            Rank::Workloads
+        }
         _ => Rank::Settings,
     }
 }
@@ -149,6 +178,15 @@ async fn copy_volumes(task: Task<'_>, from: &Side, to: &Side) -> Result<Vec<Done
 
 async fn copy_object(task: Task<'_>, source: &Object, to: &Side) -> Result<Done, Error> {
     let existing = to.objects.twin(source);
+    if let Some(flaw) = &source.kind.flaw {
+        return Done::failed(source, existing, Failure::refused(flaw));
+    }
+    if let Some(why) = to.objects.failure(&source.kind) {
+        return Ok(Done::skip(
+            source,
+            &format!("the other cluster does not list its kind: {why}"),
+        ));
+    }
     if !to.serves(&source.kind) {
         let (kind, version) = (&source.kind.name, source.kind.api_version());
         let why = format!("the other cluster does not serve {kind} in {version}");
@@ -161,7 +199,20 @@ async fn copy_object(task: Task<'_>, source: &Object, to: &Side) -> Result<Done,
         }
         return Ok(done);
     }
-    put(task, source, existing).await
+    let mut done = put(task, source, existing).await?;
+    if let (Some(time), Some(twin), false) = (cron::last_run(source), &done.object, task.is_plan())
+    {
+        match cron::advance(&task.route.to, twin, time).await {
+            // The rights that 0.2 installed lack this one.
+            Err(error) if error.code() == Some(403) => done
+                .change
+                .notes
+                .push(format!("it may repeat its last run: {error}")),
+            Err(error) => return Done::failed(source, existing, error.into()),
+            Ok(()) => {}
+        }
+    }
+    Ok(done)
 }
 
 async fn link_owners(

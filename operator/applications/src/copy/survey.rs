@@ -1,8 +1,9 @@
 //! Reading both clusters before anything is written, and refusing a copy that would hit a running application.
 
-use super::change::{Direction, Route, Stamp};
+use super::change::{Change, Direction, Route, Stamp};
+use super::omissions;
 use crate::inventory::{self, Inventory};
-use crate::kinds::{CLAIM, Kind, VOLUME};
+use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::Object;
 use crate::selection::{Selection, read_namespaces};
 use crate::{collect, workload};
@@ -49,21 +50,32 @@ pub(super) struct Side {
 }
 
 impl Side {
+    /// Whether its objects of this kind are all known.
     pub fn serves(&self, kind: &Kind) -> bool {
         (self.kinds.iter()).any(|served| served.id == kind.id && served.version == kind.version)
+            && self.objects.failure(kind).is_none()
     }
 }
 
-/// Both clusters. The objects of `from` include the selected namespaces that exist.
-pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side), Error> {
+/// Both clusters. The objects of `from` include the selected namespaces that exist. The changes name what stays behind.
+pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), Error> {
     let (route, selection) = (task.route, task.selection);
     let mut registrations = inventory::registrations(&route.from).await?;
     if task.is_back() {
         // The side with the originals decides; the other one fills in for a cluster that was rebuilt.
         registrations.splice(0..0, inventory::registrations(&route.to).await?);
     }
-    let all = Kind::all(&registrations);
-    let from = read_from(task, all.clone()).await?;
+    let mut all = Kind::all(&registrations);
+    all.extend(inventory::others(&route.from, &all).await?);
+    let from = read_from(&route.from, selection, all.clone()).await?;
+    let left = all
+        .iter()
+        .filter(|kind| matches!(kind.origin, Origin::Found | Origin::Local) || kind.id == "Job");
+    let left = left
+        .filter(|kind| !selection.takes_kind(kind))
+        .cloned()
+        .map(Arc::new);
+    let omissions = omissions::list(task, &from, left.collect()).await?;
 
     let mut needed = BTreeSet::from([CLAIM.to_owned()]);
     for object in collect::objects(&from.objects, selection) {
@@ -88,7 +100,7 @@ pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side), Error> {
     if !task.is_back() {
         refuse_if_running(&from.objects, &objects)?;
     }
-    Ok((from, Side { kinds, objects }))
+    Ok((from, Side { kinds, objects }, omissions))
 }
 
 /// The refusal to write where this copy was started.
@@ -101,8 +113,11 @@ pub(super) fn started(workload: &Object) -> Error {
     ))
 }
 
-async fn read_from(task: Task<'_>, mut kinds: Vec<Kind>) -> Result<Side, Error> {
-    let (cluster, selection) = (&task.route.from, task.selection);
+pub(super) async fn read_from(
+    cluster: &Cluster,
+    selection: &Selection,
+    mut kinds: Vec<Kind>,
+) -> Result<Side, Error> {
     kinds.retain(|kind| selection.takes_kind(kind) || kind.id == CLAIM || kind.id == VOLUME);
     let kinds = inventory::served(cluster, kinds).await?;
     let mut objects = Inventory::read(cluster, &kinds, &selection.namespaces).await?;

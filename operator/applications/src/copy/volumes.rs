@@ -77,10 +77,9 @@ pub(super) async fn link_owners(
     let mut links = Vec::new();
     for link in source.owners() {
         let owner = copied.iter().find(|owner| link["uid"] == owner.uid());
+        let owner = owner.filter(|owner| !crate::cloudnativepg::adopts_claims(owner));
         if let Some(twin) = owner.and_then(|owner| to.twin(owner)) {
-            let mut link = link.clone();
-            link["uid"] = json!(twin.uid());
-            links.push(link);
+            links.push(link_to(twin, link));
         }
     }
     match to.twin(source) {
@@ -105,12 +104,20 @@ pub(super) async fn relink_owners(
         });
         let twin = owner.and_then(|owner| to.twin(owner));
         if let Some(twin) = twin.filter(|twin| link["uid"] != twin.uid()) {
-            let mut link = link.clone();
-            link["uid"] = json!(twin.uid());
-            links.push(link);
+            links.push(link_to(twin, link));
         }
     }
     add_owners(task, claim, &links).await
+}
+
+/// Without `blockOwnerDeletion`: where owner references are checked, as on OpenShift, that needs the right to the owner's finalizers.
+fn link_to(owner: &Object, original: &Value) -> Value {
+    let mut link = original.clone();
+    link["uid"] = json!(owner.uid());
+    if let Some(fields) = link.as_object_mut() {
+        fields.remove("blockOwnerDeletion");
+    }
+    link
 }
 
 async fn add_owners(task: Task<'_>, claim: &Object, links: &[Value]) -> Result<bool, Error> {
@@ -122,6 +129,7 @@ async fn add_owners(task: Task<'_>, claim: &Object, links: &[Value]) -> Result<b
         for link in links {
             let is_same = |old: &Value| old["kind"] == link["kind"] && old["name"] == link["name"];
             match owners.iter().position(is_same) {
+                Some(place) if owners[place]["uid"] == link["uid"] => {}
                 Some(place) => owners[place] = link.clone(),
                 None => owners.push(link.clone()),
             }

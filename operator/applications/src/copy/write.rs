@@ -103,11 +103,30 @@ async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done
     let mut object = None;
     if let Some(stamp) = task.stamp {
         arrival.stamp(task, stamp);
+        check_switches_stay(task, &arrival.object).await?;
         let written = store::create(task.target(&arrival.object.kind), &arrival.object).await?;
         object = Some(with_status(task, written, &arrival.object).await?);
     }
     let change = Change::new(&arrival.object, verb, arrival.notes);
     Ok(Done { change, object })
+}
+
+/// The API server drops a field that the kind's schema lacks, and the copy would then run.
+async fn check_switches_stay(task: Task<'_>, object: &Object) -> Result<(), Failure> {
+    if !object.kind.is_registered() || !object.kind.is_workload() {
+        return Ok(());
+    }
+    let stored = store::preview(task.target(&object.kind), object).await?;
+    let mut paths = object.kind.switches.iter().map(|it| &it.path);
+    match paths
+        .find(|path| path[0] != "status" && !object.at(path).is_null() && stored.at(path).is_null())
+    {
+        None => Ok(()),
+        Some(path) => Err(Failure::refused(format!(
+            "it can't be stopped, because its kind has no field {} in the other cluster; correct that in an ApplicationRegistration",
+            path.join(".")
+        ))),
+    }
 }
 
 async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Done, Failure> {

@@ -3,7 +3,7 @@
 use crate::back::failed_over;
 use crate::manifests::*;
 use crate::sites::*;
-use isthmus_applications::copy::Verb;
+use isthmus_applications::copy::{Direction, Verb};
 use serde_json::{Value, json};
 
 const MACHINE: &str = "VirtualMachine";
@@ -44,7 +44,6 @@ fn registered_kinds_are_copied_with_their_definitions_and_switched_off() {
         "customSuspendOptions": [
             {"path": "spec.mode", "type": "string", "value": "off"},
             {"path": "spec.paused", "type": "bool"},
-            {"path": "metadata.namespace", "type": "string", "value": "default"},
         ],
     });
     let custom = |kind, spec| {
@@ -106,6 +105,92 @@ fn registered_kinds_are_copied_with_their_definitions_and_switched_off() {
 }
 
 #[test]
+fn a_stop_field_may_have_dots_in_its_key_and_one_that_can_not_be_used_fails_the_copy() {
+    let rows = [
+        (
+            "metadata.annotations.example.com/asleep",
+            Some("/metadata/annotations/example.com~1asleep"),
+        ),
+        (
+            "spec.template.metadata.labels.a.b/c",
+            Some("/spec/template/metadata/labels/a.b~1c"),
+        ),
+        (
+            r"spec.config.server\.mode",
+            Some("/spec/config/server.mode"),
+        ),
+        ("metadata.namespace", None),
+        ("spec.sets[0].mode", None),
+    ];
+    let (source, destination) = (
+        Site::with(&[registrations()]),
+        Site::with(&[registrations()]),
+    );
+    let kind = |row: usize| format!("Sleeper{row}x");
+    let mut entries = Vec::new();
+    for (row, (path, _)) in rows.iter().enumerate() {
+        let switch = json!({"path": path, "type": "string", "value": "on"});
+        entries.push(json!({"group": "example.com", "version": "v1", "kind": kind(row), "suspendOptions": switch}));
+        source.add(&[definition("example.com", &kind(row))]);
+        source.add(&[object(
+            "example.com/v1",
+            &kind(row),
+            "db",
+            json!({"spec": {}}),
+        )]);
+    }
+    source.add(&[registration(json!(entries))]);
+    let changes = run(&route(&source, &destination, Direction::Forward), &blue()).expect("it ends");
+    for (row, (path, pointer)) in rows.iter().enumerate() {
+        match pointer {
+            Some(pointer) => assert_eq!(
+                destination.read(&kind(row), "db").pointer(pointer),
+                Some(&json!("on"))
+            ),
+            None => {
+                assert!(said(&changes, &format!("sleeper{row}x blue/db")).contains(path));
+                assert!(!destination.has(&kind(row), "db"));
+            }
+        }
+    }
+    assert_eq!(errors(&changes).len(), 2);
+    destination.scale(&START);
+    for (row, (_, pointer)) in rows.iter().enumerate().take(3) {
+        assert_eq!(
+            pointer.and_then(|it| destination.read(&kind(row), "db").pointer(it).cloned()),
+            None
+        );
+    }
+}
+
+#[test]
+fn a_cloudnativepg_cluster_arrives_hibernated_without_a_registration() {
+    let kind = definition("postgresql.cnpg.io", "Cluster");
+    let (source, destination) = (Site::with(std::slice::from_ref(&kind)), Site::with(&[kind]));
+    source.add(&[object(
+        "postgresql.cnpg.io/v1",
+        "Cluster",
+        "db",
+        json!({"spec": {"instances": 1}}),
+    )]);
+    migrate(&source, &destination, &blue());
+    let marks = || {
+        let all = destination.read("Cluster", "db")["metadata"]["annotations"].take();
+        json!([
+            all["cnpg.io/hibernation"],
+            all["cnpg.io/reconciliationLoop"]
+        ])
+    };
+    assert_eq!(
+        named(&migrate(&source, &destination, &blue()), Verb::Unchanged),
+        ["cluster blue/db"]
+    );
+    assert_eq!(marks(), json!(["on", "disabled"]));
+    destination.scale(&START);
+    assert_eq!(marks(), json!([null, null]));
+}
+
+#[test]
 fn a_machine_runs_at_the_destination_if_it_ran_at_the_source() {
     let (running, stopped) = (
         json!({"created": true, "printableStatus": "Running"}),
@@ -149,7 +234,7 @@ fn a_machine_runs_at_the_destination_if_it_ran_at_the_source() {
             "manual",
             json!({"runStrategy": "Manual"}),
             &running,
-            "Always",
+            "Manual",
         ),
         (
             "manual-off",
@@ -185,6 +270,9 @@ fn a_machine_runs_at_the_destination_if_it_ran_at_the_source() {
             "{name}"
         );
     }
+    let mut starts = destination.requests();
+    starts.retain(|it| it.group == "subresources.kubevirt.io");
+    assert_eq!(Vec::from_iter(starts.iter().map(|it| &it.name)), ["manual"]);
 }
 
 #[test]

@@ -72,14 +72,17 @@ impl Rounds {
     fn one(&mut self) -> Result<(), Refusal> {
         let wanted = self.wanted()?;
         let running = self.ledger.lock().pods[self.site.index()].clone();
-        for (name, volumes) in wanted
+        for (name, workload) in wanted
             .iter()
             .filter(|(name, _)| !running.contains_key(*name))
         {
-            self.start(name, volumes)?;
+            self.start(name, workload)?;
         }
         for pod in self.client.list("Pod", "blue")? {
             let name = pod["metadata"]["name"].as_str().unwrap();
+            if pod["metadata"]["ownerReferences"].is_null() {
+                continue;
+            }
             let stays = wanted.contains_key(name) || self.ledger.lock().stuck.contains(name);
             if stays && !self.terminating.contains(name) {
                 continue;
@@ -109,7 +112,7 @@ impl Rounds {
         Ok(())
     }
 
-    /// The pods that the workloads ask for, each with its `volumes`.
+    /// The pods that the workloads ask for, each with its workload.
     fn wanted(&self) -> Result<BTreeMap<String, Value>, Refusal> {
         let mut pods = BTreeMap::new();
         for kind in ["Deployment", "StatefulSet", "VirtualMachine"] {
@@ -122,9 +125,15 @@ impl Rounds {
                     .as_u64()
                     .unwrap_or((spec["runStrategy"] == "Always").into())
                 {
+                    let version = if kind == "VirtualMachine" {
+                        "kubevirt.io/v1"
+                    } else {
+                        "apps/v1"
+                    };
+                    let owner = json!({"apiVersion": version, "kind": kind, "name": name, "uid": workload["metadata"]["uid"]});
                     pods.insert(
                         format!("{name}-{replica}"),
-                        spec["template"]["spec"]["volumes"].clone(),
+                        json!({"owner": owner, "volumes": spec["template"]["spec"]["volumes"]}),
                     );
                 }
             }
@@ -132,7 +141,8 @@ impl Rounds {
         Ok(pods)
     }
 
-    fn start(&self, name: &str, volumes: &Value) -> Result<(), Refusal> {
+    fn start(&self, name: &str, workload: &Value) -> Result<(), Refusal> {
+        let volumes = &workload["volumes"];
         let volume = volumes[0]["persistentVolumeClaim"]["claimName"]
             .as_str()
             .map(|claim| self.volume_of(claim))
@@ -150,7 +160,7 @@ impl Rounds {
         self.client.apply_object(&json!({
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {"name": name, "namespace": "blue"},
+            "metadata": {"name": name, "namespace": "blue", "ownerReferences": [workload["owner"]]},
             "spec": {"nodeName": self.site.name(), "containers": [{"name": "main", "image": "main:1"}], "volumes": volumes},
             "status": {"phase": "Running"},
         }))?;

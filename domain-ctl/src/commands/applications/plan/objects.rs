@@ -5,13 +5,13 @@ use super::sites::{Site, Sites};
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::copy::{self, Direction, Route};
 use isthmus_applications::scale::{self, Scope, Step, Wish};
-use isthmus_applications::{DRIVER, Selection};
+use isthmus_applications::{DRIVER, Selection, users};
 use isthmus_resources::Error;
 
 /// Starts all that is stopped.
-pub const START: Wish = Wish::Start { stopped_by: None };
+const START: Wish = Wish::Start { stopped_by: None };
 /// Stops all that runs.
-pub const STOP: Wish = Wish::Stop { by: None };
+const STOP: Wish = Wish::Stop { by: None };
 
 /// The objects that move.
 pub struct Application<'a> {
@@ -53,20 +53,6 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Whether the destination has neither a workload nor a claim.
-    pub async fn has_no_copies(&self) -> Result<bool, Error> {
-        let Some(site) = &self.sites.destination else {
-            return Ok(false);
-        };
-        Ok(self
-            .steps(Side::Destination, START, Scope::All)
-            .await?
-            .is_empty()
-            && claims::list(&site.cluster, &self.selection)
-                .await?
-                .is_empty())
-    }
-
     /// Lists and returns what is stopped. For a source that can't be looked at, it lists the destination's copies.
     pub async fn stop(&self, side: Side, mut part: Part<'_>) -> Result<Vec<Step>, Error> {
         if self.site(side).is_none() {
@@ -88,6 +74,10 @@ impl<'a> Application<'a> {
     /// Lists the pods that have to end.
     pub async fn wait(&self, side: Side, mut part: Part<'_>) -> Result<(), Error> {
         if let Some(site) = self.site(side) {
+            match users::check_stoppable(&site.cluster, &self.selection).await {
+                Err(Error::Refused(why)) => part.sheet.refusals.push(why),
+                checked => checked?,
+            }
             for pod in claims::pods(&site.cluster, &self.claims).await? {
                 part.add(
                     "wait",
@@ -144,16 +134,8 @@ impl<'a> Application<'a> {
 
     async fn copies(&self, change: &str, detail: &str, mut part: Part<'_>) -> Result<(), Error> {
         if let Some(site) = &self.sites.destination {
-            // A plan from a cluster to itself names what the schedule selects there. Only the way back allows running copies.
-            let (from, to) = (site.cluster.clone(), site.cluster.clone());
-            let route = Route {
-                from,
-                to,
-                to_admin: None,
-                direction: Direction::Back,
-            };
-            for found in copy::plan(&route, &self.selection).await? {
-                part.add_object(change, &found.object, detail);
+            for object in copy::selected(&site.cluster, &self.selection).await? {
+                part.add_object(change, &object, detail);
             }
         }
         Ok(())
@@ -178,18 +160,8 @@ impl<'a> Application<'a> {
     }
 }
 
-/// Whether a wish would change any of the destination's copies in a namespace.
-pub async fn would_change(sites: &Sites, namespace: &str, wish: &Wish) -> Result<bool, Error> {
-    let Some(site) = &sites.destination else {
-        return Ok(false);
-    };
-    let selection = selection(sites, &[namespace.to_owned()]);
-    Ok(!scale::plan(&site.cluster, &selection, wish, Scope::Copies)
-        .await?
-        .is_empty())
-}
-
-fn selection(sites: &Sites, namespaces: &[String]) -> Selection {
+/// What the schedule selects in these namespaces.
+pub fn selection(sites: &Sites, namespaces: &[String]) -> Selection {
     let mut spec = sites.schedule.spec.template.spec.clone();
     spec.start_applications = false;
     Selection {

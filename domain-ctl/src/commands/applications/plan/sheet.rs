@@ -44,6 +44,8 @@ pub struct Sheet {
     steps: Vec<Step>,
     /// What could not be looked at, and what that means.
     pub unseen: Vec<String>,
+    /// What a person should know, though it would succeed.
+    pub warnings: Vec<String>,
     /// Why it would be refused or undone.
     pub refusals: Vec<String>,
 }
@@ -105,6 +107,7 @@ impl Sheet {
             last_copy: None,
             steps: Vec::new(),
             unseen: Vec::new(),
+            warnings: Vec::new(),
             refusals: Vec::new(),
         }
     }
@@ -165,6 +168,7 @@ impl Sheet {
                 &rows,
             ));
         }
+        text.extend((self.warnings.iter()).map(|line| format!("\nWarning: {}\n", visible(line))));
         if !self.unseen.is_empty() {
             text.push_str("\nNot looked at:\n");
             text.extend(

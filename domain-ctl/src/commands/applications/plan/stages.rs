@@ -1,8 +1,8 @@
 //! The stages of a failover and of a failback, in the operator's order.
 
-use super::objects::{Application, START, STOP, would_change};
+use super::objects::{Application, selection};
 use super::sheet::{Part, Sheet, Side};
-use super::sites::Sites;
+use super::sites::{Site, Sites};
 use super::storage;
 use crate::arguments::Arguments;
 use crate::commands::applications::domains;
@@ -10,9 +10,21 @@ use crate::commands::applications::movement::Request;
 use crate::failure::Failure;
 use isthmus_applications::claims::Claim;
 use isthmus_applications::copy::Direction;
+use isthmus_applications::moves::{self, Move};
 use isthmus_resources::action::{ActionStage, ActionType};
 use isthmus_resources::{Error, marks};
 use kube::ResourceExt;
+
+const HAVE_RUN: &str = "applications have run at the destination";
+
+/// What a failover does with the source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SourcePart {
+    /// It is only fenced, for this reason.
+    Skipped(&'static str),
+    Stopped,
+    StoppedAndCopied,
+}
 
 /// Puts all steps and refusals on the sheet.
 pub async fn fill(
@@ -27,20 +39,21 @@ pub async fn fill(
             .extend(request.unfinished(&site.cluster).await?);
     }
     check_domains(sites, sheet);
-    let skip = match request.action {
-        ActionType::Failback => keep_failed_over(sites, sheet).await.map(|()| None)?,
-        _ => keep_startable(sites, sheet)
-            .await?
-            .then_some("applications have run at the destination"),
-    };
-    let skip = skip.or(request.skips_source.then_some("--skip-source-operations"));
-    if sheet.namespaces.is_empty() {
+    let Some(decision) = decide(request, sites, sheet).await? else {
         return Ok(());
-    }
+    };
+    let is_fenced = state(sites, sheet.source_domain.as_deref()) == Some("Inactive");
+    let source = match (request.skips_source, decision.keeps_copies) {
+        (true, _) => SourcePart::Skipped("--skip-source-operations"),
+        (false, true) if is_fenced => SourcePart::Skipped(HAVE_RUN),
+        (false, true) => SourcePart::Stopped,
+        (false, false) => SourcePart::StoppedAndCopied,
+    };
+    (sheet.namespaces, sheet.warnings) = (decision.namespaces, decision.warnings);
     let application = Application::read(sites, &sheet.namespaces).await?;
     match request.action {
         ActionType::Failback => failback(arguments, sites, &application, sheet).await,
-        _ => failover(arguments, sites, &application, skip, sheet).await,
+        _ => failover(arguments, sites, &application, source, sheet).await,
     }
 }
 
@@ -78,63 +91,40 @@ fn check_domains(sites: &Sites, sheet: &mut Sheet) {
     sheet.refusals.push(why.to_owned());
 }
 
-/// Leaves the namespaces that a failback moves: those that failed over, or were started by hand.
-async fn keep_failed_over(sites: &Sites, sheet: &mut Sheet) -> Result<(), Error> {
-    let Some(status) = sites.destination.as_ref().map(|it| &it.schedule.status) else {
-        return Ok(());
+/// The operator's decision; none if it refuses.
+async fn decide(
+    request: &Request,
+    sites: &Sites,
+    sheet: &mut Sheet,
+) -> Result<Option<Move>, Error> {
+    let Some(Site { cluster, schedule }) = &sites.destination else {
+        return Ok(Some(Move {
+            namespaces: sheet.namespaces.clone(),
+            ..Move::default()
+        }));
     };
-    for namespace in std::mem::take(&mut sheet.namespaces) {
-        if status.application_activated
-            && (status.failed_over.contains(&namespace)
-                || would_change(sites, &namespace, &STOP).await?)
-        {
-            sheet.namespaces.push(namespace);
+    let selection = selection(sites, &sheet.namespaces);
+    let decision = match request.action {
+        ActionType::Failback => moves::failback(cluster, schedule, &selection).await,
+        _ => moves::failover(cluster, schedule, &selection).await,
+    };
+    match decision {
+        Err(Error::Refused(why)) => {
+            sheet.namespaces.clear();
+            sheet.refusals.push(why);
+            Ok(None)
         }
+        decision => decision.map(Some),
     }
-    if sheet.namespaces.is_empty() {
-        let why = format!(
-            "the applications of MigrationSchedule {} have not failed over",
-            sheet.schedule
-        );
-        sheet.refusals.push(why);
-    }
-    Ok(())
 }
 
-/// Leaves the namespaces that a failover moves. Returns whether any has run at the destination, which then has the newer objects.
-async fn keep_startable(sites: &Sites, sheet: &mut Sheet) -> Result<bool, Error> {
-    let status = sites.destination.as_ref().map(|it| &it.schedule.status);
-    let Some(status) = status.filter(|it| it.application_activated) else {
-        return Ok(false);
-    };
-    let mut has_run = false;
-    for namespace in std::mem::take(&mut sheet.namespaces) {
-        let has_moved = status.failed_over.contains(&namespace);
-        if !has_moved || would_change(sites, &namespace, &START).await? {
-            has_run |= has_moved || would_change(sites, &namespace, &STOP).await?;
-            sheet.namespaces.push(namespace);
-        }
-    }
-    if sheet.namespaces.is_empty() {
-        sheet
-            .refusals
-            .push("the applications have already failed over".to_owned());
-    }
-    Ok(has_run)
-}
-
-/// `skip` says why the source is left out, if it is.
 async fn failover(
     arguments: &Arguments,
     sites: &Sites,
     application: &Application<'_>,
-    skip: Option<&str>,
+    source: SourcePart,
     sheet: &mut Sheet,
 ) -> Result<(), Failure> {
-    if sheet.last_copy.is_none() && application.has_no_copies().await? {
-        let why = "no migration of this schedule has succeeded, so there is nothing to start";
-        sheet.refusals.push(why.to_owned());
-    }
     if let Some(state) =
         state(sites, sheet.destination_domain.as_deref()).filter(|it| *it != "Active")
     {
@@ -146,7 +136,7 @@ async fn failover(
     let schedule = format!("migrationschedule {}/{}", sheet.namespace, sheet.schedule);
     let mut part = sheet.part(ActionStage::ScaleDownSource, Side::Source);
     let mut stopped = Vec::new();
-    if let Some(why) = skip {
+    if let SourcePart::Skipped(why) = source {
         part.add(
             "skip",
             "the source",
@@ -166,8 +156,14 @@ async fn failover(
                 )
                 .await?;
         }
-        let part = sheet.part(ActionStage::LastMileMigration, Side::Destination);
-        application.copy(Direction::Forward, part).await?;
+        let mut part = sheet.part(ActionStage::LastMileMigration, Side::Destination);
+        if source == SourcePart::Stopped {
+            stopped.clear();
+            part.add("skip", "the last migration", HAVE_RUN);
+            application.in_place(part).await?;
+        } else {
+            application.copy(Direction::Forward, part).await?;
+        }
     }
     let mut part = sheet.part(ActionStage::DeactivateSource, Side::Storage);
     let change = if is_fenced { "unchanged" } else { "deactivate" };
