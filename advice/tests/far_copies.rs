@@ -205,6 +205,7 @@ impl Cluster {
             incarnation: Incarnation(1).to_string(),
             starts: starts_counted(1),
             acted_on_revision: self.catalog.revision,
+            secret_keys: vec![0],
             ..NodeTelemetry::default()
         };
         let seen = Observation {

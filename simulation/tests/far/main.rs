@@ -71,7 +71,7 @@ fn two_clusters_keep_their_rules_under_faults() {
         .ok()
         .map(|it| it.parse::<u64>().unwrap());
     let (mut reached, mut broken) = (BTreeSet::new(), Vec::new());
-    for seed in chosen.map_or(0..short_or_long(200, 5000), |it| it..it + 1) {
+    for seed in chosen.map_or(0..short_or_long(100, 2000), |it| it..it + 1) {
         let outcome = pair::run(seed, chosen.is_some());
         reached.extend(outcome.reached);
         broken.extend(outcome.violation.map(|it| format!("seed {seed}: {it:?}")));

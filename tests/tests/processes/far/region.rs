@@ -63,7 +63,10 @@ fn a_database_starts_in_the_far_region_with_every_commit_before_the_point_and_co
     until_more(&answered, 20);
     near.kill_at_once(&Node::ALL);
     for disk in &disks {
-        disk.done("detach --force --timeout 0");
+        assert_says(
+            &disk.refused("detach --force --timeout 0"),
+            "its I/O fails now",
+        );
     }
     drop(server);
     client.join().unwrap();

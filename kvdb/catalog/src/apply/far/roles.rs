@@ -70,7 +70,8 @@ impl Catalog {
             }
             (Role::Superseded, Some(Relation::Same))
             | (Role::Superseded | Role::Source, Some(Relation::Behind | Relation::Diverged)) => {
-                return Ok(self.common_point(record));
+                let has_volumes = |it: &PointRecord| !self.volumes_of_point(record, *it).is_empty();
+                return Ok(self.common_point(record).filter(has_volumes));
             }
             (Role::Receiver, _) => "this cluster is the receiver already",
             (Role::Superseded, _) => "the peer is no source: fail over at one of the two ends",

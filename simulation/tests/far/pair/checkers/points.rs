@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct Points {
-    /// The end that has cut each point, and the content by the volumes' ids there.
-    cut: BTreeMap<PointId, (usize, BTreeMap<VolumeId, Content>)>,
+    /// By the end that has cut it, each point's content by the volumes' ids there. Two sources that went on apart may use the same id.
+    cut: BTreeMap<(usize, PointId), BTreeMap<VolumeId, Content>>,
     /// The names that each end's volumes had when it last completed a point with them.
     names: BTreeMap<(usize, VolumeId), String>,
 }
@@ -65,10 +65,14 @@ impl Points {
         self.names
             .extend(members.map(|id| ((commit.at, *id), catalog.volumes[id].name.clone())));
         if point.received_ms.is_none() {
-            self.cut.insert(point.id, (commit.at, images));
+            self.cut.insert((commit.at, point.id), images);
             return Ok(());
         }
-        let (source, mut wanted) = self.cut[&point.id].clone();
+        let mut ends = [1 - commit.at, commit.at].into_iter();
+        let source = ends
+            .find(|it| self.cut.contains_key(&(*it, point.id)))
+            .unwrap();
+        let mut wanted = self.cut[&(source, point.id)].clone();
         // An erased volume leaves its snapshots.
         let is_live = |id: &VolumeId| commit.clusters[source].live_volumes().contains(id);
         wanted.retain(|id, _| images.contains_key(id) || (source != commit.at && is_live(id)));
