@@ -6,10 +6,14 @@ use crate::events::{self, Severity};
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{self, Scope, Wish};
-use isthmus_applications::{moves, webhooks};
+use isthmus_applications::{Selection, moves, users, webhooks};
 use isthmus_resources::cluster::{edit, list};
 use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const CONTROLLERS_ACT_WITHIN: Duration = Duration::from_secs(30);
 
 /// What runs at the destination in place of the source's workloads.
 struct Moved {
@@ -88,14 +92,20 @@ async fn stop_moved(
     if let Err(error) = webhooks::relax(&site.cluster, &selection).await {
         tracing::warn!(%error, "the application's webhooks stay strict");
     }
-    for step in scale::plan(
+    let steps = scale::plan(
         &site.cluster,
         &selection,
         &Wish::Stop { by: None },
         Scope::All,
     )
-    .await?
-    {
+    .await?;
+    let mut are_ending = false;
+    for step in steps {
+        // A built-in workload may be the controller of the registered kinds before it.
+        if !step.is_custom() && std::mem::take(&mut are_ending) {
+            await_custom_pods(site, &selection).await?;
+        }
+        are_ending |= step.is_registered();
         step.apply(&site.cluster).await?;
         let text = format!("Stopped, because it has failed over: {step}");
         events::record(
@@ -115,6 +125,19 @@ async fn stop_moved(
     })
     .await?;
     Ok(claims)
+}
+
+/// Fenced pods may never end, so this gives their controllers only a short time.
+async fn await_custom_pods(site: &Site, selection: &Selection) -> Result<(), Error> {
+    let deadline = Instant::now() + CONTROLLERS_ACT_WITHIN;
+    while Instant::now() < deadline
+        && !users::of_custom_kinds(&site.cluster, selection)
+            .await?
+            .is_empty()
+    {
+        tokio::time::sleep(crate::workers::RETRY_AFTER).await;
+    }
+    Ok(())
 }
 
 async fn moved(

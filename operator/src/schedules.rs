@@ -88,6 +88,16 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'stat
     {
         if schedule.spec.auto_suspend || !copy.status.failed_over.is_empty() {
             paused = Some(WHILE_ACTIVE_THERE);
+            if !schedule.spec.suspend {
+                // So that nobody sees it suspended without the reason.
+                let api = site
+                    .cluster
+                    .within::<MigrationSchedule>(&namespace_of(&schedule));
+                edit_status(&api, &schedule.name_any(), |it| {
+                    WHILE_ACTIVE_THERE.clone_into(&mut it.status.reason)
+                })
+                .await?;
+            }
             schedule = suspend(site, schedule, ACTIVE_THERE).await?;
         }
         leftovers::stop(site, &schedule, &destination).await?;

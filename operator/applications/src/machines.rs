@@ -17,6 +17,15 @@ pub(crate) fn note_if_running(object: &mut Object) {
     }
 }
 
+/// An original whose site was lost has no mark, though its copy ran.
+pub(crate) fn with_mark_of(original: &Object, copy: &Object) -> Object {
+    let mut original = original.clone();
+    if copy.is_marked(WAS_RUNNING) {
+        original.annotate(WAS_RUNNING, "true");
+    }
+    original
+}
+
 /// Whether it has its strategy back, and still has to be started.
 pub(crate) fn is_to_start(object: &Object) -> bool {
     is_manual(object) && object.is_marked(WAS_RUNNING)

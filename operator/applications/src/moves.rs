@@ -18,8 +18,18 @@ pub struct Move {
     pub running: Vec<String>,
     /// Applications have run at the destination. Its objects may be the newer ones, so no last migration replaces them.
     pub keeps_copies: bool,
+    /// Some copies still count as started, so even an operator that does not know `keeps_copies` can't overwrite them.
+    pub has_started_copies: bool,
     /// What a person should know.
     pub warnings: Vec<String>,
+}
+
+impl Move {
+    /// Whether a failover only fences the source. One that serves is stopped first, also if nothing is to be copied from it.
+    #[must_use]
+    pub fn leaves_out_source(&self, is_source_down: bool) -> bool {
+        self.keeps_copies && (is_source_down || !self.has_started_copies)
+    }
 }
 
 /// A failover of the selected namespaces. `copy` is the destination's static copy of the schedule.
@@ -61,9 +71,15 @@ pub async fn failover(
     let warnings = managed.filter(|it| tools.insert(it.0)).map(|(tool, object)| {
         format!("{tool} manages {object}: suspend it at the source, or it starts the application there again")
     });
+    let keeps_copies = namespaces.iter().any(|name| running.contains(name));
+    let stop = Wish::Stop { by: None };
     Ok(Move {
         warnings: warnings.collect(),
-        keeps_copies: namespaces.iter().any(|name| running.contains(name)),
+        keeps_copies,
+        has_started_copies: keeps_copies
+            && !scale::plan(destination, selection, &stop, Scope::Copies)
+                .await?
+                .is_empty(),
         namespaces,
         running,
     })

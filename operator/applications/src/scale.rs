@@ -60,8 +60,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// The steps that a wish needs. CronJobs stop first and start last. Custom kinds stop before the others, which may be their controllers,
-/// and start after them. Workloads that are as wished have none. It writes nothing.
+/// The steps that a wish needs, [in order](put_in_order). Workloads that are as wished have none. It writes nothing.
 ///
 /// # Errors
 /// If the workloads can't be listed.
@@ -89,11 +88,16 @@ pub async fn plan(
             });
         }
     }
+    put_in_order(&mut steps);
+    Ok(steps)
+}
+
+/// CronJobs stop first and start last. Custom kinds stop before the others, which may be their controllers, and start after them.
+pub fn put_in_order(steps: &mut [Step]) {
     steps.sort_by_key(|step| {
         let place = 2 * i8::from(step.is_cron_job()) + i8::from(step.is_custom());
-        if wish.starts() { place } else { -place }
+        if step.wish.starts() { place } else { -place }
     });
-    Ok(steps)
 }
 
 /// The running workloads that are not Ready; none if no workload runs.
@@ -117,10 +121,13 @@ pub(crate) async fn workloads(
     selection: &Selection,
 ) -> Result<Inventory, Error> {
     let mut kinds = Kind::all(&inventory::registrations(cluster).await?);
-    // A registered kind without a switch may still own workloads.
+    if selection.spec.include_custom_resources {
+        kinds.extend(inventory::others(cluster, &kinds).await?);
+    }
+    // A custom kind without a switch may still own workloads.
     kinds.retain(|kind| {
         selection.takes_kind(kind)
-            && (kind.is_workload() || matches!(kind.origin, Origin::Registered(_)))
+            && (kind.is_workload() || kind.is_registered() || kind.origin == Origin::Found)
     });
     let kinds = inventory::served(cluster, kinds).await?;
     Inventory::read(cluster, &kinds, &selection.namespaces).await
@@ -139,6 +146,12 @@ impl Step {
     #[must_use]
     pub fn is_custom(&self) -> bool {
         self.kind.is_custom()
+    }
+
+    /// Whether a registration names its kind.
+    #[must_use]
+    pub fn is_registered(&self) -> bool {
+        self.kind.is_registered()
     }
 
     /// Whether it suspends or resumes a CronJob.
@@ -173,7 +186,15 @@ impl Step {
             return Ok(format!("Skipped {name}: it was deleted"));
         };
         if self.wish.starts() && machines::is_to_start(&object) {
-            machines::start(cluster, &object).await?;
+            match machines::start(cluster, &object).await {
+                // The rights that 0.2 installed lack this one. The other workloads must start all the same.
+                Err(error) if error.code() == Some(403) => {
+                    return Ok(format!(
+                        "Updated CR for {name}, but can't start it: {error}"
+                    ));
+                }
+                started => started?,
+            }
         }
         let Some(switch) = self.kind.switches.first() else {
             return Ok(format!("Updated CR for {name}"));

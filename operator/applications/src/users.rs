@@ -25,8 +25,8 @@ struct Owners<'a> {
     by_uid: BTreeMap<&'a str, &'a Object>,
     /// The workloads that an action stops.
     stopped: BTreeMap<&'a str, &'a Object>,
-    /// The namespaces where one of those is of a custom kind.
-    with_custom: BTreeSet<&'a str>,
+    /// The namespaces and vendors of the custom kinds among those.
+    with_custom: BTreeSet<(&'a str, &'a str)>,
 }
 
 /// Checks that an action could stop every user of the volumes.
@@ -84,7 +84,7 @@ async fn stopped_by(
             .collect(),
         stopped: stopped.iter().map(|it| (it.uid(), *it)).collect(),
         with_custom: (stopped.iter().filter(|it| it.kind.is_custom()))
-            .map(|it| it.namespace())
+            .map(|it| (it.namespace(), vendor(&it.kind.group)))
             .collect(),
     };
     let users = others.all().filter(|it| {
@@ -106,23 +106,22 @@ fn uses(object: &Object, claims: &[Claim]) -> bool {
         .any(|it| it.namespace == object.namespace() && names.contains(&it.name.as_str()))
 }
 
-/// Whether a pod without an owner is one of a workload's, by its labels or by its numbered name.
+/// Whether a pod without an owner has the numbered name of one of a workload's pods, under which its controller takes it over.
 fn adopts(workload: &Object, pod: &Object) -> bool {
-    let labels = workload
-        .at(&["spec", "selector", "matchLabels"])
-        .as_object();
-    let is_selected = labels.is_some_and(|it| {
-        !it.is_empty()
-            && it
-                .iter()
-                .all(|(key, value)| pod.label(key) == value.as_str())
-    });
     let is_numbered = (pod.name().rsplit_once('-'))
         .is_some_and(|(head, tail)| head == workload.name() && tail.parse::<u32>().is_ok());
+    let numbers_pods = workload.id() == "StatefulSet" || workload.kind.is_custom();
     pod.id() == "Pod"
         && pod.owners().is_empty()
         && pod.namespace() == workload.namespace()
-        && (is_selected || is_numbered)
+        && is_numbered
+        && numbers_pods
+}
+
+/// The last two parts of an API group, such as `strimzi.io`.
+fn vendor(group: &str) -> &str {
+    let start = group.rmatch_indices('.').nth(1).map_or(0, |it| it.0 + 1);
+    &group[start..]
 }
 
 impl Owners<'_> {
@@ -142,7 +141,11 @@ impl Owners<'_> {
             match self.by_uid.get(text(&link["uid"])) {
                 Some(owner) => self.stopper(owner, depth - 1),
                 // A controller's own kind may stand between a custom workload and its pods, as a VirtualMachineInstance does.
-                None if group.contains('.') && self.with_custom.contains(object.namespace()) => {
+                None if self
+                    .with_custom
+                    .iter()
+                    .any(|it| *it == (object.namespace(), vendor(group))) =>
+                {
                     Stopper::Custom
                 }
                 None => Stopper::Nothing,

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// On a configuration: the webhooks that had the policy Fail, separated by commas.
 const RELAXED: &str = "isthmus.dev/relaxed-webhooks";
-/// On a configuration: the application was started, so its server is about to come up.
+/// On a configuration: the application was started, or its server was seen to be down. An endpoint is then no leftover.
 pub(crate) const AWAITS_SERVER: &str = "isthmus.dev/awaits-server";
 
 /// Before the application stops: lets requests pass without its webhooks.
@@ -48,7 +48,7 @@ pub async fn expect_servers(cluster: &Cluster, selection: &Selection) -> Result<
 pub async fn restore(cluster: &Cluster) -> Result<Vec<(String, String)>, Error> {
     let mut waiting = Vec::new();
     for configuration in configurations(cluster).await? {
-        if !configuration.is_marked(AWAITS_SERVER) {
+        if configuration.annotation(RELAXED).is_none() {
             continue;
         }
         let (relaxed, mut down) = (relaxed(&configuration), BTreeSet::new());
@@ -62,6 +62,9 @@ pub async fn restore(cluster: &Cluster) -> Result<Vec<(String, String)>, Error> 
         let change = |it: &mut Object| {
             if it.is_marked(AWAITS_SERVER) {
                 restore_in(it, &down);
+            } else if down == relaxed {
+                // The server has stopped, so whoever brings it up means it to run.
+                it.annotate(AWAITS_SERVER, "true");
             }
             Ok(())
         };

@@ -117,7 +117,9 @@ pub(crate) fn is_ready(object: &Object) -> bool {
         "DaemonSet" => has("numberReady", number("status", "desiredNumberScheduled")),
         MACHINE => {
             object.at(&["status", "ready"]) == true
-                || (is_shut_down(object) && object.at(&["spec", "runStrategy"]) == "Manual")
+                || (is_shut_down(object)
+                    && !crate::machines::is_to_start(object)
+                    && object.at(&["spec", "runStrategy"]) == "Manual")
         }
         _ if object.kind.is_custom() => (object.items(&["status", "conditions"]).iter())
             .all(|it| it["type"] != "Ready" || it["status"] == "True"),

@@ -47,7 +47,14 @@ async fn stop_in_order(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<
     job.apply(cluster, custom).await?;
     if !rest.is_empty() && !job.progress.source_is_down {
         job.wait(job.stop_timeout(), || async {
-            let pods = users::of_custom_kinds(cluster, &selection).await?;
+            let mut pods = users::of_custom_kinds(cluster, &selection).await?;
+            // Another application's failover may have fenced them, and then they may never end.
+            if !pods.is_empty()
+                && !super::course::is_failback(&job.record.action)
+                && job.is_source_fenced().await
+            {
+                pods.clear();
+            }
             Ok(pods
                 .iter()
                 .map(|pod| format!("{pod} has not ended"))

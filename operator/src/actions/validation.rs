@@ -5,7 +5,7 @@ use super::record::Record;
 use crate::domains;
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_api::{DomainRole, DomainState};
-use isthmus_applications::moves::{self, Move};
+use isthmus_applications::moves;
 use isthmus_resources::action::{ActionStage, ActionState, ActionType, Progress};
 use isthmus_resources::cluster::{edit_status, list, word};
 use isthmus_resources::{Action, Cluster, Error, MigrationSchedule, marks, times};
@@ -82,22 +82,18 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
     find_domains(site, &copy, &destination, &mut progress).await?;
     let selection = site.selection(&copy, &progress.namespaces)?;
     site.check_namespaces(&namespace, &copy.namespaces())?;
-    let Move {
-        namespaces,
-        running,
-        keeps_copies,
-        warnings,
-    } = match course::is_failback(action) {
+    let decision = match course::is_failback(action) {
         true => moves::failback(&destination, &copy, &selection).await?,
         false => moves::failover(&destination, &copy, &selection).await?,
     };
-    (
-        progress.namespaces,
-        progress.keeps_copies,
-        progress.warnings,
-    ) = (namespaces, keeps_copies, warnings);
+    progress.namespaces.clone_from(&decision.namespaces);
+    progress.warnings.clone_from(&decision.warnings);
+    progress.keeps_copies = decision.keeps_copies;
     if !course::is_failback(action) {
-        check_failover(site, action, &mut progress).await?;
+        check_failover(site, &mut progress).await?;
+        let parameter = &action.spec.action_parameter.failover_parameter;
+        progress.without_source =
+            parameter.skip_source_operations || decision.leaves_out_source(progress.source_is_down);
     }
 
     let uid = action.uid().unwrap_or_default();
@@ -107,7 +103,7 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
             it.status.action.clone_from(&uid);
             if course::is_failback(action) {
                 // What was started by hand, and stays there, must not be forgotten.
-                it.status.failed_over.clone_from(&running);
+                it.status.failed_over.clone_from(&decision.running);
             }
         }
     })
@@ -245,11 +241,7 @@ async fn find_domains(
     Ok(())
 }
 
-async fn check_failover(
-    site: &Site,
-    action: &Action,
-    progress: &mut Progress,
-) -> Result<(), Error> {
+async fn check_failover(site: &Site, progress: &mut Progress) -> Result<(), Error> {
     let own = site.storage.domain(&progress.destination_domain).await?;
     if own.state != DomainState::Active {
         return refuse(&format!(
@@ -263,10 +255,6 @@ async fn check_failover(
     }
     progress.source_is_down =
         source.state != DomainState::Active || !site.storage.is_heard(&source.name).await?;
-    // A source that serves is stopped before it is fenced, also if nothing is to be copied from it.
-    progress.without_source = (action.spec.action_parameter.failover_parameter)
-        .skip_source_operations
-        || (progress.keeps_copies && progress.source_is_down);
     Ok(())
 }
 

@@ -52,6 +52,7 @@ pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(),
     steps.extend(others.into_iter().map(|step| step.for_wish(&wish)));
     steps.sort_by(|one, other| one.object.cmp(&other.object));
     steps.dedup_by(|one, other| one.object == other.object);
+    scale::put_in_order(&mut steps);
     if steps.is_empty() {
         output::complain(
             "note: no application was migrated to this cluster; other applications are left alone",
@@ -65,8 +66,10 @@ pub async fn set(place: &Place, migrated: &Migrated, active: bool) -> Result<(),
     let prepared = match active {
         true => (cron::skip_missed_runs(&cluster, &selection).await)
             .and(webhooks::expect_servers(&cluster, &selection).await),
-        false if steps.is_empty() => Ok(()),
-        false => webhooks::relax(&cluster, &selection).await,
+        false => {
+            let stopping = steps.iter().map(|it| it.object.namespace.clone());
+            webhooks::relax(&cluster, &Selection::everything(stopping.collect())).await
+        }
     };
     if let Err(error) = prepared {
         output::complain(&format!(

@@ -37,7 +37,7 @@ impl Arrival {
             hash: portable::hash(&wanted),
         };
         arrival.settle(task, &wanted, None);
-        if !workload::runs(&arrival.object) {
+        if source.kind.is_workload() && !workload::runs(&arrival.object) {
             cloudnativepg::hold(&mut arrival.object);
         }
         if source.id() == VOLUME {
@@ -100,6 +100,7 @@ impl Arrival {
         let object = &mut self.object;
         let starts = task.selection.spec.start_applications && !task.is_back();
         let stopping = if starts {
+            cloudnativepg::release(object);
             Vec::new()
         } else {
             workload::switches(wanted)

@@ -181,16 +181,17 @@ async fn copy_object(task: Task<'_>, source: &Object, to: &Side) -> Result<Done,
     if let Some(flaw) = &source.kind.flaw {
         return Done::failed(source, existing, Failure::refused(flaw));
     }
-    if let Some(why) = to.objects.failure(&source.kind) {
-        return Ok(Done::skip(
-            source,
-            &format!("the other cluster does not list its kind: {why}"),
-        ));
-    }
     if !to.serves(&source.kind) {
         let (kind, version) = (&source.kind.name, source.kind.api_version());
-        let why = format!("the other cluster does not serve {kind} in {version}");
-        return Ok(Done::skip(source, &why));
+        let why = match to.objects.failure(&source.kind) {
+            Some(why) => format!("the other cluster does not list {kind}: {why}"),
+            None => format!("the other cluster does not serve {kind} in {version}"),
+        };
+        // Its pods' workloads are left to it, so a failover would stop a database and start none.
+        return match source.kind.origin == Origin::Shipped && source.kind.is_workload() {
+            true => Done::failed(source, existing, Failure::refused(why)),
+            false => Ok(Done::skip(source, &why)),
+        };
     }
     if task.is_back() && !source.kind.namespaced {
         let mut done = Done::skip(source, NOT_BACK);

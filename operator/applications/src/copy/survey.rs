@@ -4,7 +4,7 @@ use super::change::{Change, Direction, Route, Stamp};
 use super::omissions;
 use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
-use crate::object::Object;
+use crate::object::{Object, text};
 use crate::selection::{Selection, read_namespaces};
 use crate::{collect, workload};
 use isthmus_resources::{Cluster, Error};
@@ -130,7 +130,17 @@ pub(super) async fn read_from(
 }
 
 fn refuse_if_running(from: &Inventory, to: &Inventory) -> Result<(), Error> {
-    for object in to.all().filter(|object| !workload::is_revision(object)) {
+    // Controllers hand annotations down, and some never take them back. Then the owner's count.
+    let workloads = to
+        .all()
+        .filter(|it| it.kind.is_workload() && it.kind.is_registered());
+    let owners = BTreeSet::from_iter(workloads.map(Object::uid));
+    let is_made = |object: &Object| {
+        workload::is_revision(object)
+            || (!object.kind.is_registered()
+                && (object.owners().iter()).any(|it| owners.contains(text(&it["uid"]))))
+    };
+    for object in to.all().filter(|object| !is_made(object)) {
         if workload::is_activated(object) {
             return Err(started(object));
         }

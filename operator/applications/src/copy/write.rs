@@ -10,7 +10,7 @@ use crate::object::Object;
 use crate::portable::HASH;
 use crate::selection::is_skipped;
 use crate::store::{self, CONFLICTS_MAX};
-use crate::workload;
+use crate::{machines, workload};
 use isthmus_resources::Error;
 use isthmus_resources::marks::STOPPED_BY;
 use std::time::Duration;
@@ -111,19 +111,19 @@ async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done
     Ok(Done { change, object })
 }
 
-/// The API server drops a field that the kind's schema lacks, and the copy would then run.
+/// The API server drops a field that the kind's schema lacks, and a webhook may change one. The copy would then run.
 async fn check_switches_stay(task: Task<'_>, object: &Object) -> Result<(), Failure> {
     if !object.kind.is_registered() || !object.kind.is_workload() {
         return Ok(());
     }
     let stored = store::preview(task.target(&object.kind), object).await?;
     let mut paths = object.kind.switches.iter().map(|it| &it.path);
-    match paths
-        .find(|path| path[0] != "status" && !object.at(path).is_null() && stored.at(path).is_null())
-    {
+    match paths.find(|path| {
+        path[0] != "status" && !object.at(path).is_null() && stored.at(path) != object.at(path)
+    }) {
         None => Ok(()),
         Some(path) => Err(Failure::refused(format!(
-            "it can't be stopped, because its kind has no field {} in the other cluster; correct that in an ApplicationRegistration",
+            "it can't be stopped, because the other cluster drops or changes its field {}; name another one in an ApplicationRegistration",
             path.join(".")
         ))),
     }
@@ -141,8 +141,10 @@ async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Do
         return Err(Failure::refused("another volume took its name meanwhile"));
     }
     // Written onto itself, an original is only stopped.
+    let original;
     let source = if brings_nothing(task, source, existing) {
-        existing
+        original = machines::with_mark_of(existing, source);
+        &original
     } else {
         source
     };

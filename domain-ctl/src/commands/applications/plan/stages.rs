@@ -42,10 +42,10 @@ pub async fn fill(
     let Some(decision) = decide(request, sites, sheet).await? else {
         return Ok(());
     };
-    let is_fenced = state(sites, sheet.source_domain.as_deref()) == Some("Inactive");
+    let is_down = state(sites, sheet.source_domain.as_deref()) != Some("Active");
     let source = match (request.skips_source, decision.keeps_copies) {
         (true, _) => SourcePart::Skipped("--skip-source-operations"),
-        (false, true) if is_fenced => SourcePart::Skipped(HAVE_RUN),
+        (false, true) if decision.leaves_out_source(is_down) => SourcePart::Skipped(HAVE_RUN),
         (false, true) => SourcePart::Stopped,
         (false, false) => SourcePart::StoppedAndCopied,
     };
