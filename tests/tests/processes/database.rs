@@ -133,7 +133,8 @@ impl Server {
 
     /// Starts on the files of a server that was running.
     pub fn recover(home: &Path) -> Server {
-        fs::remove_file(home.join("data/pg/postmaster.pid")).unwrap();
+        // A server that was told to quit has removed it.
+        let _ = fs::remove_file(home.join("data/pg/postmaster.pid"));
         Server::start(home)
     }
 

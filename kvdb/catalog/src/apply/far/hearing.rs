@@ -178,7 +178,8 @@ impl Catalog {
             // The peer ignores earlier generations once it knows this one, so no late hand-over of theirs can take effect.
             it.is_doubted &= !(knows_generation && (follows || leads));
             if theirs.receiving.is_none() && it.read.first() == theirs.newest_received.as_ref() {
-                it.read.clear();
+                // Only the base goes: a late answer of the peer may still name an older point.
+                it.read.truncate(1);
             }
             if follows {
                 it.plan = theirs.plan.clone();
