@@ -187,14 +187,6 @@ pub fn limit(peer: &PeerRecord, now_ms: u64) -> Option<u64> {
     own_limit(peer, now_ms).into_iter().chain(announced).min()
 }
 
-/// The id of the key to the token for the protection's peer.
-pub(crate) fn key_of(catalog: &Catalog, protection: &str) -> Option<u64> {
-    let (_, peer) = catalog
-        .far
-        .peer_with_id(catalog.far.protections.get(protection)?.peer)?;
-    Some(peer.pairing.token.key)
-}
-
 fn cut(catalog: &Catalog, name: &str, record: &ProtectionRecord, now_ms: u64) -> ProtectionCommand {
     match group(catalog, name, &record.plan.subjects) {
         (volumes, note) if volumes.is_empty() => ProtectionCommand::Problem(

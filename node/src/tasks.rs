@@ -5,7 +5,8 @@ use isthmus_catalog::Catalog;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
 
-/// Starts a task when `wanted` first lists its key, and aborts it when the key goes. Returns when kvdb has stopped here.
+/// Starts a task when `wanted` first lists its key, and aborts it when the key goes. Never returns: a node goes on serving when its
+/// kvdb has stopped, and other nodes then get the tasks.
 pub async fn follow<K: Ord>(
     own: &OwnState,
     wanted: impl Fn(&Catalog) -> Vec<K>,
@@ -23,7 +24,9 @@ pub async fn follow<K: Ord>(
         }
         drop(before);
         if news.changed().await.is_err() {
-            return;
+            break;
         }
     }
+    drop(tasks);
+    std::future::pending::<()>().await;
 }

@@ -5,10 +5,11 @@
 //! NBD client of our own ([`nbd`]) and keeps a [`history`] of what was acknowledged; every sector says which write it came
 //! from ([`stamp`]), so that what is read later is known to be right, or to be lost, torn or taken from somewhere else.
 //!
-//! Reading order: [`cluster`], [`control`], [`nbd`], [`stamp`], [`history`], [`load`], [`flood`], [`verify`], [`link`], [`lossy`]; [`pair`], [`csi`], [`quickstart`], [`released`]; [`fio`], [`http`]; and what they
+//! Reading order: [`cluster`], [`control`], [`nbd`], [`stamp`], [`history`], [`load`], [`flood`], [`verify`], [`link`], [`lossy`]; [`bridge`], [`pair`], [`csi`], [`quickstart`], [`released`]; [`fio`], [`http`]; and what they
 //! stand on: [`binaries`], [`length`], [`patience`], [`random`], [`scratch`], [`tool`], [`turn`].
 
 pub mod binaries;
+pub mod bridge;
 pub mod cluster;
 pub mod control;
 pub mod csi;

@@ -5,9 +5,8 @@
 //! and has them delivered at the destination's TUN device when their time has come. Nothing of it depends on what the kernel's
 //! traffic control can do. Needs root.
 //!
-//! Reading order: [`namespace`], [`tun`], [`switch`], [`bridge`].
+//! Reading order: [`namespace`], [`tun`], [`switch`].
 
-pub mod bridge;
 pub mod namespace;
 pub mod switch;
 pub mod tun;

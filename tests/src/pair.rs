@@ -1,8 +1,8 @@
 //! Two clusters for far copies. Each calls the other by the name of its field here.
 
+use crate::bridge::Bridge;
 use crate::cluster::config::Timing;
 use crate::cluster::{Cluster, Node, Options};
-use crate::link::bridge::Bridge;
 use crate::{http, patience};
 use isthmus_api::Protection;
 use std::fs;

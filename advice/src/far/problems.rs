@@ -1,9 +1,9 @@
 //! What is wrong with a protection, and what to do about it.
 
-use super::view;
 use crate::facts::Facts;
+use crate::observation::Observations;
 use isthmus_api::{Protection, ProtectionProblem, size, timestamp};
-use isthmus_catalog::{ProtectionRecord, Relation, Role};
+use isthmus_catalog::{Catalog, ProtectionRecord, Relation, Role};
 
 /// A change of the roles that takes longer than this is reported.
 const CHANGE_MS_MAX: u64 = 30_000;
@@ -85,7 +85,7 @@ pub(super) fn find(
             .get(it.job)
             .is_some_and(|it| it.blocked_since_ms.is_some())
     }) {
-        let why = view::worker_report(catalog, &facts.observations, record)
+        let why = worker_report(catalog, &facts.observations, record)
             .and_then(|it| it.obstacle.as_deref());
         warn(
             format!(
@@ -189,4 +189,15 @@ fn of_rpo(
         )
     });
     Some((reason, next))
+}
+
+pub(super) fn worker_report<'a>(
+    catalog: &Catalog,
+    observations: &'a Observations,
+    record: &ProtectionRecord,
+) -> Option<&'a crate::telemetry::TransferTelemetry> {
+    let id = record.transfer?.job;
+    let job = catalog.jobs.get(id)?;
+    let mut transfers = observations.get(&job.worker?)?.said()?.transfers.iter();
+    transfers.find(|it| (it.job, it.fence) == (id.0, job.fence))
 }

@@ -149,7 +149,8 @@ pub fn progress(
     record: &ProtectionRecord,
     now_ms: u64,
 ) -> Option<[u64; 2]> {
-    let said = worker_report(catalog, observations, record).filter(|it| it.total_bytes > 0)?;
+    let said =
+        problems::worker_report(catalog, observations, record).filter(|it| it.total_bytes > 0)?;
     let took_ms = now_ms
         .saturating_sub(catalog.jobs.get(record.transfer?.job)?.begun_ms)
         .max(1);
@@ -157,17 +158,6 @@ pub fn progress(
         said.total_bytes.saturating_sub(said.done_bytes),
         said.done_bytes.saturating_mul(1000) / took_ms,
     ])
-}
-
-pub(super) fn worker_report<'a>(
-    catalog: &Catalog,
-    observations: &'a Observations,
-    record: &ProtectionRecord,
-) -> Option<&'a crate::telemetry::TransferTelemetry> {
-    let id = record.transfer?.job;
-    let job = catalog.jobs.get(id)?;
-    let mut transfers = observations.get(&job.worker?)?.said()?.transfers.iter();
-    transfers.find(|it| (it.job, it.fence) == (id.0, job.fence))
 }
 
 /// One point.

@@ -53,7 +53,7 @@ pub(super) fn survey(
     survey.is_obstructed |= said.is_some_and(|it| it.obstacle.is_some());
     let key = match &intake.source {
         IntakeSource::Backup { repository, .. } => repository::key_of(catalog, repository),
-        IntakeSource::Peer { protection, .. } => crate::far::key_of(catalog, protection),
+        IntakeSource::Peer { protection, .. } => peer_key(catalog, protection),
         IntakeSource::Stream { .. } => {
             streams::fail_if_orphaned(catalog, reports, (id, job), &mut survey);
             return survey;
@@ -70,4 +70,12 @@ pub(super) fn survey(
     survey.is_obstructed |= chosen.is_err();
     survey.worker = chosen.map_or_else(|it| it.awaited_worker(), Some);
     survey
+}
+
+/// The id of the key to the token for the protection's peer.
+fn peer_key(catalog: &Catalog, protection: &str) -> Option<u64> {
+    let (_, peer) = catalog
+        .far
+        .peer_with_id(catalog.far.protections.get(protection)?.peer)?;
+    Some(peer.pairing.token.key)
 }

@@ -216,10 +216,9 @@ impl Worker {
             .protection(&self.protection)
             .map_err(|it| failed(&it.to_string()))?;
         if !record.members.contains_key(&id) {
-            let imported = catalog
-                .snapshots
-                .of(id)
-                .rfind(|(_, it)| !it.is_deleted && it.provenances.contains_key(&id));
+            let imported = catalog.snapshots.of(id).rfind(|(_, it)| {
+                it.is_ready() && !it.is_deleted && it.provenances.contains_key(&id)
+            });
             return match imported {
                 Some((seed, _)) if self.equals(before, id, seed).await? => Ok(Method::Compare),
                 _ => Err(failed(&format!(

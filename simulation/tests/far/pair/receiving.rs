@@ -104,8 +104,9 @@ impl Pair {
         let base = base.filter(|it| cluster.images[&(it.snapshot, volume)] == before);
         let base = base.map(|it| transfer::image_name(catalog, it, volume));
         if !record.members.contains_key(&volume) {
-            let seed = (catalog.snapshots.of(volume))
-                .rfind(|(_, it)| !it.is_deleted && it.provenances.contains_key(&volume));
+            let seed = (catalog.snapshots.of(volume)).rfind(|(_, it)| {
+                it.is_ready() && !it.is_deleted && it.provenances.contains_key(&volume)
+            });
             (seed.filter(|it| cluster.images[&(it.0, volume)] == before))
                 .ok_or("the seed was written")?;
         } else if base.is_none() && !part.is_new {

@@ -2,9 +2,9 @@
 
 use super::steps::*;
 use isthmus_api::{Job, ObservedJob};
+use tests::bridge::Bridge;
 use tests::length::short_or_long;
 use tests::link::Condition;
-use tests::link::bridge::Bridge;
 
 const BYTES: usize = 48 * MIB;
 
@@ -37,8 +37,9 @@ fn lose_site(cluster: &mut Cluster) -> Node {
 
 /// Overwrites the volume, and interrupts its transfer when most of it has crossed. The rest must not be a new beginning.
 fn interrupt(pair: &mut Pair, bridge: &Bridge, seed: u8, fault: impl FnOnce(&mut Pair)) {
-    run(&pair.far, "set peer near --limit 8MiB/s");
-    until(&pair.near, |it| it.bytes_per_second_max == Some(8 << 20));
+    // The worker notes its position every 5 s, which must be well before the fault.
+    run(&pair.far, "set peer near --limit 4MiB/s");
+    until(&pair.near, |it| it.bytes_per_second_max == Some(4 << 20));
     write(&pair.near, Node::A1, DEMO, (0, BYTES), seed);
     let before = bridge.carried();
     let crossed = || (bridge.carried() - before) as usize;
@@ -48,6 +49,8 @@ fn interrupt(pair: &mut Pair, bridge: &Bridge, seed: u8, fault: impl FnOnce(&mut
     });
     assert!(pair.far.protection(NAME).unwrap().transfer.is_some());
     fault(pair);
+    pair.far
+        .until_done(&["set", "peer", "near", "--limit", "none"], SOON);
     until(&pair.far, |it| {
         it.transfer.is_none()
             && it.points.last().map(|it| it.number)

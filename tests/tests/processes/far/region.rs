@@ -3,9 +3,9 @@
 use super::steps::*;
 use crate::database::{self, Answered, BYTES, PARTS, Server, commit, mount};
 use std::time::Duration;
+use tests::bridge::Bridge;
 use tests::length::short_or_long;
 use tests::link::Condition;
-use tests::link::bridge::Bridge;
 
 /// A round trip takes 50 ms.
 const DISTANT: Condition = Condition::slow(Duration::from_millis(25));
