@@ -210,7 +210,7 @@ fn full_disk(view: &View<'_>, record: &ProtectionRecord) -> Option<String> {
             .filter_map(|id| view.catalog.volumes.get(id)))
         .any(|it| it.replicas.contains(node))
     };
-    let is_full = |report: &crate::Report| {
+    let is_full = |report: &crate::report::Report| {
         report
             .space
             .is_some_and(crate::jobs::flatten::is_nearly_used_up)
