@@ -403,6 +403,9 @@ spec:
                         default: false
                         description: Also copies objects whose owner is copied.
                         type: boolean
+                      includeCustomResources:
+                        description: "Isthmus only: also copies the custom kinds that no registration names. Nothing stops them, so they run in both clusters."
+                        type: boolean
                       includeNetworkPolicyWithCIDR:
                         default: false
                         description: Also copies NetworkPolicies that name address ranges.
@@ -577,6 +580,9 @@ spec:
                 default: false
                 description: Also copies objects whose owner is copied.
                 type: boolean
+              includeCustomResources:
+                description: "Isthmus only: also copies the custom kinds that no registration names. Nothing stops them, so they run in both clusters."
+                type: boolean
               includeNetworkPolicyWithCIDR:
                 default: false
                 description: Also copies NetworkPolicies that name address ranges.
@@ -646,6 +652,28 @@ spec:
                 description: When it ended.
                 nullable: true
                 type: string
+              leftOut:
+                description: "Isthmus only: the objects that were not copied."
+                items:
+                  description: An object that was not copied.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name, or * for all objects of its kind.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    reason:
+                      description: Why, and how to have it copied.
+                      type: string
+                  type: object
+                type: array
               reason:
                 description: "Isthmus only: why it failed, and what to do."
                 type: string
@@ -877,6 +905,9 @@ spec:
                 description: When it ended.
                 nullable: true
                 type: string
+              notReady:
+                description: "Isthmus only: the workloads that were not Ready in time."
+                type: string
               progress:
                 description: "Isthmus only: what the operators of the two clusters have agreed on."
                 nullable: true
@@ -896,6 +927,11 @@ spec:
                   fence:
                     description: The proof that the source's cluster domain serves no more.
                     type: string
+                  keepsCopies:
+                    description: >-
+                      Applications have run at the destination, so no last migration replaces its
+                      objects.
+                    type: boolean
                   namespaces:
                     description: The namespaces that move.
                     items:
@@ -917,11 +953,20 @@ spec:
                       The source's storage served nothing when the failover began, so there is no
                       going back to it.
                     type: boolean
+                  warnings:
+                    description: What a person should know once it has succeeded.
+                    items:
+                      type: string
+                    type: array
                   withoutSource:
                     default: false
                     description: The destination has gone on without the source's operator.
                     type: boolean
                 type: object
+              readyTimestamp:
+                description: "Isthmus only: when all the started workloads were Ready."
+                nullable: true
+                type: string
               reason:
                 description: What it waits for, or why it failed.
                 type: string
@@ -1185,7 +1230,9 @@ spec:
                     description: A field that stops an object's pods.
                     properties:
                       path:
-                        description: Such as spec.replicas. If empty, there is no such field.
+                        description: >-
+                          Such as spec.replicas or metadata.annotations.example.com/asleep. If empty,
+                          there is no such field.
                         type: string
                       type:
                         description: int, bool or string.
@@ -1218,7 +1265,9 @@ spec:
                   description: The field that stops it.
                   properties:
                     path:
-                      description: Such as spec.replicas. If empty, there is no such field.
+                      description: >-
+                        Such as spec.replicas or metadata.annotations.example.com/asleep. If empty,
+                        there is no such field.
                       type: string
                     type:
                       description: int, bool or string.

@@ -2,10 +2,9 @@
 
 use crate::kinds::MACHINE;
 use crate::object::Object;
-use crate::{store, workload};
+use crate::store;
+use crate::workload::{self, WAS_RUNNING};
 use isthmus_resources::{Cluster, Error};
-
-const WAS_RUNNING: &str = "isthmus.dev/was-running";
 
 /// Marks a manual machine that runs.
 pub(crate) fn note_if_running(object: &mut Object) {

@@ -6,6 +6,8 @@ use crate::switch::Switch;
 use isthmus_resources::marks::ACTIVATED;
 use serde_json::{Value, json};
 
+/// On a manual machine that has to be started.
+pub(crate) const WAS_RUNNING: &str = "isthmus.dev/was-running";
 const RUNNING: &[&str] = &["spec", "running"];
 
 /// The switches that apply. DaemonSets and Jobs without a claim harm nobody by running at both sites.
@@ -118,7 +120,7 @@ pub(crate) fn is_ready(object: &Object) -> bool {
         MACHINE => {
             object.at(&["status", "ready"]) == true
                 || (is_shut_down(object)
-                    && !crate::machines::is_to_start(object)
+                    && !object.is_marked(WAS_RUNNING)
                     && object.at(&["spec", "runStrategy"]) == "Manual")
         }
         _ if object.kind.is_custom() => (object.items(&["status", "conditions"]).iter())

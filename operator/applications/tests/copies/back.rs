@@ -44,7 +44,7 @@ fn originals_are_not_written_if_their_copies_did_not_change() {
         &source,
         &selection(json!({"purgeDeletedResources": true})),
     );
-    assert!(named(&changes, Verb::Skip).is_empty());
+    assert_eq!(named(&changes, Verb::Skip), ["job blue/writer"]);
     fail_back(&destination, &source, &blue());
     assert_eq!(source.writes(), writes);
 }

@@ -74,11 +74,11 @@ fn originals_that_are_stopped_and_started_look_as_before() {
     assert_eq!(
         site.scale(&START),
         [
-            "Updated suspend option for cronjob blue/hourly to false",
             "Updated node selector for daemonset blue/writer",
             "Updated replicas for deployment blue/web to 3",
             "Updated suspend option for job blue/writer to false",
             "Updated replicas for statefulset blue/db to 2",
+            "Updated suspend option for cronjob blue/hourly to false",
         ]
     );
     assert_eq!(all(&site), before);

@@ -193,7 +193,7 @@ fn a_failbacks_plan_needs_a_failover_first() {
     let again = plan([&destination, &source], "failover", 1);
     assert_eq!(
         again["refusals"],
-        json!(["the applications have already failed over"])
+        json!(["the applications have already failed over to this cluster"])
     );
     assert_steps(
         &plan([&source, &destination], "failback", 0),
