@@ -954,7 +954,7 @@ spec:
                       going back to it.
                     type: boolean
                   warnings:
-                    description: What a person should know once it has succeeded.
+                    description: Warnings that the action shows once it has succeeded.
                     items:
                       type: string
                     type: array

@@ -1,4 +1,4 @@
-//! What a CloudNativePG Cluster needs besides its stop field.
+//! Special handling of a CloudNativePG Cluster, besides its stop field.
 //!
 //! Its operator hibernates only a healthy Cluster, and would create pods for a new copy. So a new copy is not reconciled until it starts.
 

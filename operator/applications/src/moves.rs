@@ -1,4 +1,4 @@
-//! What a failover or a failback moves, judged by the destination. The operator and `--dry-run` both ask here.
+//! The namespaces that a failover or a failback moves, judged by the destination. The operator and `--dry-run` share this planner.
 
 use crate::claims;
 use crate::scale::{self, Scope, Wish};
@@ -20,7 +20,7 @@ pub struct Move {
     pub keeps_copies: bool,
     /// Some copies still count as started, so even an operator that does not know `keeps_copies` can't overwrite them.
     pub has_started_copies: bool,
-    /// What a person should know.
+    /// Warnings for the user.
     pub warnings: Vec<String>,
 }
 

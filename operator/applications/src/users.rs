@@ -1,4 +1,4 @@
-//! Who uses an application's volumes, and whether stopping its workloads ends that.
+//! The pods and Jobs that use an application's volumes, and whether stopping its workloads ends them.
 
 use crate::claims::{self, Claim};
 use crate::inventory::Inventory;

@@ -158,7 +158,7 @@ pub struct Progress {
     /// Applications have run at the destination, so no last migration replaces its objects.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keeps_copies: bool,
-    /// What a person should know once it has succeeded.
+    /// Warnings that the action shows once it has succeeded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// This action deactivated the source's cluster domain, so undoing it activates the domain.

@@ -160,7 +160,7 @@ impl<'a> Application<'a> {
     }
 }
 
-/// What the schedule selects in these namespaces.
+/// The selection of the schedule, limited to these namespaces.
 pub fn selection(sites: &Sites, namespaces: &[String]) -> Selection {
     let mut spec = sites.schedule.spec.template.spec.clone();
     spec.start_applications = false;

@@ -44,7 +44,7 @@ pub struct Sheet {
     steps: Vec<Step>,
     /// What could not be looked at, and what that means.
     pub unseen: Vec<String>,
-    /// What a person should know, though it would succeed.
+    /// Warnings that do not keep the action from succeeding.
     pub warnings: Vec<String>,
     /// Why it would be refused or undone.
     pub refusals: Vec<String>,

@@ -17,7 +17,7 @@ use kube::ResourceExt;
 
 const HAVE_RUN: &str = "applications have run at the destination";
 
-/// What a failover does with the source.
+/// The source's part in a failover.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SourcePart {
     /// It is only fenced, for this reason.
