@@ -50,6 +50,10 @@ rules:
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [get, list, create, update, delete]
+  # Copied, and read by the migrations that name them.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [rules]
+    verbs: [get, list, create, update, delete]
   # Copied if they were made by hand.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

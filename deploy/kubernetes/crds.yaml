@@ -436,10 +436,12 @@ spec:
                           type: string
                         type: array
                       postExecRule:
-                        description: "Not supported: a migration that sets it fails."
+                        description: >-
+                          A Rule in this namespace that runs afterwards, also if the preExecRule has
+                          failed.
                         type: string
                       preExecRule:
-                        description: "Not supported: a migration that sets it fails."
+                        description: A Rule in this namespace that runs before the volumes are checked.
                         type: string
                       purgeDeletedResources:
                         default: false
@@ -613,10 +615,12 @@ spec:
                   type: string
                 type: array
               postExecRule:
-                description: "Not supported: a migration that sets it fails."
+                description: >-
+                  A Rule in this namespace that runs afterwards, also if the preExecRule has
+                  failed.
                 type: string
               preExecRule:
-                description: "Not supported: a migration that sets it fails."
+                description: A Rule in this namespace that runs before the volumes are checked.
                 type: string
               purgeDeletedResources:
                 default: false
@@ -1284,6 +1288,74 @@ spec:
               type: object
             type: array
         title: ApplicationRegistration
+        type: object
+    served: true
+    storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: rules.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: Rule
+    plural: rules
+    singular: rule
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Commands that run in pods. A migration names it as its preExecRule or
+          postExecRule.
+        properties:
+          rules:
+            description: The commands for each set of pods, in order.
+            items:
+              description: The commands for one set of pods.
+              properties:
+                actions:
+                  description: The commands, in order.
+                  items:
+                    description: One command.
+                    properties:
+                      background:
+                        default: false
+                        description: >-
+                          Keeps the command running until the volumes are done. It must call ${WAIT_CMD}.
+                          Only in a preExecRule.
+                        type: boolean
+                      runInSinglePod:
+                        default: false
+                        description: Runs it only in the first selected pod of each namespace, by name.
+                        type: boolean
+                      type:
+                        description: Must be "command".
+                        type: string
+                      value:
+                        description: The command, for sh -c.
+                        type: string
+                    type: object
+                  type: array
+                container:
+                  description: The container. By default, the one that kubectl exec would use.
+                  type: string
+                podSelector:
+                  additionalProperties:
+                    type: string
+                  description: >-
+                    Selects the running pods that have all of these labels. If empty, it selects
+                    every running pod.
+                  type: object
+              type: object
+            type: array
+        title: Rule
         type: object
     served: true
     storage: true

@@ -41,6 +41,10 @@ rules:
   - apiGroups: [stork.libopenstorage.org]
     resources: [clusterdomainsstatuses/status]
     verbs: [update]
+  # It runs the commands of Rules. Before Kubernetes 1.35, a WebSocket needs only "get".
+  - apiGroups: [""]
+    resources: [pods/exec]
+    verbs: [get, create]
   # It records what happened.
   - apiGroups: [""]
     resources: [events]

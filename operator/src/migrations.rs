@@ -1,5 +1,7 @@
 //! Carrying out one migration. Copying is idempotent, so a restarted operator begins it again.
 
+mod quiescing;
+
 use crate::events::{self, Severity, some_of};
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
@@ -70,7 +72,8 @@ pub async fn run(site: Arc<Site>, mut watched: Watched<Migration>) {
     .await;
 }
 
-async fn migrate(site: &Site, migration: &mut Migration) -> Result<(), Error> {
+async fn migrate(site: &Arc<Site>, migration: &mut Migration) -> Result<(), Error> {
+    quiescing::recover(site, migration).await?;
     let (namespace, spec) = (namespace_of(migration), migration.spec.clone());
     check_supported(&spec)?;
     site.check_namespaces(&namespace, &spec.namespaces)?;
@@ -84,18 +87,14 @@ async fn migrate(site: &Site, migration: &mut Migration) -> Result<(), Error> {
         status: MigrationState::InProgress,
         ..MigrationStatus::default()
     };
-    if spec.include_volumes {
-        save(site, migration).await?;
-        migration.status.volumes = volumes(site, &route, &selection).await?;
-        if let Some(failed) =
-            (migration.status.volumes.iter()).find(|volume| volume.status == MigrationState::Failed)
-        {
-            return Err(Error::Refused(failed.reason.clone()));
-        }
-    }
+    check_volumes(site, migration, &route, &selection).await?;
     migration.status.volume_migration_finish_timestamp = Some(times::now());
     migration.status.stage = MigrationStage::Applications;
     save(site, migration).await?;
+    if quiescing::has_rules(migration) {
+        quiescing::check_not_suspended(site, migration).await?;
+        check_allowed(site, migration, &route).await?;
+    }
 
     if spec.start_applications {
         // Once the copies run, tidying up here must not delete their volumes.
@@ -113,17 +112,40 @@ async fn migrate(site: &Site, migration: &mut Migration) -> Result<(), Error> {
     Ok(())
 }
 
+/// Fails unless each volume is in sync, if the migration asks for that. Its rules run before and after.
+async fn check_volumes(
+    site: &Arc<Site>,
+    migration: &mut Migration,
+    route: &Route,
+    selection: &Selection,
+) -> Result<(), Error> {
+    let includes_volumes = migration.spec.include_volumes;
+    let mut quiesced = None;
+    if quiescing::has_rules(migration) {
+        quiesced = Some(quiescing::begin(site, migration, selection).await?);
+    } else if includes_volumes {
+        save(site, migration).await?;
+    }
+    let checked = match includes_volumes {
+        true => volumes(site, route, selection).await,
+        false => Ok(Vec::new()),
+    };
+    if let Some(quiesced) = quiesced {
+        quiesced.end(site, migration).await?;
+    }
+    migration.status.volumes = checked?;
+    let mut all = migration.status.volumes.iter();
+    match all.find(|volume| volume.status == MigrationState::Failed) {
+        Some(failed) => Err(Error::Refused(failed.reason.clone())),
+        None => Ok(()),
+    }
+}
+
 fn check_supported(spec: &MigrationSpec) -> Result<(), Error> {
-    for (field, is_set) in [
-        ("preExecRule", !spec.pre_exec_rule.is_empty()),
-        ("postExecRule", !spec.post_exec_rule.is_empty()),
-        ("transformSpecs", !spec.transform_specs.is_empty()),
-    ] {
-        if is_set {
-            return Err(Error::Refused(format!(
-                "Isthmus does not support {field}; remove it"
-            )));
-        }
+    if !spec.transform_specs.is_empty() {
+        return Err(Error::Refused(
+            "Isthmus does not support transformSpecs; remove it".to_owned(),
+        ));
     }
     if spec.namespaces.is_empty()
         && spec.namespace_selectors.is_empty()

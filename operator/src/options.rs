@@ -46,6 +46,9 @@ pub struct Options {
     /// How long started workloads may take to become Ready before the action warns
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub ready_timeout: Duration,
+    /// How long one command of a Rule may take, and how long a background command may hold its lock
+    #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = seconds)]
+    pub rule_timeout: Duration,
     /// How often pairs and schedules are checked
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub check_interval: Duration,

@@ -13,7 +13,7 @@ use crate::{domains, hook, leftovers};
 use isthmus_resources::cluster::{edit, edit_status};
 use isthmus_resources::policy::Pace;
 use isthmus_resources::{
-    Error, MigrationSchedule, NamespacedSchedulePolicy, SchedulePolicy, marks,
+    Error, Migration, MigrationSchedule, NamespacedSchedulePolicy, SchedulePolicy, marks,
 };
 use kube::ResourceExt;
 use std::sync::Arc;
@@ -192,5 +192,18 @@ pub async fn is_busy(site: &Site, schedule: &MigrationSchedule) -> Result<bool, 
     let api = site
         .cluster
         .within::<MigrationSchedule>(&namespace_of(schedule));
-    Ok(runs::is_busy(&api.get(&schedule.name_any()).await?))
+    let migrations = site.cluster.within::<Migration>(&namespace_of(schedule));
+    let listed = api.get(&schedule.name_any()).await?.status.items;
+    for run in listed
+        .values()
+        .flatten()
+        .filter(|run| !run.status.is_over())
+    {
+        let migration = migrations.get_opt(&run.name).await?;
+        // One that is in its rules copies nothing once the schedule is suspended.
+        if !migration.is_some_and(|it| it.status.stage.is_rule()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

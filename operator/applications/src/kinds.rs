@@ -57,6 +57,7 @@ const ADDED: &[Row] = &[
     ("", "v1", "ReplicationController", "replicationcontrollers"),
     ("", "v1", "PodTemplate", "podtemplates"),
     ("resource.k8s.io", "v1", "ResourceClaimTemplate", "resourceclaimtemplates"),
+    (GROUP, VERSION, "Rule", "rules"),
 ];
 
 #[rustfmt::skip]

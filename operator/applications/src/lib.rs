@@ -4,7 +4,7 @@
 //!
 //! Reading order: `kinds` (what can be collected), `object`, `store` (requests), `inventory`,
 //! [`Selection`] and `collect` (what is taken), `switch` and `workload` (stopping), `portable` (what belongs to no
-//! cluster). On these stand [`claims`], [`scale`] and [`copy`], and on those [`users`] and [`moves`].
+//! cluster). On these stand [`claims`], [`scale`] and [`copy`], and on those [`users`] and [`moves`]. [`rules`] runs commands in pods.
 
 pub mod claims;
 mod cloudnativepg;
@@ -17,6 +17,7 @@ mod machines;
 pub mod moves;
 mod object;
 mod portable;
+pub mod rules;
 pub mod scale;
 mod selection;
 mod shipped;

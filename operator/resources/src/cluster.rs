@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
@@ -38,6 +39,7 @@ pub fn is_invalid(error: &KubeconfigError) -> bool {
 pub struct Cluster {
     client: Client,
     server: String,
+    config: Arc<Config>,
 }
 
 impl fmt::Debug for Cluster {
@@ -117,8 +119,23 @@ impl Cluster {
             .trim_end_matches('/')
             .to_owned();
         Ok(Cluster {
-            client: Client::try_from(config)?,
+            client: Client::try_from(config.clone())?,
             server,
+            config: Arc::new(config),
+        })
+    }
+
+    /// The same cluster over connections that may be silent for any time, as that of a command in a pod is. The caller sets
+    /// the deadlines.
+    ///
+    /// # Errors
+    /// If the configuration has become unusable.
+    pub fn without_read_timeout(&self) -> Result<Cluster, Error> {
+        let mut config = Config::clone(&self.config);
+        config.read_timeout = None;
+        Ok(Cluster {
+            client: Client::try_from(config)?,
+            ..self.clone()
         })
     }
 

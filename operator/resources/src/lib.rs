@@ -2,7 +2,7 @@
 //!
 //! Kinds, fields and values are stork's, so its manifests apply unchanged. Fields that stork lacks say "Isthmus only".
 //!
-//! Reading order: [`pair`], [`policy`], [`migration`], [`schedule`], [`action`], [`domains`], [`registration`]. They share
+//! Reading order: [`pair`], [`policy`], [`migration`], [`schedule`], [`action`], [`domains`], [`registration`], [`rule`]. They share
 //! [`kind`] (what makes a type a resource), [`marks`] (annotations) and [`times`]. [`cluster`] reads and writes them.
 
 pub mod action;
@@ -15,6 +15,7 @@ pub mod migration;
 pub mod pair;
 pub mod policy;
 pub mod registration;
+pub mod rule;
 pub mod schedule;
 pub mod times;
 
@@ -26,6 +27,7 @@ pub use migration::Migration;
 pub use pair::ClusterPair;
 pub use policy::{NamespacedSchedulePolicy, SchedulePolicy};
 pub use registration::ApplicationRegistration;
+pub use rule::Rule;
 pub use schedule::MigrationSchedule;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -43,5 +45,6 @@ pub fn definitions() -> Vec<CustomResourceDefinition> {
         kind::definition::<ClusterDomainsStatus>(),
         kind::definition::<ClusterDomainUpdate>(),
         kind::definition::<ApplicationRegistration>(),
+        kind::definition::<Rule>(),
     ]
 }

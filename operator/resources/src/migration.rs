@@ -55,10 +55,10 @@ pub struct MigrationSpec {
     /// No objects with any of these labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub exclude_selectors: BTreeMap<String, String>,
-    /// Not supported: a migration that sets it fails.
+    /// A Rule in this namespace that runs before the volumes are checked.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub pre_exec_rule: String,
-    /// Not supported: a migration that sets it fails.
+    /// A Rule in this namespace that runs afterwards, also if the preExecRule has failed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub post_exec_rule: String,
     /// Kinds that are copied only on request: Job.
@@ -144,9 +144,9 @@ pub enum MigrationStage {
     #[default]
     #[serde(rename = "")]
     Initial,
-    /// Only in objects that stork wrote.
+    /// Running the preExecRule.
     PreExecRule,
-    /// Only in objects that stork wrote.
+    /// Running the postExecRule.
     PostExecRule,
     /// Checking the volumes.
     Volumes,
@@ -154,6 +154,17 @@ pub enum MigrationStage {
     Applications,
     /// Ended.
     Final,
+}
+
+impl MigrationStage {
+    /// Whether a rule is running, or the application may still be quiesced by one.
+    #[must_use]
+    pub const fn is_rule(self) -> bool {
+        matches!(
+            self,
+            MigrationStage::PreExecRule | MigrationStage::PostExecRule
+        )
+    }
 }
 
 /// The outcome of a migration, or of one of its objects or volumes.

@@ -72,5 +72,8 @@ fn migration(job: &Job<'_>) -> Migration {
     migration.spec.namespace_selectors.clear();
     migration.spec.start_applications = false;
     migration.spec.include_volumes = false;
+    // The pods have ended.
+    migration.spec.pre_exec_rule.clear();
+    migration.spec.post_exec_rule.clear();
     migration
 }

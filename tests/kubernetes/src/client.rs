@@ -5,7 +5,7 @@ use crate::kinds::{self, Kind};
 use crate::refusal::Refusal;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader};
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,15 +38,6 @@ impl Client {
             token: token.to_owned(),
             agent: config.build().into(),
             kinds: Arc::new(Mutex::new(kinds::built_in().to_vec())),
-        }
-    }
-
-    /// The same server for the bearer of another token.
-    #[must_use]
-    pub fn with_token(&self, token: &str) -> Client {
-        Client {
-            token: token.to_owned(),
-            ..self.clone()
         }
     }
 
@@ -94,10 +85,7 @@ impl Client {
             };
             while !self.read(&path).is_ok_and(is_listed) {
                 if Instant::now() > end {
-                    return Err(Refusal::new(
-                        504,
-                        format!("{} is not served", kind.resource()),
-                    ));
+                    return Err(Refusal::new(504, format!("{} is not served", kind.plural)));
                 }
                 std::thread::park_timeout(Duration::from_millis(20));
             }
@@ -161,13 +149,6 @@ impl Client {
             JSON,
             &json!({"gracePeriodSeconds": 0}),
         )
-    }
-
-    /// The events of a watch, as they come. `path` has all parameters, `watch=true` among them.
-    pub fn watch(&self, path: &str) -> Result<impl Iterator<Item = Value> + Send + use<>, Refusal> {
-        let lines =
-            BufReader::new(self.open("GET", path, JSON, &Value::Null)?.into_reader()).lines();
-        Ok(lines.map_while(|line| serde_json::from_str(&line.ok()?).ok()))
     }
 
     /// Gets any path.

@@ -1,9 +1,10 @@
 //! The port that clients see: it logs requests, injects faults, and can be closed and opened again.
 
-use crate::real::Real;
+use crate::exec;
+use crate::pool::Lease;
 use crate::refusal::Refusal;
 use crate::request::Request;
-use crate::small::Small;
+
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -17,11 +18,6 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use tokio::net::TcpSocket;
 use tokio::sync::{oneshot, watch};
-
-pub enum Backend {
-    Small(Arc<Small>),
-    Real(Real),
-}
 
 type Choice = Box<dyn Fn(&Request) -> bool + Send + Sync>;
 
@@ -49,7 +45,7 @@ struct Rule {
 }
 
 struct Shared {
-    backend: Backend,
+    lease: Lease,
     log: Mutex<Vec<Request>>,
     rules: Mutex<Vec<Arc<Rule>>>,
 }
@@ -63,11 +59,11 @@ pub struct Front {
 }
 
 impl Front {
-    pub fn start(backend: Backend) -> Front {
+    pub fn start(lease: Lease) -> Front {
         let reservation = bound((Ipv4Addr::LOCALHOST, 0).into());
         let front = Front {
             shared: Arc::new(Shared {
-                backend,
+                lease,
                 log: Mutex::default(),
                 rules: Mutex::default(),
             }),
@@ -136,14 +132,6 @@ impl Front {
             _alive: sender,
         }
     }
-
-    pub fn compact(&self) -> bool {
-        let Backend::Small(small) = &self.shared.backend else {
-            return false;
-        };
-        small.compact();
-        true
-    }
 }
 
 impl Drop for Front {
@@ -171,8 +159,9 @@ async fn answer(State(shared): State<Arc<Shared>>, head: Parts, body: Bytes) -> 
         rules.retain(|rule| rule.alive.has_changed().is_ok());
         rules.iter().find(|rule| (rule.chosen)(&request)).cloned()
     };
-    let outcome = match (rule, &shared.backend) {
-        (Some(rule), _) => {
+    let server = &shared.lease.server;
+    let outcome = match rule {
+        Some(rule) => {
             rule.hits.fetch_add(1, Ordering::SeqCst);
             if rule.code.is_none() {
                 let _ = rule.alive.clone().changed().await;
@@ -182,8 +171,8 @@ async fn answer(State(shared): State<Arc<Shared>>, head: Parts, body: Bytes) -> 
                 "the test refuses this request",
             ))
         }
-        (None, Backend::Small(small)) => small.answer(&request),
-        (None, Backend::Real(real)) => real.forward(head, body).await,
+        None if request.subresource == "exec" => exec::answer(server, &request, head).await,
+        None => server.forward(head, body).await,
     };
     outcome.unwrap_or_else(|refusal| {
         let code = StatusCode::from_u16(refusal.code).unwrap_or(StatusCode::BAD_GATEWAY);

@@ -1,9 +1,9 @@
 //! The kinds that a server knows: those built in, and those of definitions.
 
 use crate::json::{items, text};
-use crate::refusal::Refusal;
+
 use serde_json::Value;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 /// By group and version. `*` marks a kind outside of namespaces, `+` one with a status subresource.
 const BUILT_IN: [(&str, &str, &str); 13] = [
@@ -52,8 +52,6 @@ pub struct Kind {
     pub plural: String,
     pub is_namespaced: bool,
     pub has_status: bool,
-    /// Only custom kinds have one.
-    pub schema: Option<Arc<Value>>,
 }
 
 pub fn built_in() -> &'static [Kind] {
@@ -75,7 +73,6 @@ pub fn built_in() -> &'static [Kind] {
                     plural,
                     is_namespaced: !marked.contains('*'),
                     has_status: marked.contains('+'),
-                    schema: None,
                 });
             }
         }
@@ -97,7 +94,6 @@ pub fn defined_by(definition: &Value) -> impl Iterator<Item = Kind> {
         plural: text(&spec["names"]["plural"]).to_owned(),
         is_namespaced: spec["scope"] == "Namespaced",
         has_status: version["subresources"]["status"].is_object(),
-        schema: Some(Arc::new(version["schema"]["openAPIV3Schema"].clone())),
     })
 }
 
@@ -105,47 +101,6 @@ impl Kind {
     pub fn api_version(&self) -> String {
         format!("{}/{}", self.group, self.version)
             .trim_start_matches('/')
-            .to_owned()
-    }
-
-    /// Such as `deployments.apps`.
-    pub fn resource(&self) -> String {
-        self.with_group(&self.plural)
-    }
-
-    /// The name of a built-in kind, and nothing for a custom kind, which may have the same name.
-    pub fn built_in_name(&self) -> &str {
-        if self.schema.is_none() {
-            &self.name
-        } else {
-            ""
-        }
-    }
-
-    pub fn invalid(&self, name: &str, why: &str) -> Refusal {
-        Refusal::new(
-            422,
-            format!("{} {name:?} is invalid: {why}", self.with_group(&self.name)),
-        )
-    }
-
-    pub fn not_found(&self, name: &str) -> Refusal {
-        Refusal::new(404, format!("{} {name:?} not found", self.resource()))
-    }
-
-    pub fn conflict(&self, name: &str, why: &str) -> Refusal {
-        Refusal::new(
-            409,
-            format!(
-                "Operation cannot be fulfilled on {} {name:?}: {why}",
-                self.resource()
-            ),
-        )
-    }
-
-    fn with_group(&self, word: &str) -> String {
-        format!("{word}.{}", self.group)
-            .trim_end_matches('.')
             .to_owned()
     }
 }

@@ -1,4 +1,4 @@
-//! A Kubernetes API server for tests, on a loopback port.
+//! A real Kubernetes API server for each test, on a loopback port.
 //!
 //! ```no_run
 //! let cluster = test_kubernetes::Kubernetes::start();
@@ -7,40 +7,41 @@
 //! # Ok::<(), test_kubernetes::Refusal>(())
 //! ```
 //!
-//! Requests pass the `front`, which logs them and can make them fail or hang. Behind it is the `small` server. If
-//! [`REAL_VARIABLE`] names a folder with `etcd` and `kube-apiserver`, the `real` one is there instead;
-//! `tests/conformance.rs` holds both to the same rules. The server has a thread of its own, so the blocking [`Client`]
-//! also works inside a Tokio runtime.
+//! Requests pass the `front`, which logs them and can make them fail or hang. Behind it is a `server` from the `pool`, and
+//! a stand-in for a kubelet's `exec`. The front has a thread of its own, so the blocking [`Client`] also works inside a Tokio
+//! runtime.
 
 mod client;
+mod exec;
 mod front;
 mod json;
 mod kinds;
-mod real;
+mod pool;
+mod programs;
 mod refusal;
 mod request;
-mod small;
+mod server;
 
 pub use client::Client;
 pub use front::Fault;
+pub use programs::programs;
 pub use refusal::Refusal;
 pub use request::Request;
 
-use front::{Backend, Front};
+use front::Front;
+use pool::Lease;
 use serde_json::json;
 use std::ops::Deref;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::process::Child;
 use tempfile::TempDir;
-
-/// Names the folder of the real programs.
-pub const REAL_VARIABLE: &str = "ISTHMUS_REAL_KUBERNETES";
 
 /// One Kubernetes cluster without nodes, and its administrator's [`Client`]. It ends when it is dropped.
 pub struct Kubernetes {
     front: Front,
     client: Client,
     folder: TempDir,
+    controllers: Option<Child>,
 }
 
 impl Kubernetes {
@@ -59,20 +60,15 @@ impl Kubernetes {
 
     fn with(has_controllers: bool) -> Kubernetes {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let backend = match std::env::var_os(REAL_VARIABLE) {
-            Some(programs) => Backend::Real(real::Real::start(
-                Path::new(&programs),
-                folder.path(),
-                has_controllers,
-            )),
-            None => Backend::Small(Arc::new(small::Small::new(has_controllers))),
-        };
-        let front = Front::start(backend);
+        let lease = Lease::take();
+        let controllers = has_controllers.then(|| lease.server.start_controllers());
+        let front = Front::start(lease);
         let client = Client::new(&front.url(), request::ADMIN_TOKEN);
         Kubernetes {
             front,
             client,
             folder,
+            controllers,
         }
     }
 
@@ -144,11 +140,17 @@ impl Kubernetes {
     pub fn resume(&self) {
         self.front.resume();
     }
+}
 
-    /// Forgets all changes so far: a watch or a page from before the newest version gets 410. The real server does this
-    /// only by itself, so the answer is whether it was done.
-    pub fn compact(&self) -> bool {
-        self.front.compact()
+impl Drop for Kubernetes {
+    fn drop(&mut self) {
+        if let Some(controllers) = &mut self.controllers {
+            if let Ok(Some(status)) = controllers.try_wait() {
+                eprintln!("kube-controller-manager has ended early: {status}");
+            }
+            drop(controllers.kill());
+            drop(controllers.wait());
+        }
     }
 }
 

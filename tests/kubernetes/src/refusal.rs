@@ -40,10 +40,6 @@ impl Refusal {
         }
     }
 
-    pub(crate) fn no_such_path() -> Refusal {
-        Refusal::new(404, "the server could not find the requested resource")
-    }
-
     pub(crate) fn of_status(code: u16, status: &Value) -> Refusal {
         Refusal {
             code,

@@ -36,10 +36,6 @@ pub struct Request {
     pub query: BTreeMap<String, String>,
     /// The object, patch or options that were sent.
     pub body: Value,
-    pub(crate) content_type: String,
-    pub(crate) agent: String,
-    /// The uid of the ServiceAccount for which the token was made.
-    pub(crate) user_uid: String,
 }
 
 impl Request {
@@ -64,13 +60,6 @@ impl Request {
                 .get(name)
                 .and_then(|value| value.to_str().ok())
                 .unwrap_or_default()
-        };
-        let first = |name: &str, end: char| {
-            header(name)
-                .split(end)
-                .next()
-                .unwrap_or_default()
-                .to_owned()
         };
         let path = head.uri.path().replace("%3A", ":");
         let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
@@ -111,7 +100,7 @@ impl Request {
                 text(&claims["sub"])
             }
             .to_owned(),
-            user_uid: text(&claims["uid"]).to_owned(),
+
             verb: verb.to_owned(),
             group: group.to_owned(),
             version: version.to_owned(),
@@ -124,8 +113,6 @@ impl Request {
             body: (serde_json::from_slice(body).ok())
                 .or_else(|| serde_saphyr::from_str(str::from_utf8(body).ok()?).ok())
                 .unwrap_or_default(),
-            content_type: first("content-type", ';'),
-            agent: first("user-agent", '/'),
         }
     }
 }

@@ -9,6 +9,7 @@ mod checks;
 mod commands;
 mod failover;
 mod killed;
+mod rules;
 mod sites;
 mod undoing;
 mod upkeep;

@@ -122,9 +122,12 @@ pub struct NewMigration {
     /// How long --wait waits, e.g. 60s or 5m
     #[arg(long, value_parser = duration, default_value = "30m")]
     pub timeout: Duration,
-    /// Refused, with a reason
-    #[arg(long = "preExecRule", alias = "postExecRule", hide = true)]
-    pub rules: Vec<String>,
+    /// A Rule to run before the volumes are checked
+    #[arg(long = "preExecRule", value_name = "RULE")]
+    pub pre_exec_rule: Option<String>,
+    /// A Rule to run afterwards
+    #[arg(long = "postExecRule", value_name = "RULE")]
+    pub post_exec_rule: Option<String>,
     #[command(flatten)]
     _kubernetes: KubernetesOptions,
 }
@@ -204,9 +207,15 @@ pub struct NewSchedule {
     /// Annotations for the schedule
     #[arg(long, value_delimiter = ',', value_parser = label, value_name = "KEY=VALUE,..")]
     pub annotations: Vec<(String, String)>,
+    /// A Rule to run at the start of each migration
+    #[arg(long, value_name = "RULE")]
+    pub pre_exec_rule: Option<String>,
+    /// A Rule to run after it, before the objects are copied
+    #[arg(long, value_name = "RULE")]
+    pub post_exec_rule: Option<String>,
     /// Refused, with a reason
-    #[arg(long = "pre-exec-rule", aliases = ["post-exec-rule", "transform-spec"], hide = true)]
-    pub rules: Vec<String>,
+    #[arg(long, hide = true)]
+    pub transform_spec: Vec<String>,
     #[command(flatten)]
     _kubernetes: KubernetesOptions,
 }

@@ -25,7 +25,7 @@ pub async fn create(place: &Place, new: &NewMigration) -> Result<(), Failure> {
     new.namespaces
         .iter()
         .try_for_each(|it| names::check_namespace(it))?;
-    refuse_rules(&new.rules)?;
+
     let mut migration = Migration::named(name);
     migration.spec = MigrationSpec {
         cluster_pair: pair.clone(),
@@ -33,6 +33,8 @@ pub async fn create(place: &Place, new: &NewMigration) -> Result<(), Failure> {
         include_resources: new.include_resources,
         include_volumes: new.include_volumes,
         start_applications: new.start_applications,
+        pre_exec_rule: new.pre_exec_rule.clone().unwrap_or_default(),
+        post_exec_rule: new.post_exec_rule.clone().unwrap_or_default(),
         ..MigrationSpec::default()
     };
     let cluster = place.open().await?;
@@ -51,16 +53,6 @@ pub async fn create(place: &Place, new: &NewMigration) -> Result<(), Failure> {
         false => output::print(&created, |_| {
             format!("Migration {name} created successfully\n")
         }),
-    }
-}
-
-/// Refuses the flags for rules and transformations, since every migration with them would fail.
-pub fn refuse_rules(rules: &[String]) -> Result<(), Failure> {
-    match rules.iter().all(String::is_empty) {
-        true => Ok(()),
-        false => Err(usage(
-            "exec rules and transform specs are not supported: leave them out",
-        )),
     }
 }
 

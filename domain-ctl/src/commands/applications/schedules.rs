@@ -1,6 +1,6 @@
 //! `create`, `delete`, `suspend` and `resume migrationschedules`.
 
-use super::migrations::{choose, delete_all, refuse_rules};
+use super::migrations::{choose, delete_all};
 use super::place::{Place, found, refused, tell, usage};
 use super::{names, policies};
 use crate::arguments::applications::{Chosen, NewSchedule};
@@ -76,7 +76,9 @@ fn schedule(name: &str, new: &NewSchedule) -> Result<MigrationSchedule, Failure>
             "--exclude-volumes can only be set to true if it is a sync-dr use case or when storage options are not provided in the cluster pair",
         ));
     }
-    refuse_rules(&new.rules)?;
+    if new.transform_spec.iter().any(|name| !name.is_empty()) {
+        return Err(usage("transform specs are not supported: leave them out"));
+    }
     (new.namespaces.iter().chain([&new.admin_namespace]))
         .try_for_each(|it| names::check_namespace(it))?;
     let map = |labels: &[(String, String)]| labels.iter().cloned().collect();
@@ -102,6 +104,8 @@ fn schedule(name: &str, new: &NewSchedule) -> Result<MigrationSchedule, Failure>
         include_optional_resource_types: Vec::from_iter(new.include_jobs.then(|| "Job".to_owned())),
         skip_deleted_namespaces: !new.disable_skip_deleted_namespaces,
         ignore_owner_references_check: new.ignore_owner_references_check,
+        pre_exec_rule: new.pre_exec_rule.clone().unwrap_or_default(),
+        post_exec_rule: new.post_exec_rule.clone().unwrap_or_default(),
         ..MigrationSpec::default()
     };
     Ok(schedule)

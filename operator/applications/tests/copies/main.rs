@@ -1,4 +1,4 @@
-//! Copies and scales applications between two API servers. With `ISTHMUS_REAL_KUBERNETES`, they are real ones.
+//! Copies and scales applications between two real API servers.
 
 mod back;
 mod collection;
@@ -8,6 +8,7 @@ mod manifests;
 mod omissions;
 mod ports;
 mod purge;
+mod rules;
 mod scale;
 mod sites;
 mod stopping;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use test_kubernetes::{Client, Refusal};
 use tests::Node;
 
-const ROUND_EVERY: Duration = Duration::from_millis(150);
+const ROUND_EVERY: Duration = Duration::from_millis(400);
 
 /// Dropping it is a crash of the site's machines: their pods stop, and the pods' objects stay.
 pub struct Kubelet {

@@ -1,0 +1,124 @@
+//! A migration's rules, around its check of the volumes.
+
+use super::save;
+use crate::events::{self, Severity};
+use crate::site::{Site, namespace_of};
+use isthmus_applications::Selection;
+use isthmus_applications::rules::{Names, Rules};
+use isthmus_resources::migration::MigrationStage as Stage;
+use isthmus_resources::{Error, Migration, MigrationSchedule, marks};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// A migration whose `preExecRule` has run. Dropping it, as a deleted migration does, still runs the `postExecRule`.
+pub struct Quiesced {
+    resume: oneshot::Sender<()>,
+    resumed: tokio::task::JoinHandle<Result<(), Error>>,
+}
+
+pub fn has_rules(migration: &Migration) -> bool {
+    !migration.spec.pre_exec_rule.is_empty() || !migration.spec.post_exec_rule.is_empty()
+}
+
+/// Runs the `preExecRule`. If that fails, the `postExecRule` has run when this returns.
+pub async fn begin(
+    site: &Arc<Site>,
+    migration: &mut Migration,
+    selection: &Selection,
+) -> Result<Quiesced, Error> {
+    let mut rules = read(site, migration, selection).await?;
+    check_not_suspended(site, migration).await?;
+    migration.status.stage = Stage::PreExecRule;
+    save(site, migration).await?;
+    let (site, migration) = (Arc::clone(site), migration.clone());
+    let (report, reported) = oneshot::channel();
+    let (resume, may_resume) = oneshot::channel();
+    let resumed = tokio::spawn(async move {
+        drop(report.send(rules.quiesce().await));
+        drop(may_resume.await);
+        let resumed = rules.resume().await;
+        let failure = resumed.as_ref().err().map(ToString::to_string);
+        for line in rules.warnings.iter().chain(&failure) {
+            events::record(&site.cluster, &migration, Severity::Warning, "Rule", line).await;
+        }
+        resumed
+    });
+    let quiesced = Quiesced { resume, resumed };
+    match reported.await.expect("the task reports") {
+        Ok(()) => Ok(quiesced),
+        Err(error) => {
+            // An event has its failure.
+            drop(quiesced.resume().await);
+            Err(error)
+        }
+    }
+}
+
+impl Quiesced {
+    /// Runs the `postExecRule`.
+    pub async fn end(self, site: &Site, migration: &mut Migration) -> Result<(), Error> {
+        migration.status.stage = Stage::PostExecRule;
+        // The application must not stay locked while the API server is slow.
+        let (resumed, saved) = tokio::join!(self.resume(), save(site, migration));
+        migration.status.stage = Stage::Volumes;
+        resumed.and(saved)
+    }
+
+    async fn resume(self) -> Result<(), Error> {
+        drop(self.resume);
+        self.resumed.await.expect("the task does not panic")
+    }
+}
+
+/// Runs the `postExecRule` if an earlier operator stopped between the rules. A lock may count, as MongoDB's does, so each
+/// `preExecRule` needs its own `postExecRule`.
+pub async fn recover(site: &Site, migration: &mut Migration) -> Result<(), Error> {
+    if !migration.status.stage.is_rule() {
+        return Ok(());
+    }
+    // Neither a missing namespace nor a missing `preExecRule` may keep the rest locked.
+    let mut spec = migration.spec.clone();
+    spec.skip_deleted_namespaces = true;
+    spec.pre_exec_rule.clear();
+    let selection = Selection::resolve(&site.cluster, &spec, &site.options.driver_name).await?;
+    site.check_namespaces(&namespace_of(migration), &selection.namespaces)?;
+    let mut rules = read(site, migration, &selection).await?;
+    migration.status.stage = Stage::Initial;
+    // It may have run already, and then an unlock can fail.
+    if let Err(error) = rules.resume().await {
+        let line = format!("after a restart of the operator: {error}");
+        events::record(&site.cluster, migration, Severity::Warning, "Rule", &line).await;
+    }
+    Ok(())
+}
+
+/// Fails if the migration's schedule has been suspended. Rules may hang with their pods, so an action does not wait for them.
+/// It suspends the schedule and then reads the stage; a migration saves its next stage and then calls this.
+pub async fn check_not_suspended(site: &Site, migration: &Migration) -> Result<(), Error> {
+    let Some(name) = marks::get(migration, marks::SCHEDULE_NAME) else {
+        return Ok(());
+    };
+    let namespace = namespace_of(migration);
+    let schedule: MigrationSchedule = site.cluster.within(&namespace).get(name).await?;
+    match schedule.spec.suspend {
+        true => Err(Error::Refused(
+            "the schedule was suspended during this migration, so nothing was copied".to_owned(),
+        )),
+        false => Ok(()),
+    }
+}
+
+async fn read(site: &Site, migration: &Migration, selection: &Selection) -> Result<Rules, Error> {
+    let names = Names {
+        namespace: &namespace_of(migration),
+        pre: &selection.spec.pre_exec_rule,
+        post: &selection.spec.post_exec_rule,
+    };
+    Rules::read(
+        &site.cluster,
+        names,
+        &selection.namespaces,
+        site.options.rule_timeout,
+    )
+    .await
+}
