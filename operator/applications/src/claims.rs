@@ -6,7 +6,8 @@ use crate::object::Object;
 use crate::portable::RECLAIM_POLICY;
 use crate::selection::Selection;
 use crate::{collect, store, workload};
-use isthmus_resources::{Cluster, Error};
+use isthmus_resources::{Cluster, Error, cluster};
+use k8s_openapi::api::storage::v1::VolumeAttachment;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -56,6 +57,23 @@ pub async fn pods(cluster: &Cluster, claims: &[Claim]) -> Result<Vec<String>, Er
         names.insert((claim.namespace.as_str(), claim.name.as_str()));
     }
     users(cluster, &names).await
+}
+
+/// The claims' volumes that Kubernetes still counts as attached to a node, in words.
+///
+/// # Errors
+/// If VolumeAttachments can't be listed.
+pub async fn attachments(cluster: &Cluster, claims: &[Claim]) -> Result<Vec<String>, Error> {
+    let volumes = BTreeSet::from_iter(claims.iter().map(|claim| &claim.persistent_volume));
+    let all = cluster::list(&cluster.all::<VolumeAttachment>()).await?;
+    let described = all.iter().filter_map(|VolumeAttachment { spec, .. }| {
+        let volume = volumes.get(spec.source.persistent_volume_name.as_ref()?)?;
+        Some(format!(
+            "Kubernetes has not detached {volume} from {}",
+            spec.node_name
+        ))
+    });
+    Ok(described.collect())
 }
 
 /// Gives the claims' volumes the reclaim policy Retain, so that deleting a claim in one cluster can't destroy what the

@@ -2,7 +2,7 @@
 
 use super::course;
 use super::record::Record;
-use crate::events::some_of;
+use crate::events::{self, Severity, some_of};
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{LOOK_EVERY, subject};
 use isthmus_api::DomainState;
@@ -121,7 +121,7 @@ impl<'a> Job<'a> {
         scope: Scope,
     ) -> Result<(), Error> {
         if !wish.starts() {
-            self.warn_if_failed(webhooks::relax(cluster, selection).await);
+            self.relax_webhooks(cluster, selection).await;
         }
         self.apply(
             cluster,
@@ -130,11 +130,19 @@ impl<'a> Job<'a> {
         .await
     }
 
-    /// For what must not hold up an action.
-    pub fn warn_if_failed(&self, outcome: Result<(), Error>) {
+    /// Records a warning event for a failure that must not hold up an action. `task` completes "failed to".
+    pub async fn warn_if_failed(&self, task: &str, outcome: Result<(), Error>) {
         if let Err(error) = outcome {
-            tracing::warn!(subject = self.cause(), %error, "going on despite this");
+            let (Record { cluster, action }, text) =
+                (self.record, format!("failed to {task}: {error}"));
+            events::record(cluster, action, Severity::Warning, "Continuing", &text).await;
         }
+    }
+
+    /// Lets requests pass the application's webhooks while their servers are stopped.
+    pub async fn relax_webhooks(&self, cluster: &Cluster, selection: &Selection) {
+        let relaxed = webhooks::relax(cluster, selection).await;
+        self.warn_if_failed("relax the webhooks", relaxed).await;
     }
 
     /// Takes these steps in their order.

@@ -21,7 +21,9 @@ pub async fn fail_over(job: &Job<'_>) -> Result<(), Error> {
     // The operator may have been away since the fence, and somebody may have lifted it.
     switching::fence(job).await?;
     if job.progress.without_source || job.progress.keeps_copies {
-        job.warn_if_failed(cron::skip_missed_runs(&job.destination, &job.selection()?).await);
+        let skipped = cron::skip_missed_runs(&job.destination, &job.selection()?).await;
+        job.warn_if_failed("skip the missed runs of CronJobs", skipped)
+            .await;
     }
     start(job, &job.destination, &ALL).await?;
     // The applications run, so nothing may fail the action now. Both of these are done again later.
@@ -104,7 +106,9 @@ async fn resume_unless(job: &Job<'_>, are_others_there: bool) -> Result<(), Erro
 /// If there are custom kinds, starts the other workloads of all namespaces first, and gives their webhooks time to come up.
 async fn start_controllers(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Error> {
     let selection = job.selection()?;
-    job.warn_if_failed(webhooks::expect_servers(cluster, &selection).await);
+    let marked = webhooks::expect_servers(cluster, &selection).await;
+    job.warn_if_failed("mark the webhooks for restoring", marked)
+        .await;
     let steps = scale::plan(cluster, &selection, wish, Scope::All).await?;
     let Some(first_custom) = steps.iter().position(scale::Step::is_custom) else {
         return Ok(());
@@ -131,7 +135,9 @@ async fn start(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<(), Erro
     // No later stage undoes a failover whose source is gone.
     let is_alone = !course::is_failback(action)
         && (job.progress.without_source || job.progress.source_is_down);
-    job.warn_if_failed(start_controllers(job, cluster, wish).await);
+    let started = start_controllers(job, cluster, wish).await;
+    job.warn_if_failed("start the controllers first", started)
+        .await;
     let mut summary = Vec::new();
     let mut first_error = None;
     for namespace in &job.progress.namespaces {

@@ -6,7 +6,7 @@ use crate::site::namespace_of;
 use isthmus_api::DomainState;
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{self, Scope, Step, Wish};
-use isthmus_applications::{users, webhooks};
+use isthmus_applications::users;
 use isthmus_resources::cluster::{edit, list, word};
 use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
@@ -43,7 +43,7 @@ async fn stop_in_order(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<
         // One of them may have begun a Job since the first check.
         check_stoppable(job, cluster).await?;
     }
-    job.warn_if_failed(webhooks::relax(cluster, &selection).await);
+    job.relax_webhooks(cluster, &selection).await;
     job.apply(cluster, custom).await?;
     if !rest.is_empty() && !job.progress.source_is_down {
         job.wait(job.stop_timeout(), || async {

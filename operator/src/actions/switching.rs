@@ -9,7 +9,11 @@ use isthmus_api::{DomainState, SyncStatus, UpdateAction};
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{Scope, Wish};
 use isthmus_resources::Error;
+use std::time::Duration;
 use tokio::sync::Mutex;
+
+/// Kubernetes takes six minutes to detach from a node that stays down, and that node gets no new pod.
+const DETACHED_WITHIN: Duration = Duration::from_secs(90);
 
 /// Deactivates the source's domain, and returns once the storage has proven that it serves no more.
 pub async fn fence(job: &Job<'_>) -> Result<(), Error> {
@@ -54,7 +58,15 @@ pub async fn prepare_source(job: &Job<'_>) -> Result<(), Error> {
         .await?;
     let claims = claims::list(source, &selection).await?;
     wait_for_leftovers(job, &claims).await?;
-    activate(job).await
+    activate(job).await?;
+    // The failover has ended the publications behind Kubernetes' back. A new pod would take over an old VolumeAttachment, and
+    // wait a minute or two for the attacher's next check. The application still runs, so waiting here costs no downtime.
+    let (flag, limit) = job.stop_timeout();
+    let attached = || claims::attachments(source, &claims);
+    let detached = job.wait((flag, limit.min(DETACHED_WITHIN)), attached).await;
+    job.warn_if_failed("wait for the old attachments", detached)
+        .await;
+    Ok(())
 }
 
 /// Takes the volumes from the fenced source's nodes, so that its pods can end.

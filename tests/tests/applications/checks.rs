@@ -74,6 +74,31 @@ fn a_pod_that_nothing_stops_refuses_and_a_live_source_is_stopped_before_it_is_fe
     sites
         .destination
         .until_event("Warning NotReady Action: Not Ready after 3s");
-    sites.fail_back();
+    a_failback_waits_for_old_attachments_before_it_stops_anything(&sites);
     sites.finish();
+}
+
+fn a_failback_waits_for_old_attachments_before_it_stops_anything(sites: &Sites) {
+    let volume = sites.source.get("PersistentVolumeClaim", "data")["spec"]["volumeName"].take();
+    let attachment = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttachment", "metadata": {"name": "old"},
+        "spec": {"attacher": "csi.isthmus.dev", "nodeName": "a1", "source": {"persistentVolumeName": volume}},
+    });
+    sites.source.cluster.apply_object(&attachment).unwrap();
+    let action = sites.begin("failback");
+    let reason = format!(
+        "waiting: Kubernetes has not detached {} from a1",
+        volume.as_str().unwrap()
+    );
+    sites
+        .destination
+        .until("Action", &action, "/status/reason", reason);
+    sites.until_running_at(Node::B1);
+    sites
+        .source
+        .cluster
+        .delete("VolumeAttachment", "", "old")
+        .unwrap();
+    sites.end(&action, "Successful");
+    sites.until_home();
 }
