@@ -9,7 +9,8 @@ use rustix::fs::FlockOperation;
 use rustix::mount::UnmountFlags;
 use std::fs::{self, File};
 use std::io;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -250,13 +251,29 @@ impl Attachments {
     fn clear(&self, volume: &str) -> Result<(), AttachError> {
         let folder = self.mount_point(volume);
         let end = Instant::now() + PROCESS_LIMIT;
-        let mounted = || mounts::at(&folder).map_err(|error| system("the list of mounts", &error));
-        while mounted()?.is_some() {
-            match rustix::mount::unmount(&folder, UnmountFlags::empty()) {
-                Ok(()) | Err(rustix::io::Errno::INVAL) => {}
+        let is_mounted = self.fuse_mount(volume)?.is_some();
+        if is_mounted
+            && !self.lives(volume)?
+            && let Err(error) = LoopDevice::free_orphans(export::FILE)
+        {
+            warn!(volume, %error, "can't free the loop devices of dead attachments");
+        }
+        while let Some(point) = self.fuse_mount(volume)? {
+            match rustix::mount::unmount(&point, UnmountFlags::empty()) {
+                Ok(()) | Err(rustix::io::Errno::INVAL) if Instant::now() < end => {}
                 Err(rustix::io::Errno::BUSY) if Instant::now() < end => thread::sleep(PAUSE),
+                Ok(()) => {
+                    return Err(AttachError::System(format!(
+                        "{} stays mounted",
+                        point.display()
+                    )));
+                }
                 Err(error) => return Err(system("the attachment's folder", &error.into())),
             }
+        }
+        if is_mounted {
+            // This removes the mount's copies in other containers, which would keep the process alive. A failure recurs below.
+            drop(fs::remove_dir(&folder));
         }
         self.wait_for_the_lock(volume, end)?;
         for path in [&folder, &self.lock(volume)] {
@@ -273,6 +290,17 @@ impl Attachments {
             }
         }
         Ok(())
+    }
+
+    /// A path at which the attachment's folder is mounted. A container that started after the mount may have several.
+    fn fuse_mount(&self, volume: &str) -> Result<Option<PathBuf>, AttachError> {
+        let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+        let all = mounts::all().map_err(|error| system("the list of mounts", &error))?;
+        let mut points = all.into_iter().rev().map(|mount| mount.point);
+        let own = identity(&self.folder);
+        Ok(points.find(|point| {
+            point.ends_with(volume) && own.is_some() && point.parent().and_then(identity) == own
+        }))
     }
 
     /// The process holds it to its very end.

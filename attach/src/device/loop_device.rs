@@ -71,6 +71,12 @@ fn mark_bytes(file: &Path) -> [u8; NAME_BYTES] {
     bytes
 }
 
+fn read_mark(device: &File) -> io::Result<[u8; NAME_BYTES]> {
+    // SAFETY: LOOP_GET_STATUS64 writes a struct loop_info64, all of whose bytes are plain numbers.
+    let info = unsafe { ioctl::ioctl(device, Getter::<LOOP_GET_STATUS64, Info>::new())? };
+    Ok(info.file_name)
+}
+
 /// A loop device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoopDevice {
@@ -107,12 +113,30 @@ impl LoopDevice {
         Ok(None)
     }
 
+    /// Frees the unmounted devices that [`LoopDevice::of`] can't find any more: the container that opened their file `name`
+    /// is gone, and so is the FUSE process. Nothing tells whose each one is, but none can do any I/O again.
+    pub fn free_orphans(name: &str) -> io::Result<()> {
+        let (mounts, path) = (mounts::all()?, Path::new("/").join(name));
+        let is_dead = |error: io::Error| error.kind() == io::ErrorKind::NotConnected;
+        for found in Device::all()? {
+            if let Device::Loop(device) = found
+                && device.file().as_ref() == Some(&path)
+                // While it is open, its number can't pass to another volume.
+                && let Ok(open) = found.open()
+                && read_mark(&open).is_err_and(is_dead)
+                && !found.is_left_in(&mounts)
+                && (found.major_minor()).is_ok_and(|number| mounts.iter().all(|it| it.device != number))
+            {
+                // SAFETY: LOOP_CLR_FD takes nothing.
+                unsafe { ioctl::ioctl(&open, NoArg::<LOOP_CLR_FD>::new())? };
+            }
+        }
+        Ok(())
+    }
+
     /// What was written into it when it was made.
     fn mark(self) -> io::Result<[u8; NAME_BYTES]> {
-        let device = File::open(self.path())?;
-        // SAFETY: LOOP_GET_STATUS64 writes a struct loop_info64, all of whose bytes are plain numbers.
-        let info = unsafe { ioctl::ioctl(&device, Getter::<LOOP_GET_STATUS64, Info>::new())? };
-        Ok(info.file_name)
+        read_mark(&File::open(self.path())?)
     }
 
     /// The file behind it; none while it is free.
