@@ -5,7 +5,7 @@
 //! NBD client of our own ([`nbd`]) and keeps a [`history`] of what was acknowledged; every sector says which write it came
 //! from ([`stamp`]), so that what is read later is known to be right, or to be lost, torn or taken from somewhere else.
 //!
-//! Reading order: [`cluster`], [`control`], [`nbd`], [`stamp`], [`history`], [`load`], [`flood`], [`verify`], [`link`], [`lossy`]; [`bridge`], [`pair`], [`csi`], [`quickstart`], [`released`]; [`fio`], [`http`]; and what they
+//! Reading order: [`cluster`], [`control`], [`nbd`], [`stamp`], [`history`], [`load`], [`flood`], [`verify`], [`link`], [`lossy`]; [`bridge`], [`pair`], [`csi`], [`host`], [`quickstart`], [`released`]; [`fio`], [`http`]; and what they
 //! stand on: [`binaries`], [`length`], [`patience`], [`random`], [`scratch`], [`tool`], [`turn`].
 
 pub mod binaries;
@@ -16,6 +16,7 @@ pub mod csi;
 pub mod fio;
 pub mod flood;
 pub mod history;
+pub mod host;
 pub mod http;
 pub mod length;
 pub mod link;

@@ -1,30 +1,15 @@
 //! The pages on installing, upgrading and removing, run as written. Only copying between machines is done for them.
 
-mod host;
-
-use host::Host;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, thread};
 use tests::binaries::{isthmusd, workspace};
+use tests::host::{self, Host, page};
 use tests::length::short_or_long;
 use tests::{scratch, tool};
 
 const HEALTHY: &str = "domain-ctl get cds | grep InSync.*InSync";
 const PROCESS: &str = "systemctl show --value -p MainPID isthmusd";
-
-/// The commands that a page marks with this name.
-fn page(file: &str, name: &str) -> String {
-    let text = fs::read_to_string(workspace().join(format!("docs/{file}.md"))).unwrap();
-    let (_, rest) = text
-        .split_once(&format!("<!-- tested: {name} -->\n```sh\n"))
-        .expect(name);
-    let commands = rest.split_once("```").unwrap().0;
-    let debian = tool::run("dpkg", &["--print-architecture"]);
-    commands
-        .replace("amd64", debian.trim())
-        .replace("x86_64", std::env::consts::ARCH)
-}
 
 #[test]
 fn the_pages_lead_from_nothing_to_a_volume_and_back() {
