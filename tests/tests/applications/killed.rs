@@ -56,13 +56,15 @@ fn operators_killed_at_every_stage_go_on_and_call_the_hook() {
 fn perform_with_kills(sites: &mut Sites, verb: &str) -> Vec<String> {
     let (entered, held) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(None)));
     let fault = sites.destination.cluster.hang({
-        let (entered, held) = (entered.clone(), held.clone());
+        let (entered, held, verb) = (entered.clone(), held.clone(), verb.to_owned());
         move |request| {
             let stage = request.body["status"]["stage"]
                 .as_str()
                 .unwrap_or_default()
                 .to_owned();
+            // The action before may still lose its finalizer.
             let is_new = request.resource == "actions"
+                && request.name.starts_with(&verb)
                 && !stage.is_empty()
                 && !entered.lock().unwrap().contains(&stage);
             if is_new {

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 use tests::csi::mounted;
+use tokio::time::interval;
 use tonic::transport::{Channel, Endpoint};
 
 const DRIVER: &str = "csi.isthmus.dev";
@@ -21,16 +22,18 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 type Driver = ControllerClient<Channel>;
 
 pub async fn provision(socket: &str) -> Result<()> {
-    let driver = connect(socket)?;
+    let (driver, mut rounds) = (connect(socket)?, interval(POLL_EVERY));
     loop {
+        rounds.tick().await;
         for_each("api/v1/persistentvolumeclaims", &driver, create).await;
         for_each(VOLUMES, &driver, delete).await;
     }
 }
 
 pub async fn attach(socket: &str) -> Result<()> {
-    let driver = connect(socket)?;
+    let (driver, mut rounds) = (connect(socket)?, interval(POLL_EVERY));
     loop {
+        rounds.tick().await;
         for_each(&format!("{STORAGE}/volumeattachments"), &driver, publish).await;
     }
 }
@@ -42,7 +45,6 @@ fn connect(socket: &str) -> Result<Driver> {
 
 /// One round. Failures are printed, and the next round tries again.
 async fn for_each(path: &str, driver: &Driver, work: impl AsyncFn(Driver, &Value) -> Result<()>) {
-    tokio::time::sleep(POLL_EVERY).await;
     let listed = get(path)
         .inspect_err(|error| eprintln!("{error:#}"))
         .unwrap_or_default();
