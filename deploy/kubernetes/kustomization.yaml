@@ -17,3 +17,10 @@ resources:
   - pair-rbac.yaml
   - applications-rbac.yaml
   - operator.yaml
+# Uncomment the options that you need, and keep their order. Each one's kustomization.yaml says what to install first.
+components:
+  # - optional/snapshots
+  # - optional/group-snapshots
+  # - optional/changed-blocks
+  # - optional/csi-addons
+  # - optional/ramen

@@ -252,6 +252,105 @@ fn the_chart_renders_the_manifests_themselves() {
     );
 }
 
+/// Each option's folder and its value in the chart, in the order of installation.
+const OPTIONS: [(&str, &str); 5] = [
+    ("snapshots", "snapshots"),
+    ("group-snapshots", "groupSnapshots"),
+    ("changed-blocks", "changedBlocks"),
+    ("csi-addons", "csiAddons"),
+    ("ramen", "ramen"),
+];
+
+fn optional(path: &str) -> PathBuf {
+    manifests().join("optional").join(path)
+}
+
+/// The objects and pod patches of all options.
+fn optional_objects() -> Vec<Value> {
+    (OPTIONS.iter())
+        .flat_map(|(folder, _)| yaml_files(&optional(folder)))
+        .filter(|file| !file.ends_with("kustomization.yaml"))
+        .flat_map(|file| documents(&file))
+        .collect()
+}
+
+/// The arguments of all containers of a workload or a patch.
+fn pod_arguments(object: &Value) -> Vec<&str> {
+    each(&object["spec"]["template"]["spec"]["containers"])
+        .flat_map(|container| words(&container["args"]))
+        .collect()
+}
+
+#[test]
+fn each_option_is_off_by_default_and_lists_all_its_files() {
+    let base = manifests().join("kustomization.yaml");
+    assert!(documents(&base)[0]["components"].is_null());
+    let values = &documents(&chart().join("values.yaml"))[0];
+    let template = text(&chart().join("templates/_options.tpl"));
+    assert_eq!(fs::read_dir(optional("")).unwrap().count(), OPTIONS.len());
+    for (name, value) in OPTIONS {
+        assert!(text(&base).contains(&format!("  # - optional/{name}\n")));
+        assert_eq!(values[value]["enabled"], false, "{value}");
+        assert!(template.contains(&format!("\"{value}\"")), "{value}");
+
+        let folder = optional(name);
+        let component = &documents(&folder.join("kustomization.yaml"))[0];
+        let mut names = words(&component["resources"]);
+        names.extend(each(&component["patches"]).filter_map(|patch| patch["path"].as_str()));
+        names.push("kustomization.yaml");
+        let listed: BTreeSet<PathBuf> = names.iter().map(|file| folder.join(file)).collect();
+        assert_eq!(listed, yaml_files(&folder));
+    }
+}
+
+#[test]
+fn the_options_refer_only_to_objects_that_exist_and_have_no_wildcard_rights() {
+    let (base, options) = (installed(), optional_objects());
+    let check = |objects: &[Value], kind: &Value, name: &Value| {
+        let is_it = |object: &Value| object["kind"] == *kind && object["metadata"]["name"] == *name;
+        assert!(objects.iter().any(is_it), "there is no {kind} {name}");
+    };
+    for object in &options {
+        assert!(!object["rules"].to_string().contains('*'), "{object}");
+        for subject in each(&object["subjects"]) {
+            check(&base, &subject["kind"], &subject["name"]);
+        }
+        if let Some(role) = object.get("roleRef") {
+            check(&options, &role["kind"], &role["name"]);
+        }
+        if object.pointer("/spec/template").is_some() {
+            check(&base, &object["kind"], &object["metadata"]["name"]);
+        }
+    }
+    // The csi-addons sidecar fails the calls of a class that names no Secret.
+    for class in documents(&optional("ramen/classes.yaml")) {
+        let mut parameters = class["spec"]["parameters"].as_object().unwrap().iter();
+        let secret = parameters.find(|(key, _)| key.ends_with("-secret-name"));
+        check(&options, &json!("Secret"), secret.unwrap().1);
+    }
+}
+
+#[test]
+fn group_snapshots_only_add_a_feature_gate_to_the_snapshotter() {
+    let single = documents(&optional("snapshots/controller.yaml"));
+    let group = documents(&optional("group-snapshots/controller.yaml"));
+    let mut expected = pod_arguments(&single[0]);
+    expected.push("--feature-gates=CSIVolumeGroupSnapshot=true");
+    assert_eq!(pod_arguments(&group[0]), expected);
+}
+
+#[test]
+fn the_optional_sidecars_listen_on_host_ports_of_their_own() {
+    let objects = optional_objects();
+    let mut ports: Vec<&str> = (objects.iter().flat_map(pod_arguments))
+        .filter(|word| word.contains("port=") || word.starts_with("--http-endpoint="))
+        .map(|word| word.rsplit(['=', ':']).next().unwrap())
+        .collect();
+    ports.sort_unstable();
+    // Isthmus's own programs use 9440 to 9454.
+    assert_eq!(ports, ["9460", "9461", "9462", "9463"]);
+}
+
 #[test]
 fn the_charts_values_fit_its_schema() {
     let schema = serde_json::from_str(&text(&chart().join("values.schema.json"))).unwrap();

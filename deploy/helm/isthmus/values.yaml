@@ -32,3 +32,37 @@ operator:
   allowHooks: []
   # More arguments for `isthmus-operator run`, such as --stop-timeout=600.
   extraArgs: []
+
+# The options in deploy/kubernetes/optional. Each one's kustomization.yaml says what to install first.
+
+snapshots:
+  enabled: false
+
+groupSnapshots:
+  # Needs snapshots.
+  enabled: false
+
+changedBlocks:
+  # Needs snapshots.
+  enabled: false
+  # A TLS Secret in the release's namespace, with a certificate for isthmus-snapshot-metadata.NAMESPACE.svc.
+  tlsSecret: isthmus-snapshot-metadata
+  # The authority that signed it, as PEM: --set-file changedBlocks.caCert=ca.crt.
+  caCert: ""
+
+csiAddons:
+  # Opens ports 9462 and 9463 of the machines to any holder of a Kubernetes token: restrict them with a firewall.
+  enabled: false
+
+ramen:
+  # Needs csiAddons. With storageClasses: false, put the labels storageid and groupreplicationid on your own classes.
+  enabled: false
+  # Metro-DR: the same in both Kubernetes clusters. Regional-DR: different.
+  storageID: isthmus
+  # The same in both Kubernetes clusters.
+  replicationID: isthmus
+  groupReplicationID: isthmus
+  # For both replication classes; you may add `peer` and `keepRemote`. To change one later, delete the classes first.
+  parameters:
+    # Must be spelled as in the DRPolicy.
+    schedulingInterval: 5m

@@ -1,6 +1,7 @@
 {{- /*
 The chart has no manifests of its own. `kubernetes` is a link to deploy/kubernetes: this renders the files that its
 kustomization lists, with the values applied. Helm makes the namespace, and installs the definitions from crds/.
+Each enabled option adds the files and patches of its kustomize component.
 */}}
 {{- $skipped := list "namespace.yaml" "crds.yaml" }}
 {{- if not .Values.storageClasses }}
@@ -16,6 +17,10 @@ kustomization lists, with the values applied. Helm makes the namespace, and inst
   {{- $files = append $files "openshift/constraints.yaml" }}
 {{- end }}
 
+{{- $options := include "isthmus.options" . | fromYaml }}
+{{- $files = concat $files $options.files }}
+{{- $clusterKinds := list "CSIDriver" "ClusterRole" "ClusterRoleBinding" "SecurityContextConstraints" "SnapshotMetadataService" }}
+
 {{- range $file := $files }}
 {{- if not (has $file $skipped) }}
   {{- $text := $.Files.Get (print "kubernetes/" $file) }}
@@ -25,7 +30,11 @@ kustomization lists, with the values applied. Helm makes the namespace, and inst
   {{- $text = replace "/var/lib/kubelet" $.Values.kubeletDir $text }}
   {{- range splitList "\n---\n" $text }}
     {{- $object := fromYaml . }}
-    {{- if not (has $object.kind (list "CSIDriver" "ClusterRole" "ClusterRoleBinding" "SecurityContextConstraints" "StorageClass")) }}
+    {{- range $options.patches }}
+      {{- include "isthmus.patch" (dict "object" $object "target" .target "patch" .patch) }}
+    {{- end }}
+    {{- include "isthmus.optionValues" (dict "object" $object "values" $.Values "namespace" $.Release.Namespace) }}
+    {{- if not (or (has $object.kind $clusterKinds) (hasSuffix "Class" $object.kind)) }}
       {{- $_ := set $object.metadata "namespace" $.Release.Namespace }}
     {{- end }}
     {{- with dig "spec" "template" "spec" nil $object }}
