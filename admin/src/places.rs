@@ -26,10 +26,18 @@ impl Handler for endpoints::publish_volume {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let node = node_named(&catalog, &self.body.node)?;
-        let command = Command::Volume(VolumeCommand::Publish {
-            volume,
-            node,
-            read_only: self.body.read_only,
+        let read_only = self.body.read_only;
+        let command = Command::Volume(match self.body.shared {
+            true => VolumeCommand::Share {
+                volume,
+                node,
+                read_only,
+            },
+            false => VolumeCommand::Publish {
+                volume,
+                node,
+                read_only,
+            },
         });
         let now = catalog.published(volume).map(|now| now.node);
         if let Some(holder) = now.filter(|holder| *holder != node) {

@@ -10,7 +10,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use isthmus_advice::facts::Facts;
 use isthmus_advice::{domains, explain, failovers, links, nodes, verdict, volumes};
-use isthmus_api::{LatencyList, ObservedVolume, endpoints, openapi};
+use isthmus_api::{LabelList, LatencyList, ObservedVolume, endpoints, openapi};
 use std::sync::Arc;
 
 /// Answers endpoints that only show a view of the gathered facts.
@@ -33,6 +33,17 @@ views! {
     list_links => links::list(facts_of_nodes),
     get_status => verdict::status(facts),
     list_certificates => expiry::list(facts_of_nodes),
+}
+
+impl Handler for endpoints::list_labels {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let catalog = api.cluster.local();
+        let values = (catalog.volumes.live())
+            .filter_map(|(_, it)| Some((it.name.clone(), it.labels.get(&self.query.key)?.clone())));
+        Ok(LabelList {
+            values: values.collect(),
+        })
+    }
 }
 
 impl Handler for endpoints::get_volume {

@@ -144,6 +144,7 @@ impl Cluster {
                 direction: Direction(turns),
             },
             is_doubted: false,
+            is_demoted: false,
             newest: Some(POINT),
             newest_received: None,
             receiving: None,

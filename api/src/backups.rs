@@ -20,6 +20,9 @@ pub struct Backup {
     pub cluster_id: String,
     /// Its backup set, which is named after its schedule; null if it was taken by hand.
     pub set: Option<String>,
+    /// The name of the snapshot that it was made from.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub snapshot: String,
     /// Its volumes.
     pub volumes: Vec<BackupVolume>,
     /// The volume data that was read for it.
@@ -113,11 +116,15 @@ pub struct NewestBackup {
 pub struct CreateBackup {
     /// The repository's name.
     pub repository: String,
-    /// The volumes' names. Give either these or `selector`.
+    /// The volumes' names. Give these, `selector` or `snapshot`.
     #[schemars(length(max = 256))]
     pub volumes: Vec<String>,
     /// Selects the volumes by label, such as `app=shop`.
     pub selector: Option<String>,
+    /// Backs up this snapshot instead of taking one. It must be held. If its holds end while it is the base of the next backup, it is
+    /// deleted after that backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
     /// A rate limit in place of the repository's; 0 for none.
     pub bytes_per_second_max: Option<u64>,
     /// The reason to record in the audit trail; at most 512 bytes.

@@ -83,6 +83,8 @@ endpoints! {
     expand_volume: Operator POST "/v1/volumes/{name}/expand" (name: VOLUME) body(ExpandVolume) => ObservedVolume [200 "Done"];
     /// Sets and removes labels of a volume
     label_volume: Operator POST "/v1/volumes/{name}/labels" (name: VOLUME) body(LabelVolume) => ObservedVolume [200 "Done"];
+    /// The volumes that have a label, as this node knows them; it asks no other node, so this is cheap to poll
+    list_labels: Viewer GET "/v1/labels" query(LabelQuery) => LabelList [200 "OK"];
     /// Changes the given settings of a volume
     change_policy: Operator POST "/v1/volumes/{name}/policy" (name: VOLUME) body(ChangePolicy) => ObservedVolume [200 "Done"];
     /// Chooses the correct replica for blocks that are known to differ; changes no data if none do
@@ -224,6 +226,8 @@ endpoints! {
         => RoleChange [200 "Started, or a dry run"];
     /// Swaps the roles without loss
     relocate_protection: Admin POST "/v1/protections/{name}/relocate" (name: PROTECTION) body(RelocateProtection) => Protection [202 "Started"];
+    /// At the source: closes the volumes and sends a last point. The roles swap when either end asks to relocate, which can also cancel this
+    demote_protection: Admin POST "/v1/protections/{name}/demote" (name: PROTECTION) body(DemoteProtection) => Protection [202 "Started, or this end is no source"];
     /// Makes this cluster follow a peer that has failed over; writes that only it has are kept as a snapshot
     reverse_protection: Admin POST "/v1/protections/{name}/reverse" (name: PROTECTION) body(ReverseProtection)
         => RoleChange [200 "Started, or a dry run"];

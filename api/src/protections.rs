@@ -39,6 +39,13 @@ pub struct Protection {
     pub bytes_per_second_max: Option<u64>,
     /// When the source cuts the next point, in ms since 1970; null at the receiver.
     pub next_ms: Option<u64>,
+    /// Whether the source has closed its volumes, and keeps its role until the receiver asks to relocate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub demoted: bool,
+    /// At a source that has closed its volumes: whether the receiver has its last point. At a receiver: whether the volumes hold a point
+    /// of the source, which must be its last one if it has closed its volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub caught_up: bool,
     /// Whether this end has asked the source to relocate, and waits for its answer.
     pub relocation_requested: bool,
     /// The snapshot that keeps writes which only this cluster had.
@@ -231,6 +238,16 @@ pub struct RelocateProtection {
     pub force: bool,
     /// Call off a relocation whose source still has its role.
     pub cancel: bool,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
+/// Closes the source's volumes, without handing its role over yet.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct DemoteProtection {
+    /// Also end attachments and publications. Otherwise they cause a refusal.
+    pub force: bool,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }

@@ -36,6 +36,14 @@ impl VolumeQuery {
     }
 }
 
+/// Selects a label.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LabelQuery {
+    /// The label's key.
+    pub key: String,
+}
+
 /// How a volume is deleted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]

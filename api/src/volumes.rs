@@ -261,6 +261,13 @@ pub struct LabelVolume {
     pub reason: String,
 }
 
+/// The volumes that have a label.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LabelList {
+    /// The label's value, by the volume's name.
+    pub values: BTreeMap<String, String>,
+}
+
 /// Changes the given settings of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -295,6 +302,9 @@ pub struct PublishVolume {
     /// Make the publication read-only.
     #[serde(default)]
     pub read_only: bool,
+    /// Let several nodes use it at once. Each gets a shared attachment, which `detach` ends. Needs level 3.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
 }
 
 /// Ends a volume's publication to a node.

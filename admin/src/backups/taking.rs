@@ -26,6 +26,14 @@ impl Handler for endpoints::create_backup {
             return shown(&api, *job).await;
         }
         catalog.repository(&wanted.repository)?;
+        if let Some(snapshot) = choice::snapshot(&wanted)? {
+            let command = RepositoryCommand::BackUpSnapshot {
+                name: wanted.repository,
+                snapshot,
+                bytes_per_second_max: wanted.bytes_per_second_max,
+            };
+            return begin(&api, call.id, cause, command).await;
+        }
         let volumes = choice::volumes(&catalog, &wanted)?;
         room::for_snapshot(
             cluster,

@@ -150,6 +150,17 @@ impl Handler for endpoints::relocate_protection {
     }
 }
 
+impl Handler for endpoints::demote_protection {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let wish = ProtectionCommand::Demote(RelocationRequest {
+            turn: shared::random()?,
+            force: self.body.force,
+        });
+        command(&api, (&call, &self.body.reason), &self.name, wish).await?;
+        shown(&api, &self.name).await
+    }
+}
+
 impl Handler for endpoints::reverse_protection {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
         let (name, catalog) = (self.name, shared::catalog(&api).await?);

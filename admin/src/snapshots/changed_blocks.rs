@@ -5,7 +5,6 @@ use crate::access::{ClusterAccess, DECIDED_WITHIN, ImageAnswer, ImageQuestion};
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
-use isthmus_advice::facts::volume_named;
 use isthmus_advice::snapshots::names;
 use isthmus_api::{ApiError, ChangedBlocks, ChangedRange, Observed, endpoints};
 use isthmus_catalog::{Catalog, VolumeRecord};
@@ -18,7 +17,7 @@ impl Handler for endpoints::get_changed_blocks {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
-        let (volume, record) = volume_named(&catalog, &name)?;
+        let (volume, record) = names::volume_or_member(&catalog, &name, &query.to)?;
         let named = |name: &String| names::snapshot_of(&catalog, volume, name);
         let (to, from) = (
             named(&query.to)?,

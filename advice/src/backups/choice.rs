@@ -15,6 +15,20 @@ const PREFIX_LETTERS_MIN: usize = 4;
 /// Volumes that a message names.
 const NAMED_MAX: usize = 10;
 
+/// The existing snapshot to back up, if the request names one.
+///
+/// # Errors
+/// If it also chooses volumes.
+pub fn snapshot(wanted: &CreateBackup) -> Result<Option<String>, Rejection> {
+    match wanted.snapshot.is_some() && (wanted.selector.is_some() || !wanted.volumes.is_empty()) {
+        true => Err(Rejection::field(
+            "snapshot",
+            "all its volumes are backed up: leave out volumes and selector",
+        )),
+        false => Ok(wanted.snapshot.clone()),
+    }
+}
+
 /// The volumes to back up.
 ///
 /// # Errors

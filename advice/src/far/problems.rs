@@ -130,6 +130,12 @@ fn of_roles(facts: &Facts, record: &ProtectionRecord, name: &str) -> Option<(Str
                 "run {reverse} here; to go on with this cluster's content instead, run {failover}"
             ),
         ),
+        (Role::Relocating { .. }, _) if is_late && record.is_demoted => (
+            "this cluster was demoted, and the peer has not been promoted",
+            format!(
+                "promote the peer, or run domain-ctl relocate protection {name}; to serve here again, add --cancel"
+            ),
+        ),
         (Role::Relocating { .. }, _) if is_late => (
             "its volumes take no clients until the peer has the last point",
             format!("wait, or run domain-ctl relocate protection {name} --cancel"),

@@ -130,6 +130,9 @@ pub fn protection(facts: &Facts, name: &str, record: &ProtectionRecord) -> api::
             .and_then(|it| needed_rate(it, longest_gap_ms(&record.plan, now_ms))),
         bytes_per_second_max: peer.and_then(|it| far::limit(it.1, now_ms)),
         next_ms: far::next_ms(catalog, record, now_ms).filter(|_| record.serves()),
+        demoted: record.is_demoted
+            || (is_receiver && record.heard.as_ref().is_some_and(|it| it.is_demoted)),
+        caught_up: is_caught_up(catalog, record, far_point),
         relocation_requested: record.request.is_some(),
         kept_snapshot: record
             .kept_snapshot
@@ -139,6 +142,21 @@ pub fn protection(facts: &Facts, name: &str, record: &ProtectionRecord) -> api::
     };
     shown.problems = problems::find(facts, record, &shown);
     shown
+}
+
+fn is_caught_up(catalog: &Catalog, record: &ProtectionRecord, far_point: Option<PointId>) -> bool {
+    let has_arrived = |last: u64| {
+        far_point.is_some_and(|it| it.number >= last && catalog.point(record, it).is_some())
+    };
+    let theirs = record.heard.as_ref().map(|it| it.standing.role);
+    match (record.standing.role, theirs) {
+        (Role::HandedOver { .. }, _) => true,
+        (Role::Relocating { last, .. }, _) => has_arrived(last),
+        (Role::Receiver, _) if record.has_own_writes => false,
+        (Role::Receiver, Some(Role::Relocating { last, .. })) => has_arrived(last),
+        (Role::Receiver, _) => has_arrived(0),
+        (Role::Source | Role::FailingOver { .. } | Role::Superseded, _) => false,
+    }
 }
 
 /// The remaining bytes and the rate of this end's transfer, once its worker has counted them.

@@ -1,8 +1,9 @@
 //! Snapshots and their volumes by name, and the names of what belongs to them.
 
+use crate::facts::volume_named;
 use crate::rejection::Rejection;
 use isthmus_api::ApiError;
-use isthmus_catalog::{Catalog, SnapshotRecord, SnapshotState};
+use isthmus_catalog::{Catalog, SnapshotRecord, SnapshotState, VolumeRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
 
 /// The snapshot of that name.
@@ -77,6 +78,20 @@ pub fn snapshot_of(
             Err(Rejection::conflict(ApiError::new(error).next(next)))
         }
     }
+}
+
+/// The snapshot's volume of this name, which may be deleted, or else the live volume of this name.
+///
+/// # Errors
+/// 404 when there is neither.
+pub fn volume_or_member<'a>(
+    catalog: &'a Catalog,
+    name: &str,
+    snapshot: &str,
+) -> Result<(VolumeId, &'a VolumeRecord), Rejection> {
+    let member = image_named(catalog, snapshot, Some(name)).ok();
+    let member = member.and_then(|(_, id)| Some((id, catalog.volumes.get(&id)?)));
+    member.map_or_else(|| volume_named(catalog, name), Ok)
 }
 
 /// A volume's name; its number where the catalog does not know it.

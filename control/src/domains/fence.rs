@@ -199,7 +199,10 @@ impl Fence {
         let is_forwarded = |volume: &VolumeRecord| {
             let mut nodes = catalog.nodes.iter();
             // What such a node says of itself does not count: what it sent before may be on its way.
-            nodes.any(|(id, node)| node.domain == domain && catalog.forwards(volume, *id))
+            let is_shared = |id| volume.attachments.get(id).is_some_and(|it| it.shared);
+            nodes.any(|(id, node)| {
+                node.domain == domain && (catalog.forwards(volume, *id) || is_shared(id))
+            })
         };
         let forwarded: Vec<&VolumeRecord> = (catalog.volumes.live())
             .map(|(_, volume)| volume)

@@ -61,6 +61,7 @@ pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
         repository,
         volumes: names,
         selector: (!selector.is_empty()).then(|| selector.join(",")),
+        snapshot: None,
         bytes_per_second_max: limit,
         reason,
     };

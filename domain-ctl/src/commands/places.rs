@@ -117,6 +117,7 @@ pub fn publish(client: &Client, what: &Publish) -> Result<(), Failure> {
     let wanted = PublishVolume {
         node: node.clone(),
         read_only: *read_only,
+        shared: false,
     };
     let volume = client.call(&endpoints::publish_volume(name, &wanted))?;
     output::print(&volume, |_| {

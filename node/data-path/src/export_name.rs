@@ -13,6 +13,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 pub const SHARED: &str = "shared";
 const ATTACHMENT: &str = "attachment=";
+/// After an attachment's id: its client reaches only this node, which forwards it while another node is the primary.
+const FORWARD: &str = "&forward";
 
 /// The name of the volume that an export's name means.
 pub fn volume_of(export: &str) -> &str {
@@ -36,6 +38,11 @@ pub fn is_attachment(export: &str) -> bool {
     manner.is_some_and(|(_, it)| it.starts_with(ATTACHMENT))
 }
 
+/// Whether an attachment's client asks to be forwarded by a node that holds a replica.
+pub fn wants_forwarding(export: &str) -> bool {
+    is_attachment(export) && export.ends_with(FORWARD)
+}
+
 /// A volume that was asked for by name.
 pub struct Found<'a> {
     pub volume: VolumeId,
@@ -53,8 +60,10 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         None => (name, None),
     };
     let named = catalog.volumes.named(volume_name);
-    let attachment =
-        manner.and_then(|manner| AttachmentId::parse(manner.strip_prefix(ATTACHMENT)?));
+    let attachment = manner.and_then(|manner| {
+        let id = manner.strip_prefix(ATTACHMENT)?;
+        AttachmentId::parse(id.strip_suffix(FORWARD).unwrap_or(id))
+    });
     // An attachment takes this kind of refusal as final, so it gets it only with proof.
     if attachment.is_some_and(|id| {
         catalog.attachment(named.map(|(_, record)| record), id) == AttachmentState::Ended

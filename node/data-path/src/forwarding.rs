@@ -1,5 +1,5 @@
 //! A node forwards the NBD clients of volumes of which it holds no replica to their primaries; one without a store (role `diskless`) all. So does a
-//! node whose disk hangs (decision 58).
+//! node whose disk hangs (decision 58), and any node for an attachment that asks for it (decision 75).
 //!
 //! ```text
 //!   client ──NBD──► node without a replica ──a tunnel (TLS over TCP) for each client──► primary's NBD server ──► host

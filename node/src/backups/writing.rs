@@ -96,6 +96,7 @@ fn request(
             lineage: catalog.lineage.0.clone(),
             snapshot_id: id.0,
         },
+        snapshot_name: task.snapshot_name.clone(),
         set: task.schedule.clone().map(|name| Set { name, writer }),
         volumes: volumes.collect::<Option<_>>()?,
         schedules: serde_json::to_value(saved_schedules(catalog, &attempt.name)).ok()?,

@@ -152,6 +152,7 @@ fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: b
         cluster: backup.cluster_name,
         cluster_id: format!("{:016x}", backup.snapshot.cluster_id),
         set: backup.set,
+        snapshot: backup.snapshot_name,
         volumes: volumes.collect(),
         read_bytes: backup.read_bytes,
         stored_bytes: backup.stored_bytes,

@@ -276,6 +276,7 @@ impl<I: Image> Run<'_, I> {
                 time_ms: request.time_ms,
                 cluster_name: request.cluster_name.clone(),
                 snapshot: request.snapshot.clone(),
+                snapshot_name: request.snapshot_name.clone(),
                 set: request.set.as_ref().map(|it| it.name.clone()),
                 volumes: request
                     .volumes

@@ -39,6 +39,9 @@ pub struct Backup {
     pub cluster_name: String,
     /// The snapshot that was read.
     pub snapshot: SnapshotIdentity,
+    /// Its name at that time.
+    #[serde(default)]
+    pub snapshot_name: String,
     /// None for a manual backup.
     pub set: Option<String>,
     /// Each is the file `/NAME.img`.

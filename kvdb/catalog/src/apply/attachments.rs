@@ -48,6 +48,43 @@ impl Catalog {
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
+    pub(super) fn share(
+        &mut self,
+        id: VolumeId,
+        node: NodeId,
+        read_only: bool,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let volume = self.volume(id)?;
+        if !self.forwards(volume, node) {
+            self.check_holds(volume, node)?;
+        }
+        self.check_active(node)?;
+        // A virtual machine that was failed over must not write again when its old site returns.
+        let fenced = (volume.attachments.iter())
+            .filter(|(holder, it)| it.shared && !self.in_active_domain(**holder));
+        let fenced = BTreeSet::from_iter(fenced.map(|(_, it)| it.id));
+        let attachment = match volume.attachments.get(&node) {
+            Some(old) if !old.shared || old.read_only != read_only => {
+                return Err(Refusal::Published {
+                    volume: volume.name.clone(),
+                    node: format!("{} with another access mode", self.node_name(node)),
+                });
+            }
+            Some(_) if fenced.is_empty() => return Ok(Outcome::Unchanged(Answer::Done)),
+            Some(old) => *old,
+            None => Attachment {
+                id: AttachmentId {
+                    revision: self.revision + 1,
+                    since_ms: at_ms,
+                },
+                shared: true,
+                read_only,
+            },
+        };
+        self.attach(id, node, attachment, &fenced)
+    }
+
     pub(super) fn detach(&mut self, id: VolumeId, ended: AttachmentId) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
         let Some(holder) = self.holders(volume, |_, it| it.id == ended).pop() else {

@@ -119,6 +119,7 @@ impl Catalog {
         if let VolumeCommand::Expand { volume, .. }
         | VolumeCommand::ChangePolicy { volume, .. }
         | VolumeCommand::Publish { volume, .. }
+        | VolumeCommand::Share { volume, .. }
         | VolumeCommand::Attach { volume, .. }
         | VolumeCommand::Relocate { volume, .. }
         | VolumeCommand::Discard { volume, .. }
@@ -129,6 +130,7 @@ impl Catalog {
         }
         if let VolumeCommand::Expand { volume, .. }
         | VolumeCommand::Publish { volume, .. }
+        | VolumeCommand::Share { volume, .. }
         | VolumeCommand::Attach { volume, .. } = command
         {
             self.check_not_standby(*volume)?;
@@ -160,6 +162,11 @@ impl Catalog {
             VolumeCommand::Unpublish { volume, node, idle } => {
                 self.unpublish(*volume, *node, *idle)
             }
+            VolumeCommand::Share {
+                volume,
+                node,
+                read_only,
+            } => self.share(*volume, *node, *read_only, at_ms),
             VolumeCommand::Attach {
                 volume,
                 node,

@@ -103,6 +103,7 @@ impl Catalog {
             C::Counted { job, fence, bytes } => self.count_transfer(name, (*job, *fence), *bytes),
             C::FailOver { point, turn } => self.fail_over(name, *point, *turn, at_ms),
             C::Relocate(request) => self.relocate_protection(name, *request, at_ms),
+            C::Demote(request) => self.demote(name, *request, at_ms),
             C::CancelRelocation => self.cancel_relocation(name, at_ms),
             C::Reverse => self.reverse(name, cause),
             C::Confirm => self.confirm_role(name),

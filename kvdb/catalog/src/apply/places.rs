@@ -188,7 +188,7 @@ impl Catalog {
         Ok(())
     }
 
-    fn check_active(&self, node: NodeId) -> Result<(), Refusal> {
+    pub(super) fn check_active(&self, node: NodeId) -> Result<(), Refusal> {
         let record = self.nodes.get(&node).ok_or(Refusal::UnknownNode(node))?;
         let domain = self.domain(record.domain)?;
         match domain.state {

@@ -54,6 +54,11 @@ impl Catalog {
                     self.begin_backup(name, volumes, None, *bytes_per_second_max, cause)?;
                 Ok(Outcome::Audited(Answer::Job(id), what))
             }
+            RepositoryCommand::BackUpSnapshot {
+                name,
+                snapshot,
+                bytes_per_second_max,
+            } => self.back_up_snapshot(name, snapshot, *bytes_per_second_max, cause),
             RepositoryCommand::Begin { name, task } => self.begin_task(name, task, cause),
             RepositoryCommand::Finish { job, fence, result } => {
                 self.finish_task((*job, *fence), result, cause)

@@ -294,6 +294,8 @@ forms! {
         Export(what: crate::ExportJob, node: NodeId)
             = [Job(J::Export { what, node })];
         AboutFarCopies(command: Box<crate::FarCommand>) = [Far(command)];
+        Share(volume: VolumeId, node: NodeId, read_only: bool)
+            = [Volume(V::Share { volume, node, read_only })];
     }
 }
 

@@ -90,7 +90,9 @@ pub enum ProtectionCommand {
     FailOver { point: Option<u64>, turn: u64 },
     /// Begins a relocation at the source, or asks for one at the receiver.
     Relocate(RelocationRequest),
-    /// Calls it off.
+    /// Begins a relocation at the source, which hands its role over only when the receiver asks to relocate.
+    Demote(RelocationRequest),
+    /// Calls either off.
     CancelRelocation,
     /// Makes this end follow the peer.
     Reverse,

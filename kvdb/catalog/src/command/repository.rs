@@ -36,6 +36,15 @@ pub enum RepositoryCommand {
         /// The job's rate limit.
         bytes_per_second_max: Option<u64>,
     },
+    /// Begins the backup of a held snapshot, unless one to that repository is running.
+    BackUpSnapshot {
+        /// To which repository.
+        name: String,
+        /// The snapshot's name.
+        snapshot: String,
+        /// The job's rate limit.
+        bytes_per_second_max: Option<u64>,
+    },
     /// Begins a job other than a backup, unless the same one is running.
     Begin {
         /// In which repository.

@@ -76,6 +76,16 @@ pub enum VolumeCommand {
         /// These attachments end in the same step.
         replaces: BTreeSet<AttachmentId>,
     },
+    /// An orchestrator's shared attachment. Unlike `Attach`, it keeps the one that the node has, so a late repeat cuts off no device. It ends
+    /// the shared attachments in domains that are not active. Needs level 3.
+    Share {
+        /// Which volume.
+        volume: VolumeId,
+        /// Whose machine.
+        node: NodeId,
+        /// Whether it only reads.
+        read_only: bool,
+    },
     /// Ends an attachment: no primary serves it once it has heard of this. Ended already: fine. Needs level 2.
     Detach {
         /// Which volume.

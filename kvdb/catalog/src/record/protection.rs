@@ -29,6 +29,8 @@ pub struct ProtectionRecord {
     pub role_since_ms: u64,
     /// Set by a forced generation, which may have missed a change of the role. No client is served meanwhile.
     pub is_doubted: bool,
+    /// Set while a relocating source keeps its role until the peer asks for it.
+    pub is_demoted: bool,
     /// Whether the volumes may hold writes that are in no point, though this end is no source.
     pub has_own_writes: bool,
     /// Its volumes here.
@@ -175,6 +177,8 @@ pub struct ProtectionState {
     pub plan: ProtectionPlan,
     pub standing: Standing,
     pub is_doubted: bool,
+    #[serde(default)]
+    pub is_demoted: bool,
     /// Its newest point.
     pub newest: Option<PointId>,
     /// Its newest point that has come from the peer.

@@ -137,3 +137,28 @@ fn lost_writes_renew_a_publication_from_the_third_level_on() {
         assert_eq!(after != before, loses && level == Level::THIRD);
     }
 }
+
+#[test]
+fn sharing_again_keeps_the_attachment_and_ends_those_of_a_deactivated_site() {
+    let share = |node| {
+        Command::Volume(VolumeCommand::Share {
+            volume: DEMO,
+            node: NodeId(node),
+            read_only: false,
+        })
+    };
+    let mut cluster = Cluster::with_volume();
+    cluster.refused(share(1));
+    cluster.raise_to_third();
+    cluster.done(share(1));
+    cluster.done(share(2));
+    let [first, second] = [1, 2].map(|node| id_at(&cluster, node));
+    cluster.done(share(2));
+    assert_eq!([1, 2].map(|node| id_at(&cluster, node)), [first, second]);
+
+    cluster.done(Cluster::deactivate(A, &[2, 3]));
+    cluster.refused(share(1));
+    cluster.done(share(2));
+    assert_eq!(state(&cluster.catalog, first), AttachmentState::Ended);
+    assert_eq!(id_at(&cluster, 2), second);
+}

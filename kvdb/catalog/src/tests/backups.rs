@@ -192,3 +192,28 @@ fn a_schedule_of_backups_is_never_sent_to_version_0_2() {
     };
     assert_eq!(Command::Schedule(create).level(), Level::THIRD);
 }
+
+#[test]
+fn an_existing_snapshot_needs_a_hold_and_does_not_replace_a_newer_base() {
+    let mut cluster = Cluster::with_repository();
+    let snapshot = cluster.snapshot("old", &[DEMO]);
+    let newer = cluster.backed_up(&[DEMO]);
+    let back_up = || {
+        of(RepositoryCommand::BackUpSnapshot {
+            name: NAME.to_owned(),
+            snapshot: "old".to_owned(),
+            bytes_per_second_max: None,
+        })
+    };
+    cluster.refused(back_up());
+    let tag = "csi".to_owned();
+    cluster.done(Command::Snapshot(SnapshotCommand::Hold { snapshot, tag }));
+    let Answer::Job(job) = cluster.done(back_up()) else {
+        panic!("no job");
+    };
+    assert_eq!(cluster.apply(back_up()), Answer::Job(job));
+    cluster.give_worker(job);
+    cluster.done(cluster.written(job));
+    assert_eq!(cluster.base(DEMO), Some(newer));
+    assert!(cluster.catalog.snapshots.contains_key(&snapshot));
+}

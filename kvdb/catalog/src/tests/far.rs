@@ -76,6 +76,7 @@ fn offer(number: u64, keep_remote: u16) -> Command {
             direction: Direction(vec![1]),
         },
         is_doubted: false,
+        is_demoted: false,
         newest: Some(point(number)),
         newest_received: None,
         receiving: None,

@@ -72,6 +72,18 @@ impl NodeExports {
         })
     }
 
+    /// Whether another node is the volume's primary, or will have to be.
+    fn is_served_elsewhere(&self, volume: VolumeId) -> bool {
+        let catalog = self.kvdb.catalog();
+        catalog.volumes.get(&volume).is_some_and(|record| {
+            let goal = record.relocation.map(|it| it.to);
+            match goal.or(record.primary.map(|it| it.node)) {
+                Some(node) => node != self.node,
+                None => record.in_sync.iter().all(|it| it.node != self.node),
+            }
+        })
+    }
+
     /// What to add to a refusal, if another node is the volume's primary: where a client on `machine` reaches that one without TLS.
     fn way_to_primary(&self, volume: VolumeId, machine: &str) -> Option<String> {
         let catalog = self.kvdb.catalog();
@@ -126,6 +138,13 @@ impl Exports for NodeExports {
             let has_left = self.disk_hangs.borrow().contains(&volume);
             if !is_held || has_left {
                 return self.forwarded.open(name, client).await;
+            }
+            // If that fails, the primary may be gone, and this replica may take over.
+            if export_name::wants_forwarding(name)
+                && self.is_served_elsewhere(volume)
+                && let Ok(export) = self.forwarded.open(name, client.clone()).await
+            {
+                return Ok(export);
             }
             let machine = client.machine();
             let client = Client {

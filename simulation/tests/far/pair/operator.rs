@@ -163,6 +163,9 @@ impl Pair {
             },
             Trouble::Sync => ProtectionCommand::Sync,
             Trouble::Yield => ProtectionCommand::Yield("the disk is nearly full".to_owned()),
+            Trouble::Relocate if self.random.chance(1, 3) => {
+                ProtectionCommand::Demote(RelocationRequest { turn, force: false })
+            }
             Trouble::Relocate => {
                 ProtectionCommand::Relocate(RelocationRequest { turn, force: false })
             }

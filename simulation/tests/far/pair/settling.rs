@@ -38,6 +38,12 @@ impl Pair {
     }
 
     fn recover(&mut self, may_need_choice: bool) -> Result<(), &'static str> {
+        // A demoted source waits for an operator.
+        for at in 0..2 {
+            if self.clusters[at].record().is_some_and(|it| it.is_demoted) {
+                self.command(at, ProtectionCommand::CancelRelocation);
+            }
+        }
         self.wait_until(|it| it.source().is_some() && it.is_in_step());
         if self.source().is_none() && may_need_choice {
             self.choose_source();

@@ -22,6 +22,8 @@ pub struct BackupRequest<I> {
     pub cluster_name: String,
     /// The snapshot that the images belong to.
     pub snapshot: SnapshotIdentity,
+    /// Its name.
+    pub snapshot_name: String,
     /// None for a manual backup.
     pub set: Option<Set>,
     /// From 1 to 256.

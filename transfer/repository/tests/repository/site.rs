@@ -163,6 +163,7 @@ pub fn request<I: Image>(image: I, number: u64, parent: Option<&Backup>) -> Back
             lineage: vec![],
             snapshot_id: number,
         },
+        snapshot_name: format!("backup-{number}"),
         set: None,
         volumes: vec![BackupVolume {
             description,

@@ -36,6 +36,7 @@ impl Catalog {
             plan: record.plan.clone(),
             standing: record.standing.clone(),
             is_doubted: record.is_doubted,
+            is_demoted: record.is_demoted,
             newest: self.points(record).next_back().map(|it| it.id),
             newest_received: self
                 .points(record)
@@ -86,6 +87,15 @@ impl Catalog {
                 role: Role::Receiver,
                 direction: state.standing.direction.clone(),
             };
+            if self.may_continue(name, cluster_id) {
+                self.edit_protection(name, |it| {
+                    (it.id, it.standing, it.heard, it.request) = (state.id, standing, None, None);
+                });
+                news.push(format!(
+                    "receives protection {name} from peer {peer_name} again"
+                ));
+                continue;
+            }
             match self.add_protection(
                 name,
                 (state.id, cluster_id),
@@ -123,6 +133,32 @@ impl Catalog {
         })
     }
 
+    /// Whether this end only has the copies of a protection that the peer has deleted. A new one of that name then updates them.
+    fn may_continue(&self, name: &str, peer: u64) -> bool {
+        self.far.protections.get(name).is_some_and(|it| {
+            it.peer == peer
+                && it.standing.role == Role::Receiver
+                && it.heard.is_none()
+                && !(it.is_doubted || it.has_own_writes || it.transfer.is_some())
+        })
+    }
+
+    /// Whether this end was demoted, and the peer has failed over with its last point. It then has no writes to set aside, and follows.
+    fn has_sent_all(&self, record: &ProtectionRecord, theirs: &ProtectionState) -> bool {
+        let Role::Relocating { last, .. } = record.standing.role else {
+            return false;
+        };
+        record.is_demoted
+            && theirs.standing.role.sends()
+            && record
+                .standing
+                .direction
+                .relation(&theirs.standing.direction)
+                == Relation::Behind
+            && (theirs.newest_received)
+                .is_some_and(|it| it.number >= last && self.point(record, it).is_some())
+    }
+
     /// Returns the text for the audit trail.
     fn hear_protection(
         &mut self,
@@ -137,13 +173,19 @@ impl Catalog {
             .points(&record)
             .next_back()
             .filter(|it| is_idle && it.received_ms.is_some());
-        let there = theirs
-            .newest
-            .filter(|it| !theirs.is_doubted && self.point(&record, *it).is_some());
-        let standing = record.standing.after_hearing(
+        let may_hand_over = !theirs.is_doubted && (!record.is_demoted || theirs.request.is_some());
+        let there =
+            (theirs.newest).filter(|it| may_hand_over && self.point(&record, *it).is_some());
+        let mut standing = record.standing.after_hearing(
             &theirs.standing,
             [here.map(|it| it.id.number), there.map(|it| it.number)],
         );
+        if standing.role == Role::Superseded && self.has_sent_all(&record, theirs) {
+            standing = Standing {
+                role: Role::Receiver,
+                direction: theirs.standing.direction.clone(),
+            };
+        }
         let is_agreed = standing.direction.relation(&theirs.standing.direction) == Relation::Same;
         let follows = is_agreed && standing.role == Role::Receiver && theirs.standing.role.sends();
         let leads = is_agreed

@@ -132,6 +132,7 @@ impl Catalog {
             standing,
             role_since_ms: at_ms,
             is_doubted: false,
+            is_demoted: false,
             has_own_writes: false,
             members: [].into(),
             points: Vec::new(),

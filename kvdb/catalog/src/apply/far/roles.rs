@@ -135,6 +135,21 @@ impl Catalog {
             .peer_state()
             .filter(|(it, relation)| *relation == Relation::Same && !it.is_doubted);
         let why = match (record.standing.role, theirs.map(|it| it.0.standing.role)) {
+            (Role::Relocating { .. }, _) if record.is_demoted => {
+                self.edit_protection(name, |it| it.is_demoted = false);
+                let what = format!("relocates protection {name} to its peer");
+                return Ok(Outcome::Audited(Answer::Done, what));
+            }
+            // With the demotion's own turn, the request ends if the source calls the demotion off.
+            (Role::Receiver, Some(Role::Relocating { turn, .. }))
+                if theirs.is_some_and(|it| it.0.is_demoted)
+                    && record.request.is_none_or(|it| it.turn != turn) =>
+            {
+                let request = RelocationRequest { turn, force: false };
+                self.edit_protection(name, |it| (it.request, it.refusal) = (Some(request), None));
+                let what = format!("asks the demoted source to hand protection {name} over");
+                return Ok(Outcome::Audited(Answer::Done, what));
+            }
             (Role::Relocating { .. }, _) | (Role::Receiver, Some(Role::Relocating { .. })) => {
                 return Ok(Outcome::done(false));
             }
@@ -152,31 +167,58 @@ impl Catalog {
                 ));
             }
             (Role::Source, Some(Role::Receiver)) => {
-                let mut what = format!("relocates protection {name} to its peer");
-                for id in record.volumes(Membership::Current) {
-                    self.check_not_restoring(self.volume(id)?)?;
-                    self.check_unheld_by_clients(id, request.force, &mut what)?;
-                }
-                let last = record.last_number.saturating_add(1);
-                self.edit_protection(name, |it| it.wanted_number = last);
-                self.set_standing(
-                    name,
-                    Standing {
-                        role: Role::Relocating {
-                            last,
-                            turn: request.turn,
-                        },
-                        ..record.standing
-                    },
-                    at_ms,
-                );
-                return Ok(Outcome::Audited(Answer::Done, what));
+                let what = format!("relocates protection {name} to its peer");
+                return self.close_source(name, request, what, at_ms);
             }
             _ => "one end must be the source, and the other its receiver",
         };
         Err(Refusal::Conflict(format!(
             "protection {name} can't be relocated: {why}; see domain-ctl describe protection {name}"
         )))
+    }
+
+    /// The peer need not be reachable: an old source is demoted before it has heard of a failover.
+    pub(super) fn demote(
+        &mut self,
+        name: &str,
+        request: RelocationRequest,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        if self.protection(name)?.standing.role != Role::Source {
+            return Ok(Outcome::done(false));
+        }
+        self.serving_protection(name)?;
+        let what = format!("demoted this cluster in protection {name}");
+        let outcome = self.close_source(name, request, what, at_ms)?;
+        self.edit_protection(name, |it| it.is_demoted = true);
+        Ok(outcome)
+    }
+
+    /// Closes the source's clients, and makes the last point due.
+    fn close_source(
+        &mut self,
+        name: &str,
+        RelocationRequest { turn, force }: RelocationRequest,
+        mut what: String,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let record = self.protection(name)?.clone();
+        for id in record.volumes(Membership::Current) {
+            self.check_not_restoring(self.volume(id)?)?;
+            self.check_unheld_by_clients(id, force, &mut what)?;
+        }
+        let last = record.last_number.saturating_add(1);
+        self.edit_protection(name, |it| it.wanted_number = last);
+        let role = Role::Relocating { last, turn };
+        self.set_standing(
+            name,
+            Standing {
+                role,
+                ..record.standing
+            },
+            at_ms,
+        );
+        Ok(Outcome::Audited(Answer::Done, what))
     }
 
     pub(super) fn cancel_relocation(&mut self, name: &str, at_ms: u64) -> Result<Outcome, Refusal> {
@@ -190,7 +232,12 @@ impl Catalog {
                 "this cluster has given up its role; if the peer is lost, run domain-ctl failover protection {name}"
             ),
             Role::Receiver if is_begun => "the source has begun: cancel it there".to_owned(),
-            Role::Relocating { .. } => {
+            Role::Relocating { turn, .. } => {
+                // The receiver's request for this turn must not begin another relocation.
+                if record.answer.as_ref().is_none_or(|it| it.0 != turn) {
+                    let answer = (turn, Some("it was called off".to_owned()));
+                    self.edit_protection(name, |it| it.answer = Some(answer));
+                }
                 self.set_standing(
                     name,
                     Standing {
@@ -279,7 +326,7 @@ impl Catalog {
                     Role::FailingOver { .. } => it.role_without_failover(),
                     role => role,
                 };
-                it.is_doubted = !Mutation::TrustForcedRole.is_on();
+                (it.is_doubted, it.is_demoted) = (!Mutation::TrustForcedRole.is_on(), false);
                 (it.members, it.has_own_writes, it.request, it.restore) =
                     (members, true, None, None);
             });
@@ -455,7 +502,7 @@ impl Catalog {
             }
             if it.standing.role != standing.role {
                 (it.problem, it.failures, it.request, it.refusal) = (None, (0, 0), None, None);
-                it.role_since_ms = at_ms;
+                (it.role_since_ms, it.is_demoted) = (at_ms, false);
                 it.has_own_writes |= standing.role == Role::Superseded;
             }
             it.standing = standing;

@@ -68,20 +68,68 @@ impl Catalog {
             None => self.free_snapshot_name(&format!("backup-{}", number.0), number),
         };
         self.begin_snapshot(&snapshot_name, volumes, Taker::Operator, cause.at_ms)?;
-        let volumes = Vec::from_iter(volumes.iter().copied());
-        let title = format!(
-            "back up {} to repository {name}",
-            self.volumes_in_words(&volumes)
-        );
-        let task = RepositoryTask::Backup(BackupTask {
-            volumes,
+        let task = BackupTask {
+            volumes: Vec::from_iter(volumes.iter().copied()),
             snapshot_name,
             snapshot: None,
             schedule: run.map(|(schedule, _)| schedule.to_owned()),
             bytes_per_second_max,
             backup: None,
-        });
-        Ok(self.begin_repository_job(name, task, title, cause))
+        };
+        Ok(self.begin_backup_job(name, task, cause))
+    }
+
+    /// The snapshot needs a hold, because backups delete a snapshot that only they have held.
+    pub(in crate::apply) fn back_up_snapshot(
+        &mut self,
+        name: &str,
+        snapshot: &str,
+        bytes_per_second_max: Option<u64>,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        self.repository(name)?;
+        let found = self.snapshots.named(snapshot);
+        let (id, record) = found.ok_or_else(|| Refusal::UnknownSnapshot(cut(snapshot)))?;
+        let is_same = |job: &RepositoryJob| {
+            job.repository == name && job.backup().is_some_and(|it| it.snapshot == Some(id))
+        };
+        let running =
+            (self.jobs.running()).find(|(_, it)| it.repository_job().is_some_and(is_same));
+        if let Some((job, _)) = running {
+            return Ok(Outcome::Unchanged(Answer::Job(job)));
+        }
+        let tag = RepositoryRecord::HOLD_TAG;
+        let is_tag_taken = record.holds.contains_key(tag) && !record.is_for_backups();
+        if is_tag_taken || record.holds.keys().all(|it| it == tag) {
+            return Err(Refusal::Conflict(format!(
+                "snapshot {snapshot} needs a hold to be backed up, with another tag than {tag}: run domain-ctl hold snapshot {snapshot}"
+            )));
+        }
+        if self.hold_count() >= Catalog::HOLDS_MAX {
+            return Err(Refusal::Conflict(format!(
+                "the cluster has {} holds, and a backup needs one more: release some",
+                Catalog::HOLDS_MAX
+            )));
+        }
+        self.check_room_for_job()?;
+        let task = BackupTask {
+            volumes: Vec::from_iter(record.members.keys().copied()),
+            snapshot_name: snapshot.to_owned(),
+            snapshot: None,
+            schedule: None,
+            bytes_per_second_max,
+            backup: None,
+        };
+        let (job, what) = self.begin_backup_job(name, task, cause);
+        Ok(Outcome::Audited(Answer::Job(job), what))
+    }
+
+    fn begin_backup_job(&mut self, name: &str, task: BackupTask, cause: &Cause) -> (JobId, String) {
+        let title = format!(
+            "back up {} to repository {name}",
+            self.volumes_in_words(&task.volumes)
+        );
+        self.begin_repository_job(name, RepositoryTask::Backup(task), title, cause)
     }
 
     /// Holds the job's snapshot once it is ready. Returns how the job ends, if another change has ended it.
@@ -148,8 +196,12 @@ impl Catalog {
         let base = (task.snapshot).filter(|_| self.hold_count() <= HOLDS_WITH_BASES_MAX);
         let mut replaced = BTreeSet::new();
         self.edit_backups(name, &task.volumes, |backups| {
-            replaced.extend(std::mem::replace(&mut backups.base, base));
             backups.failed = None;
+            // An older snapshot may be backed up after a newer one.
+            if backups.base > task.snapshot {
+                return;
+            }
+            replaced.extend(std::mem::replace(&mut backups.base, base));
             if backups.newest.is_none() || !Mutation::AdvanceBaseAlone.is_on() {
                 backups.newest = Some(point.clone());
             }
