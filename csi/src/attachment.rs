@@ -33,6 +33,8 @@ pub struct Wanted<'a> {
     pub nbd: &'a str,
     /// Since when it is published to this node.
     pub since_ms: u64,
+    /// The ID of the node's attachment, if the volume is shared.
+    pub attachment: Option<&'a str>,
 }
 
 /// Starts attachments' processes.
@@ -97,6 +99,7 @@ impl Attacher {
             .arg(attachments.lock(volume))
             .args(["--published-since", &wanted.since_ms.to_string()])
             .args(["--api", &self.api.join(",")]);
+        command.args(wanted.attachment.map(|id| format!("--attachment={id}")));
         // Signals to the driver's process group are not for it.
         command.process_group(0);
         Launch {
@@ -106,11 +109,19 @@ impl Attacher {
     }
 }
 
+/// The driver reaches only its own node, which forwards a shared attachment to the primary.
+fn export_name(volume: &str, attachment: Option<&str>) -> String {
+    attachment.map_or_else(
+        || volume.to_owned(),
+        |id| format!("{volume}?attachment={id}&forward"),
+    )
+}
+
 /// Asks the node for the volume, as the attachment will: its refusal says why, better than a process that ends.
 fn wait_until_served(wanted: &Wanted<'_>) -> Result<u32, AttachError> {
     let end = Instant::now() + OPEN_LIMIT;
     loop {
-        match nbd::open(wanted.nbd, wanted.volume) {
+        match nbd::open(wanted.nbd, &export_name(wanted.volume, wanted.attachment)) {
             Ok((mut stream, export)) => {
                 nbd::leave(&mut stream);
                 return Ok(export.device_block_bytes());
@@ -150,6 +161,15 @@ pub struct Options {
     /// Since when the volume is published to this node, in ms since 1970
     #[arg(long)]
     published_since: u64,
+    /// The ID of this node's attachment, if the volume is shared
+    #[arg(long)]
+    attachment: Option<String>,
+}
+
+impl Options {
+    fn export_name(&self) -> String {
+        export_name(&self.volume, self.attachment.as_deref())
+    }
 }
 
 /// Runs until the volume is detached.
@@ -159,9 +179,10 @@ pub struct Options {
 pub fn run(options: Options) -> anyhow::Result<()> {
     let lock = process::begin(&options.lock, &options.volume, options.published_since)?;
     let cluster = Cluster::new(&options.api).map_err(anyhow::Error::msg)?;
-    let (link, export) =
-        nbd::open(&options.nbd, &options.volume).map_err(|error| anyhow::anyhow!("{error}"))?;
+    let (link, export) = nbd::open(&options.nbd, &options.export_name())
+        .map_err(|error| anyhow::anyhow!("{error}"))?;
     let caching = match cluster.volume(&options.volume).map(|it| it.durability) {
+        _ if options.attachment.is_some() => Caching::WriteThrough,
         Ok(Durability::Acknowledged) => Caching::WriteThrough,
         Ok(Durability::Flush) | Err(_) => Caching::EXCLUSIVE,
     };
@@ -172,12 +193,17 @@ pub fn run(options: Options) -> anyhow::Result<()> {
 }
 
 fn dial(options: &Options, cluster: &Cluster) -> Dialed {
-    let opened = nbd::open(&options.nbd, &options.volume);
+    let opened = nbd::open(&options.nbd, &options.export_name());
     if let Err(error @ OpenError::Unreachable(_)) = opened {
         return Dialed::NotNow(error.to_string());
     }
-    // Asked only now: while the node serves this connection, nobody else serves the volume.
-    match is_still_ours(options, cluster) {
+    let is_ours = match options.attachment {
+        // The primary checks a shared attachment itself, and calls it unknown only when it has ended.
+        Some(_) => Ok(!matches!(opened, Err(OpenError::Unknown(_)))),
+        // Asked only now: while the node serves this connection, nobody else serves the volume.
+        None => is_still_ours(options, cluster),
+    };
+    match is_ours {
         Ok(true) => match opened {
             Ok((stream, export)) => Dialed::Open(stream, export),
             Err(error) => Dialed::NotNow(error.to_string()),

@@ -38,6 +38,8 @@ pub struct Access {
     pub read_only: bool,
     /// Only one target path on its node.
     pub single_target: bool,
+    /// Other nodes may use it at the same time.
+    pub shared: bool,
 }
 
 /// Why a capability is none of ours.
@@ -70,14 +72,17 @@ pub fn read(capability: Option<&VolumeCapability>) -> Result<Access, Unfit> {
         .mode;
     let mode = Mode::try_from(mode)
         .map_err(|_| Unfit::Malformed(format!("access mode {mode} is unknown")))?;
-    let (read_only, single_target) = match mode {
+    let is_block = matches!(capability.access_type, Some(AccessType::Block(_)));
+    let (read_only, single_target, shared) = match mode {
         Mode::Unknown => return Err(malformed("volume_capability.access_mode is UNKNOWN")),
-        Mode::SingleNodeWriter | Mode::SingleNodeMultiWriter => (false, false),
-        Mode::SingleNodeSingleWriter => (false, true),
-        Mode::SingleNodeReaderOnly => (true, false),
+        Mode::SingleNodeWriter | Mode::SingleNodeMultiWriter => (false, false, false),
+        Mode::SingleNodeSingleWriter => (false, true, false),
+        Mode::SingleNodeReaderOnly => (true, false, false),
+        Mode::MultiNodeMultiWriter if is_block => (false, false, true),
+        Mode::MultiNodeReaderOnly if is_block => (true, false, true),
         Mode::MultiNodeReaderOnly | Mode::MultiNodeSingleWriter | Mode::MultiNodeMultiWriter => {
             return Err(Unfit::Unsupported(format!(
-                "access mode {} is not supported: a volume can be used on one node at a time; use a SINGLE_NODE_* mode (ReadWriteOnce or ReadWriteOncePod)",
+                "access mode {} is not supported here: a file system can be used on one node at a time; use ReadWriteOnce or ReadWriteOncePod, or volumeMode Block with ReadWriteMany or ReadOnlyMany",
                 mode.as_str_name()
             )));
         }
@@ -95,6 +100,7 @@ pub fn read(capability: Option<&VolumeCapability>) -> Result<Access, Unfit> {
         used_as,
         read_only,
         single_target,
+        shared,
     })
 }
 

@@ -2,15 +2,18 @@
 //!
 //! Everything here blocks, and ends within seconds.
 
+use crate::capabilities::Access;
 use isthmus_api::client::{
     Answer, Cause, Client, ClientError, Miss, Options, Refusal, Route, is_confirmed,
 };
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    ChangePolicy, CreateVolume, DeleteVolumeQuery, DomainRole, ExpandVolume, NewVolume, Node,
-    NodeRuntime, PublishVolume, UnpublishVolume, Volume, endpoints,
+    ChangePolicy, CreateVolume, DeleteVolumeQuery, DetachVolume, DomainRole, ExpandVolume, Job,
+    LabelQuery, LabelVolume, NewVolume, Node, NodeRuntime, PublishVolume, UnpublishVolume, Volume,
+    endpoints,
 };
 use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -146,11 +149,12 @@ impl Cluster {
         Ok(self.call(&endpoints::change_policy(name, policy))?.volume)
     }
 
-    /// Lets a volume be opened at a node, and only there.
-    pub fn publish(&self, name: &str, node: &str, read_only: bool) -> Result<Volume, Trouble> {
+    /// Lets a volume be opened at a node: only there, or at all nodes that share it.
+    pub fn publish(&self, name: &str, node: &str, access: &Access) -> Result<Volume, Trouble> {
         let body = PublishVolume {
             node: node.to_owned(),
-            read_only,
+            read_only: access.read_only,
+            shared: access.shared,
         };
         Ok(self.call(&endpoints::publish_volume(name, &body))?.volume)
     }
@@ -164,11 +168,53 @@ impl Cluster {
             .map(drop)
     }
 
-    fn call<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
+    /// Ends an attachment, even while the volume has clients.
+    pub fn detach(&self, name: &str, attachment: &str) -> Result<(), Trouble> {
+        let body = DetachVolume {
+            id: attachment.to_owned(),
+            force: true,
+        };
+        optional(self.call(&endpoints::detach_volume(name, &body))).map(drop)
+    }
+
+    /// Sets labels of a volume, and removes those without a value.
+    pub fn label<'a>(
+        &self,
+        name: &str,
+        labels: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
+    ) -> Result<(), Trouble> {
+        let labels = labels
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.map(str::to_owned)));
+        let body = LabelVolume {
+            labels: labels.collect(),
+            reason: String::new(),
+        };
+        self.call(&endpoints::label_volume(name, &body)).map(drop)
+    }
+
+    /// The values of a label by volume, as this machine's node knows them.
+    pub fn own_labels(&self, key: &str) -> Result<BTreeMap<String, String>, Trouble> {
+        let request = endpoints::list_labels(&LabelQuery {
+            key: key.to_owned(),
+        });
+        let answer = self.client.call(Route::FirstOnly, &request);
+        Ok(decode(answer.map_err(|error| trouble(error, |why| why))?)?.values)
+    }
+
+    /// The newest job that was begun with this reason, if the cluster still lists it.
+    pub fn job(&self, reason: &str) -> Result<Option<Job>, Trouble> {
+        let jobs = self.confirmed(&endpoints::list_jobs())?.items;
+        Ok(jobs.into_iter().rfind(|it| it.why == reason))
+    }
+
+    /// Makes any request.
+    pub fn call<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
         decode(self.send(request)?)
     }
 
-    fn confirmed<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
+    /// Makes a request whose answer a majority of kvdb's voters must confirm.
+    pub fn confirmed<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
         match self.send(request)? {
             answer if is_confirmed(&answer.json) => decode(answer),
             _ => Err(Trouble::Unavailable(
@@ -180,6 +226,14 @@ impl Cluster {
     fn send<T>(&self, request: &Request<T>) -> Result<Answer<T>, Trouble> {
         let answer = self.client.call(Route::InTurn, request);
         answer.map_err(|error| trouble(error, nobody))
+    }
+}
+
+/// None for an object that does not exist.
+pub fn optional<T>(result: Result<T, Trouble>) -> Result<Option<T>, Trouble> {
+    match result {
+        Err(Trouble::Unknown(_)) => Ok(None),
+        other => other.map(Some),
     }
 }
 

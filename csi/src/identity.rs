@@ -1,8 +1,10 @@
 //! Who this is, what it can do, and whether it can do it now.
 
+use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::contact::Contact;
 use crate::log;
+use isthmus_api::Node;
 use isthmus_attach::device::kernel;
 use isthmus_csi_interface::v1::identity_server::Identity;
 use isthmus_csi_interface::v1::plugin_capability::{
@@ -30,9 +32,31 @@ pub struct Driver {
     pub node: bool,
     /// Where it makes way for another controller when it loses the cluster.
     pub contact: Option<Contact>,
+    /// The objects that the controller's calls are at work on.
+    pub claims: Claims,
+    /// The name of this machine's isthmusd; none to ask it.
+    pub node_name: Option<String>,
 }
 
 impl Driver {
+    /// This machine's isthmusd, as the cluster knows it.
+    pub fn own_node(&self) -> Result<Node, Status> {
+        let name = match &self.node_name {
+            Some(name) => name.clone(),
+            None => self.cluster.own_node()?.name,
+        };
+        let node = self
+            .cluster
+            .nodes()?
+            .into_iter()
+            .find(|node| node.name == name);
+        node.ok_or_else(|| {
+            Status::failed_precondition(format!(
+                "the cluster has no node {name}; start isthmusd on this machine, or name its node with --node-name"
+            ))
+        })
+    }
+
     /// The key of topology segments; their values are domains' names.
     pub fn topology_key(&self) -> String {
         format!("topology.{}/domain", self.name)
@@ -92,6 +116,8 @@ fn plugin_capabilities() -> GetPluginCapabilitiesResponse {
     let all = [
         service(service::Type::ControllerService),
         service(service::Type::VolumeAccessibilityConstraints),
+        service(service::Type::GroupControllerService),
+        service(service::Type::SnapshotMetadataService),
         Type::VolumeExpansion(VolumeExpansion {
             r#type: volume_expansion::Type::Online.into(),
         }),
@@ -106,7 +132,7 @@ fn plugin_capabilities() -> GetPluginCapabilitiesResponse {
 
 /// Ready when the cluster answers. Without a cluster the process is sound and would be no better for a restart; on a node that can't
 /// attach anything it is not.
-fn probe(driver: &Driver) -> Result<ProbeResponse, Status> {
+pub fn probe(driver: &Driver) -> Result<ProbeResponse, Status> {
     if driver.node && !Path::new("/dev/fuse").exists() && kernel::find().is_err() {
         return Err(Status::failed_precondition(
             "this node has neither the kernel's NBD client nor /dev/fuse, and so can't attach volumes; load the nbd or fuse kernel module (modprobe nbd)",

@@ -1,23 +1,31 @@
 //! `isthmus-csi`: the CSI driver, as controller, as node service, or both, on one Unix socket.
 //!
-//! Reading order: [`server`], [`identity`], [`controller`], [`node`], [`attachment`]; what they share: [`cluster`] (the admin API),
-//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`kubernetes`], [`log`].
+//! Reading order: [`server`], [`identity`], [`controller`], [`snapshots`], [`addons`], [`node`], [`attachment`]; what they share: [`cluster`] (the admin API),
+//! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`kubernetes`], [`log`],
+//! [`service`], [`claims`], [`labels`], [`paging`], [`waiting`].
 
+mod addons;
 mod attachment;
 mod capabilities;
+mod claims;
 mod cluster;
 mod contact;
 mod controller;
 mod identity;
 mod kubernetes;
+mod labels;
 mod log;
 mod names;
 mod node;
+mod paging;
 mod parameters;
 mod programs;
 mod refusals;
 mod server;
+mod service;
 mod sizes;
+mod snapshots;
+mod waiting;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use isthmus_attach::{guard, shutdown};

@@ -11,7 +11,10 @@ const VOLUME_BYTES_MAX: usize = 63;
 /// Between the readable beginning and the hash.
 const MARK: &str = ".h";
 const HASH_DIGITS: usize = 32;
-const READABLE_BYTES_MAX: usize = VOLUME_BYTES_MAX - MARK.len() - HASH_DIGITS;
+/// Kubernetes' names of snapshots fit, and the ID has room left for a repository's name.
+const SNAPSHOT_BYTES_MAX: usize = 50;
+/// Bytes of a protection's name at most.
+const PROTECTION_BYTES_MAX: usize = 46;
 
 /// Whether the cluster could have a volume of that name.
 pub fn is_volume_name(name: &str) -> bool {
@@ -28,8 +31,49 @@ pub fn is_volume_name(name: &str) -> bool {
 /// # Errors
 /// A sentence, when that is no name.
 pub fn volume_name(suggested: &str) -> Result<String, String> {
+    check(suggested)?;
+    Ok(fitted(suggested, VOLUME_BYTES_MAX))
+}
+
+/// The same for a snapshot.
+///
+/// # Errors
+/// A sentence, when that is no name.
+pub fn snapshot_name(suggested: &str) -> Result<String, String> {
+    check(suggested)?;
+    Ok(fitted(suggested, SNAPSHOT_BYTES_MAX))
+}
+
+/// The name of the protection that replicates only this volume.
+pub fn protection_name(volume: &str) -> String {
+    fitted(volume, PROTECTION_BYTES_MAX)
+}
+
+/// The ID of a volume group, which is also the name of its protection. It is always mapped.
+///
+/// # Errors
+/// A sentence, when that is no name.
+pub fn group_id(suggested: &str) -> Result<String, String> {
+    check(suggested)?;
+    Ok(mapped(&format!("group-{suggested}"), PROTECTION_BYTES_MAX))
+}
+
+/// Whether [`group_id`] could have returned this.
+pub fn is_group_id(id: &str) -> bool {
+    id.starts_with("group")
+        && id.len() <= PROTECTION_BYTES_MAX
+        && is_volume_name(id)
+        && looks_mapped(id)
+}
+
+/// 128 bits of the text's hash, in hex.
+pub fn hash(text: &str) -> String {
+    blake3::hash(text.as_bytes()).to_hex()[..HASH_DIGITS].to_owned()
+}
+
+fn check(suggested: &str) -> Result<(), String> {
     if suggested.is_empty() {
-        return Err("a volume needs a name".to_owned());
+        return Err("the name is missing".to_owned());
     }
     if suggested.len() > SUGGESTED_BYTES_MAX {
         return Err(format!(
@@ -41,9 +85,17 @@ pub fn volume_name(suggested: &str) -> Result<String, String> {
     if suggested.chars().any(banned) {
         return Err("the name has control characters".to_owned());
     }
-    if is_volume_name(suggested) && !looks_mapped(suggested) {
-        return Ok(suggested.to_owned());
+    Ok(())
+}
+
+fn fitted(suggested: &str, bytes_max: usize) -> String {
+    match is_volume_name(suggested) && suggested.len() <= bytes_max && !looks_mapped(suggested) {
+        true => suggested.to_owned(),
+        false => mapped(suggested, bytes_max),
     }
+}
+
+fn mapped(suggested: &str, bytes_max: usize) -> String {
     let readable: String = suggested
         .bytes()
         .map(|byte| byte.to_ascii_lowercase())
@@ -55,7 +107,7 @@ pub fn volume_name(suggested: &str) -> Result<String, String> {
             }
         })
         .skip_while(|letter| *letter == '-')
-        .take(READABLE_BYTES_MAX)
+        .take(bytes_max - MARK.len() - HASH_DIGITS)
         .collect();
     let readable = readable.trim_end_matches('-');
     let readable = if readable.is_empty() {
@@ -63,10 +115,9 @@ pub fn volume_name(suggested: &str) -> Result<String, String> {
     } else {
         readable
     };
-    let hash = blake3::hash(suggested.as_bytes()).to_hex();
-    let name = format!("{readable}{MARK}{}", &hash[..HASH_DIGITS]);
+    let name = format!("{readable}{MARK}{}", hash(suggested));
     assert!(is_volume_name(&name), "{name:?} is no volume name");
-    Ok(name)
+    name
 }
 
 fn is_plain(byte: u8) -> bool {

@@ -13,7 +13,7 @@ use isthmus_api::{ChangePolicy, Durability, OnPeerLoss};
 use std::collections::HashMap;
 
 /// What the sidecars of Kubernetes add of their own: names of the claim, for people.
-const FOR_PEOPLE: &str = "csi.storage.k8s.io/";
+pub const FOR_PEOPLE: &str = "csi.storage.k8s.io/";
 
 /// File systems that a volume can be given.
 pub const FILE_SYSTEMS: [&str; 2] = ["ext4", "xfs"];
@@ -143,7 +143,8 @@ pub fn file_system(value: &str) -> Result<String, String> {
     Err(wrong(FS_TYPE, value, "ext4 or xfs"))
 }
 
-fn wrong(key: &str, value: &str, right: &str) -> String {
+/// The message for a parameter with a wrong value.
+pub fn wrong(key: &str, value: &str, right: &str) -> String {
     format!("parameter {key} is {value:?}; expected {right}")
 }
 

@@ -15,6 +15,12 @@ pub fn status(trouble: Trouble) -> Status {
     }
 }
 
+impl From<Trouble> for Status {
+    fn from(trouble: Trouble) -> Status {
+        status(trouble)
+    }
+}
+
 /// NOT_FOUND for a volume whose id no volume can have, or has.
 pub fn no_such_volume(id: &str) -> Status {
     Status::not_found(format!("there is no volume {id:?}"))

@@ -3,18 +3,25 @@
 mod authority;
 
 use crate::attachment::Attacher;
+use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::contact::Contact;
-use crate::controller::ControllerService;
 use crate::identity::{Driver, IdentityService};
 use crate::kubernetes::Kubernetes;
-use crate::node::{Machine, NodeService, filesystem, watchdog};
+use crate::node::freezer::Freezer;
+use crate::node::{Machine, filesystem, watchdog};
+use crate::service::Service;
 use anyhow::{Context, bail};
 use isthmus_attach::Attachments;
 use isthmus_attach::device::kernel;
+use isthmus_csi_interface::addons::fence::fence_controller_server::FenceControllerServer;
+use isthmus_csi_interface::addons::reclaimspace::reclaim_space_node_server::ReclaimSpaceNodeServer;
+use isthmus_csi_interface::addons::{identity, replication, volumegroup};
 use isthmus_csi_interface::v1::controller_server::ControllerServer;
+use isthmus_csi_interface::v1::group_controller_server::GroupControllerServer;
 use isthmus_csi_interface::v1::identity_server::IdentityServer;
 use isthmus_csi_interface::v1::node_server::NodeServer;
+use isthmus_csi_interface::v1::snapshot_metadata_server::SnapshotMetadataServer;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use std::fs;
 use std::io;
@@ -145,23 +152,47 @@ async fn serve(options: Options) -> anyhow::Result<()> {
         contact: options
             .give_up_after
             .map(|seconds| Contact::new(Duration::from_secs(seconds.get()))),
+        claims: Claims::default(),
+        node_name: options.node_name.clone(),
     });
+    let service = || Service(Arc::clone(&driver));
     let mut router = Server::builder()
         .concurrency_limit_per_connection(CALLS_MAX)
         .add_service(IdentityServer::new(IdentityService::new(Arc::clone(
             &driver,
-        ))));
+        ))))
+        .add_service(identity::identity_server::IdentityServer::new(service()))
+        .add_service(FenceControllerServer::new(service()));
     if driver.controller {
-        let service = ControllerService::new(Arc::clone(&driver));
-        router = router.add_service(ControllerServer::new(service));
+        router = router
+            .add_service(ControllerServer::new(service()))
+            .add_service(GroupControllerServer::new(service()))
+            .add_service(SnapshotMetadataServer::new(service()))
+            .add_service(replication::controller_server::ControllerServer::new(
+                service(),
+            ))
+            .add_service(volumegroup::controller_server::ControllerServer::new(
+                service(),
+            ));
     }
-    if driver.node {
-        let machine = Arc::new(machine(&options, &driver)?);
-        start_watchdog(&options, &machine)?;
-        router = router.add_service(NodeServer::new(NodeService::new(machine)));
+    let machine = driver
+        .node
+        .then(|| machine(&options, &driver))
+        .transpose()?
+        .map(Arc::new);
+    if let Some(machine) = &machine {
+        start_watchdog(&options, machine)?;
+        router = router
+            .add_service(NodeServer::new(Service(Arc::clone(machine))))
+            .add_service(ReclaimSpaceNodeServer::new(Service(Arc::clone(machine))));
     }
     let path = socket_path(&options.endpoint)?;
     let listener = listen(&path)?;
+    // Only now is it certain that no other driver has frozen the file systems. When dropped, it waits until they are thawed.
+    let _freezer = machine
+        .map(Freezer::start)
+        .transpose()
+        .context("can't start the freezer")?;
     info!(
         driver = driver.name,
         controller = driver.controller,
@@ -247,12 +278,7 @@ fn machine(options: &Options, driver: &Arc<Driver>) -> anyhow::Result<Machine> {
         program,
         api: driver.cluster.addresses().to_vec(),
     };
-    Ok(Machine::new(
-        Arc::clone(driver),
-        attachments,
-        attacher,
-        options.node_name.clone(),
-    ))
+    Ok(Machine::new(Arc::clone(driver), attachments, attacher))
 }
 
 fn start_watchdog(options: &Options, machine: &Arc<Machine>) -> anyhow::Result<()> {

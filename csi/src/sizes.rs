@@ -51,6 +51,20 @@ impl Range {
         bytes >= self.required
     }
 
+    /// The size of a volume whose source has so many bytes.
+    ///
+    /// # Errors
+    /// OUT_OF_RANGE when the range allows no volume of at least that size.
+    pub fn choose_for(self, source_bytes: u64) -> Result<u64, Status> {
+        match self.limit {
+            _ if self.holds(source_bytes) => Ok(source_bytes),
+            Some(limit) if limit < source_bytes => Err(Status::out_of_range(format!(
+                "the source has {source_bytes} bytes, and volumes can't shrink; request at least that size"
+            ))),
+            _ => self.choose(),
+        }
+    }
+
     /// The size of a new or larger volume.
     ///
     /// # Errors

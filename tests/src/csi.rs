@@ -188,6 +188,12 @@ impl Driver {
         NodeClient::new(self.channel.clone())
     }
 
+    /// The connection, for a client of any other service.
+    #[must_use]
+    pub fn channel(&self) -> Channel {
+        self.channel.clone()
+    }
+
     /// Waits for what becomes of some calls.
     pub fn run<T>(&self, calls: impl Future<Output = T>) -> T {
         self.runtime.block_on(calls)
@@ -367,6 +373,15 @@ pub fn mounted(fs_type: &str) -> VolumeCapability {
 #[must_use]
 pub fn block() -> VolumeCapability {
     capability(AccessType::Block(BlockVolume {}), Mode::SingleNodeWriter)
+}
+
+/// A capability: a block device, used for writing at several nodes.
+#[must_use]
+pub fn shared_block() -> VolumeCapability {
+    capability(
+        AccessType::Block(BlockVolume {}),
+        Mode::MultiNodeMultiWriter,
+    )
 }
 
 /// Any capability.

@@ -1,14 +1,15 @@
 //! Makes and deletes volumes.
 
 use super::describe;
+use super::sources::{self, Source};
 use crate::capabilities;
-use crate::cluster::Trouble;
+use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
 use crate::names;
 use crate::parameters::{FS_TYPE, Parameters};
 use crate::refusals::{needed, status};
 use crate::sizes::Range;
-use isthmus_api::{CreateVolume, Volume};
+use isthmus_api::{CreateVolume, Volume, endpoints};
 use isthmus_csi_interface::v1::{
     CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse,
     TopologyRequirement,
@@ -22,24 +23,32 @@ pub fn create(
 ) -> Result<CreateVolumeResponse, Status> {
     let name = names::volume_name(&request.name).map_err(Status::invalid_argument)?;
     capabilities::read_all(&request.volume_capabilities)?;
-    let parameters = Parameters::read(&request.parameters, &request.mutable_parameters)
+    let mut parameters = Parameters::read(&request.parameters, &request.mutable_parameters)
         .map_err(Status::invalid_argument)?;
     let range = Range::read(request.capacity_range.as_ref())?;
-    if request.volume_content_source.is_some() {
-        return Err(Status::invalid_argument(
-            "volume_content_source is not supported: this driver has no snapshots or clones",
-        ));
-    }
+    let source = request
+        .volume_content_source
+        .as_ref()
+        .map(Source::read)
+        .transpose()?;
     if let Some(wanted) = &request.accessibility_requirements {
         check_topology(driver, wanted)?;
     }
-    let volume = match driver.cluster.volume(&name) {
-        Ok(volume) => volume,
-        Err(Trouble::Unknown(_)) => make(driver, &name, &parameters, range)?,
-        Err(trouble) => return Err(status(trouble)),
+    let volume = match &source {
+        Some(source) => sources::ensure(driver, &name, source, &parameters, range)?,
+        None => match driver.cluster.volume(&name) {
+            Ok(volume) if sources::has_source(&volume) => return Err(sources::other_source(&name)),
+            Ok(volume) => volume,
+            Err(Trouble::Unknown(_)) => make(driver, &name, &parameters, range)?,
+            Err(trouble) => return Err(status(trouble)),
+        },
     };
+    // A volume with a source has its block size, unless the class names one.
+    let usual_block_bytes = source.map_or(4096, |_| volume.block_bytes);
+    parameters.block_bytes.get_or_insert(usual_block_bytes);
     check_same(&volume, &parameters, range)?;
     let mut described = describe::volume(driver, &volume);
+    described.content_source = request.volume_content_source.clone();
     if let Some(fs_type) = parameters.fs_type {
         described.volume_context.insert(FS_TYPE.to_owned(), fs_type);
     }
@@ -90,7 +99,10 @@ fn check_same(volume: &Volume, parameters: &Parameters, range: Range) -> Result<
     if !range.holds(volume.bytes) {
         return other("size");
     }
-    if volume.block_bytes != parameters.block_bytes.unwrap_or(4096) {
+    if parameters
+        .block_bytes
+        .is_some_and(|it| it != volume.block_bytes)
+    {
         return other("blockSize");
     }
     if volume.on_peer_loss != parameters.on_peer_loss.unwrap_or_default() {
@@ -109,7 +121,7 @@ fn check_same(volume: &Volume, parameters: &Parameters, range: Range) -> Result<
 }
 
 /// Replicas in the domain that has the fewest of those that have some: an operator may have added others.
-fn replicas_per_domain(volume: &Volume) -> usize {
+pub fn replicas_per_domain(volume: &Volume) -> usize {
     let domains = volume.replicas.iter().map(|replica| &replica.domain);
     let counts = domains.map(|domain| {
         let there = volume.replicas.iter();
@@ -150,6 +162,8 @@ pub fn delete(
         return Ok(DeleteVolumeResponse {});
     }
     match driver.cluster.volume(id) {
+        // Ramen deletes the PersistentVolume at the old primary. Its data is now the peer's far copy, and must stay.
+        Ok(volume) if is_far_copy(driver, &volume)? => return Ok(DeleteVolumeResponse {}),
         Ok(volume) => {
             let nodes = describe::published_nodes(&volume);
             if !nodes.is_empty() {
@@ -167,4 +181,12 @@ pub fn delete(
         Ok(()) | Err(Trouble::Unknown(_)) => Ok(DeleteVolumeResponse {}),
         Err(trouble) => Err(status(trouble)),
     }
+}
+
+fn is_far_copy(driver: &Driver, volume: &Volume) -> Result<bool, Trouble> {
+    let Some(name) = &volume.protection else {
+        return Ok(false);
+    };
+    let protection = optional(driver.cluster.call(&endpoints::get_protection(name)))?;
+    Ok(protection.is_some_and(|it| !it.serves && it.volumes.contains(&volume.name)))
 }

@@ -45,10 +45,39 @@ pub fn topology(driver: &Driver, domain: &str) -> v1::Topology {
     }
 }
 
+/// A node's right to use a volume.
+#[derive(Clone, Copy, Debug)]
+pub struct Publication<'a> {
+    /// The node's name.
+    pub node: &'a str,
+    /// When it began, in ms since 1970.
+    pub since_ms: u64,
+    /// Whether nothing may be written.
+    pub read_only: bool,
+    /// If other nodes may use the volume too: the ID of this node's shared attachment.
+    pub attachment: Option<&'a str>,
+}
+
+/// Its exclusive publication, or its shared ones.
+pub fn publications(volume: &Volume) -> impl Iterator<Item = Publication<'_>> {
+    let exclusive = volume.published.iter().map(|it| Publication {
+        node: &it.node,
+        since_ms: it.since_ms,
+        read_only: it.read_only,
+        attachment: None,
+    });
+    let shared = volume.attachments.iter().filter(|it| it.shared);
+    exclusive.chain(shared.map(|it| Publication {
+        node: &it.node,
+        since_ms: it.since_ms,
+        read_only: it.read_only,
+        attachment: Some(&it.id),
+    }))
+}
+
 /// The nodes at which it is published.
 pub fn published_nodes(volume: &Volume) -> Vec<String> {
-    let published = volume.published.iter();
-    published.map(|published| published.node.clone()).collect()
+    publications(volume).map(|it| it.node.to_owned()).collect()
 }
 
 /// Whether all is well with it: it is in sync, and answers whoever uses it.

@@ -2,6 +2,7 @@
 
 use super::describe;
 use crate::identity::Driver;
+use crate::paging::Page;
 use crate::refusals::status;
 use isthmus_csi_interface::v1::{
     ControllerGetVolumeRequest, ControllerGetVolumeResponse, ListVolumesRequest,
@@ -9,30 +10,10 @@ use isthmus_csi_interface::v1::{
 };
 use tonic::Status;
 
-/// A token is this and the name after which the next page begins: so it stays good when that volume goes.
-const TOKEN: &str = "after:";
-
 /// ListVolumes, in the order of their names.
 pub fn list(driver: &Driver, request: &ListVolumesRequest) -> Result<ListVolumesResponse, Status> {
-    let entries_max = usize::try_from(request.max_entries)
-        .map_err(|_| Status::invalid_argument("max_entries is negative"))?;
-    let after = match request.starting_token.as_str() {
-        "" => "",
-        token => token.strip_prefix(TOKEN).ok_or_else(|| {
-            Status::aborted("starting_token was not issued by this driver; retry without it")
-        })?,
-    };
-    let mut volumes = driver.cluster.volumes().map_err(status)?;
-    volumes.retain(|volume| volume.name.as_str() > after);
-    volumes.sort_by(|one, other| one.name.cmp(&other.name));
-    let more = entries_max > 0 && volumes.len() > entries_max;
-    if more {
-        volumes.truncate(entries_max);
-    }
-    let next_token = volumes
-        .last()
-        .filter(|_| more)
-        .map(|last| format!("{TOKEN}{}", last.name));
+    let page = Page::read(request.max_entries, &request.starting_token)?;
+    let (volumes, next_token) = page.of(driver.cluster.volumes().map_err(status)?, |it| &it.name);
     let entries = volumes
         .iter()
         .map(|volume| list_volumes_response::Entry {
@@ -45,7 +26,7 @@ pub fn list(driver: &Driver, request: &ListVolumesRequest) -> Result<ListVolumes
         .collect();
     Ok(ListVolumesResponse {
         entries,
-        next_token: next_token.unwrap_or_default(),
+        next_token,
     })
 }
 

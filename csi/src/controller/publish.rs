@@ -2,8 +2,8 @@
 //! guessed here: its refusal, with the seconds that are left, is handed on.
 
 use super::describe;
-use crate::capabilities;
-use crate::cluster::Trouble;
+use crate::capabilities::{self, Access};
+use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
 use crate::names;
 use crate::refusals::{needed, no_such_volume, status};
@@ -29,18 +29,19 @@ pub fn publish(
 ) -> Result<ControllerPublishVolumeResponse, Status> {
     let id = needed("volume_id", &request.volume_id)?;
     let node = needed("node_id", &request.node_id)?;
-    let access = capabilities::read(request.volume_capability.as_ref())?;
+    let mut access = capabilities::read(request.volume_capability.as_ref())?;
     if !names::is_volume_name(id) {
         return Err(no_such_volume(id));
     }
-    let read_only = request.readonly || access.read_only;
-    match driver.cluster.publish(id, node, read_only) {
+    access.read_only |= request.readonly;
+    let read_only = access.read_only;
+    match driver.cluster.publish(id, node, &access) {
         Ok(_) => Ok(ControllerPublishVolumeResponse {
             publish_context: HashMap::from([(READ_ONLY.to_owned(), read_only.to_string())]),
         }),
         Err(trouble @ Trouble::Conflict { .. }) => {
             let text = trouble.to_string();
-            if is_there_otherwise(driver, id, node, read_only) {
+            if is_there_otherwise(driver, id, node, &access) {
                 return Err(Status::already_exists(text));
             }
             Err(Status::failed_precondition(text))
@@ -50,12 +51,13 @@ pub fn publish(
 }
 
 /// Whether it is published to that node, but for another use.
-fn is_there_otherwise(driver: &Driver, id: &str, node: &str, read_only: bool) -> bool {
-    let volume = driver.cluster.volume(id).ok();
-    let published = volume.map(|volume| volume.published).unwrap_or_default();
-    published
-        .iter()
-        .any(|published| published.node == node && published.read_only != read_only)
+fn is_there_otherwise(driver: &Driver, id: &str, node: &str, access: &Access) -> bool {
+    driver.cluster.volume(id).is_ok_and(|volume| {
+        describe::publications(&volume).any(|it| {
+            it.node == node
+                && (it.read_only, it.attachment.is_some()) != (access.read_only, access.shared)
+        })
+    })
 }
 
 /// ControllerUnpublishVolume: from one node, or from all.
@@ -68,16 +70,16 @@ pub fn unpublish(
     if !names::is_volume_name(id) {
         return Ok(done);
     }
-    let nodes = match request.node_id.as_str() {
-        "" => match driver.cluster.volume(id) {
-            Ok(volume) => describe::published_nodes(&volume),
-            Err(Trouble::Unknown(_)) => return Ok(done),
-            Err(trouble) => return Err(status(trouble)),
-        },
-        node => vec![node.to_owned()],
+    let Some(volume) = optional(driver.cluster.volume_confirmed(id))? else {
+        return Ok(done);
     };
-    for node in nodes {
-        unpublish_from(driver, id, &node)?;
+    let is_meant = |node: &str| request.node_id.is_empty() || request.node_id == node;
+    for publication in describe::publications(&volume).filter(|it| is_meant(it.node)) {
+        match publication.attachment {
+            // The primary refuses an attachment that has ended, so a silent node need not be waited for.
+            Some(attachment) => driver.cluster.detach(id, attachment)?,
+            None => unpublish_from(driver, id, publication.node)?,
+        }
     }
     Ok(done)
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use tonic::Status;
-use tracing::info;
+use tracing::{info, warn};
 
 /// Has systemd unmount it before the network goes down. The kernel does not know this option: `mount` notes it in `/run/mount/utab`.
 const NETWORK_DEVICE: &str = "_netdev";
@@ -62,6 +62,17 @@ pub fn mount(
         "mount",
         &["-t", &fs_type, "-o", &options, "--", &device, at],
     )?;
+    // A clone may be larger than its original, and xfs grows only while it is mounted.
+    if fs_type == "xfs"
+        && !read_only
+        && let Err(error) = programs::run("xfs_growfs", &[at])
+    {
+        warn!(
+            device,
+            reason = error.message(),
+            "the file system could not be grown"
+        );
+    }
     Ok(())
 }
 

@@ -6,9 +6,10 @@
 
 use super::Machine;
 use super::content::{self, Content, Empty};
+use crate::controller::describe::{self, Publication};
 use crate::programs;
 use crate::refusals::status;
-use isthmus_api::{Published, Volume};
+use isthmus_api::Volume;
 use isthmus_attach::device::Device;
 use isthmus_attach::nbd::allocation::Allocation;
 use rustix::ioctl::{self, Setter};
@@ -225,9 +226,8 @@ pub fn clean_before_leaving(machine: &Machine, volume: &str, device: Device) {
 ///
 /// # Errors
 /// FAILED_PRECONDITION when there is none.
-pub fn published_to<'a>(volume: &'a Volume, node: &str) -> Result<&'a Published, Status> {
-    let mut published = volume.published.iter();
-    let here = published.find(|published| published.node == node);
+pub fn published_to<'a>(volume: &'a Volume, node: &str) -> Result<Publication<'a>, Status> {
+    let here = describe::publications(volume).find(|published| published.node == node);
     here.ok_or_else(|| {
         Status::failed_precondition(format!(
             "volume {} is not published to node {node}; call ControllerPublishVolume first",

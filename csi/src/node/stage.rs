@@ -60,6 +60,11 @@ pub fn stage_claimed(
     let volume = volume.map_err(status)?;
     let node = machine.local_node()?;
     let published = published_to(&volume, &node.name)?;
+    if published.attachment.is_some() && access.used_as != Use::Block {
+        return Err(Status::failed_precondition(format!(
+            "volume {id} is shared with other nodes, so no file system on it can be mounted; unpublish it from all nodes first"
+        )));
+    }
     let since_ms = published.since_ms;
     let asked = request.publish_context.get(READ_ONLY).map(String::as_str);
     let read_only = access.read_only || asked == Some("true") || published.read_only;
@@ -69,6 +74,7 @@ pub fn stage_claimed(
         node: &node.name,
         nbd: &node.nbd,
         since_ms,
+        attachment: published.attachment,
     };
     let (device, was_there) = machine
         .attacher

@@ -97,6 +97,10 @@ fn what_is_advertised_is_what_there_is(driver: &Driver) {
             "EXPAND_VOLUME",
             "SINGLE_NODE_MULTI_WRITER",
             "MODIFY_VOLUME",
+            "CREATE_DELETE_SNAPSHOT",
+            "LIST_SNAPSHOTS",
+            "GET_SNAPSHOT",
+            "CLONE_VOLUME",
         ]
     );
     let told = driver.done(
@@ -478,7 +482,7 @@ fn capabilities_are_validated(driver: &Driver) {
     let asked = request("pvc-valid", good.clone());
     let answer = driver.done(driver.controller().validate_volume_capabilities(asked));
     assert_eq!(answer.confirmed.unwrap().volume_capabilities, good);
-    for bad in [block(Mode::MultiNodeMultiWriter), csi::mounted("btrfs")] {
+    for bad in [block(Mode::MultiNodeSingleWriter), csi::mounted("btrfs")] {
         let asked = request("pvc-valid", vec![bad]);
         let answer = driver.done(driver.controller().validate_volume_capabilities(asked));
         assert!(answer.confirmed.is_none() && !answer.message.is_empty());

@@ -12,12 +12,11 @@ use tests::{binaries, turn};
 /// How long the guest may take to its end, in seconds.
 const LIMIT: &str = "420";
 
-/// Kernel and first file system.
-fn image() -> [PathBuf; 2] {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guest");
+/// Kernel and first file system of a guest that runs this program.
+pub fn image(guest: &str) -> [PathBuf; 2] {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(Path::new(guest).file_name().unwrap());
     fs::create_dir_all(&folder).unwrap();
     let make = binaries::workspace().join("tests/guest/make");
-    let guest = env!("CARGO_BIN_EXE_csi-guest");
     let driver = binaries::isthmus_csi();
     let words = [folder.as_path(), Path::new(guest), &driver].map(|path| path.to_str().unwrap());
     run(make.to_str().unwrap(), &words);
@@ -25,7 +24,7 @@ fn image() -> [PathBuf; 2] {
 }
 
 fn boot(ports: Ports) -> Child {
-    let [kernel, files] = image();
+    let [kernel, files] = image(env!("CARGO_BIN_EXE_csi-guest"));
     let line = format!(
         "console=ttyS0 quiet panic=-1 -- {} {}",
         ports.base,

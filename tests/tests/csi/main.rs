@@ -7,13 +7,21 @@
 
 mod attacher;
 mod attachment;
+mod backups;
 mod calls;
 mod conformance;
 mod content;
 mod dead_attachment;
 mod diskless;
+mod fence;
+mod freeze;
 mod kernel_nbd;
 mod kubelet;
+mod live_migration;
+mod ramen;
+mod requests;
+mod sharing;
+mod snapshots;
 mod systemd_guest;
 mod takeover;
 mod two_clusters;

@@ -12,11 +12,7 @@ pub fn cases(suite: &Suite<'_>) {
             let answer = driver.done(driver.identity().get_plugin_capabilities(request));
             for capability in answer.capabilities {
                 match capability.r#type.expect("a kind of capability") {
-                    // No groups and no snapshots: the suite would test them.
-                    Type::Service(service) => assert!(matches!(
-                        service.r#type(),
-                        Service::ControllerService | Service::VolumeAccessibilityConstraints
-                    )),
+                    Type::Service(service) => assert_ne!(service.r#type(), Service::Unknown),
                     Type::VolumeExpansion(expansion) => {
                         assert_eq!(expansion.r#type(), volume_expansion::Type::Online);
                     }

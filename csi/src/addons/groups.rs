@@ -1,0 +1,226 @@
+//! The volume group service. A group is the volumes that have its ID in the label [`labels::GROUP`]; its protection selects them by that.
+
+use crate::cluster::optional;
+use crate::controller::describe;
+use crate::identity::Driver;
+use crate::paging::Page;
+use crate::refusals::{needed, no_such_volume};
+use crate::service::serve;
+use crate::{labels, names};
+use isthmus_api::{ChangeProtection, ProtectionPlan, ProtectionRequest, Volume, endpoints};
+use isthmus_csi_interface::addons::volumegroup::controller_server::Controller;
+use isthmus_csi_interface::addons::volumegroup::list_volume_groups_response::Entry;
+use isthmus_csi_interface::addons::volumegroup::*;
+use std::collections::BTreeSet;
+use tonic::Status;
+
+/// The cluster's limit for one snapshot.
+const VOLUMES_MAX: usize = 256;
+
+serve! {
+    Controller, Driver;
+    create_volume_group: "CreateVolumeGroup" CreateVolumeGroupRequest(name) => CreateVolumeGroupResponse = create;
+    modify_volume_group_membership: "ModifyVolumeGroupMembership" ModifyVolumeGroupMembershipRequest(volume_group_id) => ModifyVolumeGroupMembershipResponse = modify;
+    delete_volume_group: "DeleteVolumeGroup" DeleteVolumeGroupRequest(volume_group_id) => DeleteVolumeGroupResponse = delete;
+    list_volume_groups: "ListVolumeGroups" ListVolumeGroupsRequest => ListVolumeGroupsResponse = list;
+    controller_get_volume_group: "ControllerGetVolumeGroup" ControllerGetVolumeGroupRequest(volume_group_id) => ControllerGetVolumeGroupResponse = get;
+}
+
+/// The selector of a group's protection.
+pub fn selector(id: &str) -> String {
+    format!("{}={id}", labels::GROUP)
+}
+
+fn create(
+    driver: &Driver,
+    request: &CreateVolumeGroupRequest,
+) -> Result<CreateVolumeGroupResponse, Status> {
+    let id = names::group_id(&request.name).map_err(Status::invalid_argument)?;
+    let volumes = volumes(driver)?;
+    let wanted = BTreeSet::from_iter(request.volume_ids.iter().map(String::as_str));
+    // The group's objects get new names in the other Kubernetes cluster, but its far copies stay in the protection that they came with.
+    let inherited = volumes
+        .iter()
+        .filter(|it| wanted.contains(&*it.name) && it.standby.is_some());
+    let inherited = inherited
+        .filter_map(|it| it.protection.as_deref())
+        .find(|it| names::is_group_id(it));
+    let id = inherited.unwrap_or(&id);
+    if inherited.is_none()
+        && !wanted.is_empty()
+        && members(&volumes, id).any(|it| !wanted.contains(&*it.name))
+    {
+        return Err(Status::already_exists(format!(
+            "volume group {id} already exists with other volumes"
+        )));
+    }
+    let group = match wanted.is_empty() {
+        true => described(driver, &volumes, id),
+        false => set_members(driver, id, &request.volume_ids)?,
+    };
+    Ok(CreateVolumeGroupResponse {
+        volume_group: Some(group),
+    })
+}
+
+fn modify(
+    driver: &Driver,
+    request: &ModifyVolumeGroupMembershipRequest,
+) -> Result<ModifyVolumeGroupMembershipResponse, Status> {
+    let group = set_members(
+        driver,
+        group_id(&request.volume_group_id)?,
+        &request.volume_ids,
+    )?;
+    Ok(ModifyVolumeGroupMembershipResponse {
+        volume_group: Some(group),
+    })
+}
+
+fn delete(
+    driver: &Driver,
+    request: &DeleteVolumeGroupRequest,
+) -> Result<DeleteVolumeGroupResponse, Status> {
+    let id = needed("volume_group_id", &request.volume_group_id)?;
+    if names::is_group_id(id) {
+        if optional(driver.cluster.call(&endpoints::get_protection(id)))?
+            .is_some_and(|it| it.serves)
+        {
+            return Err(Status::failed_precondition(format!(
+                "volume group {id} is being replicated; disable its replication first"
+            )));
+        }
+        set_members(driver, id, &[])?;
+    }
+    Ok(DeleteVolumeGroupResponse {})
+}
+
+/// A group without volumes leaves no trace in the cluster, so every well-formed ID is found.
+fn get(
+    driver: &Driver,
+    request: &ControllerGetVolumeGroupRequest,
+) -> Result<ControllerGetVolumeGroupResponse, Status> {
+    let id = group_id(&request.volume_group_id)?;
+    Ok(ControllerGetVolumeGroupResponse {
+        volume_group: Some(described(driver, &volumes(driver)?, id)),
+    })
+}
+
+fn list(
+    driver: &Driver,
+    request: &ListVolumeGroupsRequest,
+) -> Result<ListVolumeGroupsResponse, Status> {
+    let page = Page::read(request.max_entries, &request.starting_token)?;
+    let volumes = volumes(driver)?;
+    let (ids, next_token) = page.of(volumes.iter().filter_map(group_of).collect(), |id| id);
+    let entries = ids.iter().map(|id| Entry {
+        volume_group: Some(described(driver, &volumes, id)),
+    });
+    Ok(ListVolumeGroupsResponse {
+        entries: entries.collect(),
+        next_token,
+    })
+}
+
+fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGroup, Status> {
+    let (cluster, wanted) = (&driver.cluster, BTreeSet::from_iter(wanted));
+    if wanted.len() > VOLUMES_MAX {
+        return Err(Status::resource_exhausted(format!(
+            "a volume group has at most {VOLUMES_MAX} volumes"
+        )));
+    }
+    // A demotion must not cut its last point while a volume joins.
+    let _claim = driver.claims.claim(super::replication::CLAIM, id)?;
+    let all = volumes(driver)?;
+    let protection = optional(cluster.call(&endpoints::get_protection(id)))?;
+    // The source decides on the members. Ramen empties the group at the old primary while it cleans up there.
+    if protection.as_ref().is_some_and(|it| !it.serves) {
+        // A volume that is unknown here has had no point yet, and must not hold up the failover of the others.
+        let is_added =
+            |it: &&Volume| wanted.contains(&it.name) && it.protection.as_deref() != Some(id);
+        return match all.iter().find(is_added) {
+            Some(volume) => Err(Status::failed_precondition(format!(
+                "volume {} is not replicated, and can join the group only at its primary",
+                volume.name
+            ))),
+            None => Ok(described(driver, &all, id)),
+        };
+    }
+    let mut changes = Vec::from_iter(
+        members(&all, id)
+            .filter(|it| !wanted.contains(&it.name))
+            .map(|it| (&it.name, None)),
+    );
+    for &name in &wanted {
+        let volume = all
+            .iter()
+            .find(|it| it.name == *name)
+            .ok_or_else(|| no_such_volume(name))?;
+        if let Some(other) = [group_of(volume), volume.protection.as_deref()]
+            .into_iter()
+            .flatten()
+            .find(|it| *it != id)
+        {
+            return Err(Status::failed_precondition(format!(
+                "volume {name} belongs to {other}, and can be in only one group or protection"
+            )));
+        }
+        if group_of(volume).is_none() {
+            changes.push((name, Some(id)));
+        }
+    }
+    for (volume, group) in &changes {
+        cluster.label(volume, [(labels::GROUP, *group)])?;
+    }
+    if protection.is_some_and(|it| BTreeSet::from_iter(&it.volumes) != wanted) {
+        // A selector that came from the peer admits older volumes only once this end has chosen it, too.
+        let plan = ProtectionPlan {
+            selector: Some(selector(id)),
+            ..ProtectionPlan::default()
+        };
+        cluster.call(&endpoints::change_protection(
+            id,
+            &ChangeProtection {
+                plan,
+                reason: String::new(),
+            },
+        ))?;
+        // The next point takes up the new volumes.
+        cluster.call(&endpoints::sync_protection(
+            id,
+            &ProtectionRequest::default(),
+        ))?;
+    }
+    Ok(described(driver, &volumes(driver)?, id))
+}
+
+fn group_id(text: &str) -> Result<&str, Status> {
+    match names::is_group_id(needed("volume_group_id", text)?) {
+        true => Ok(text),
+        false => Err(Status::not_found(format!(
+            "there is no volume group {:?}",
+            format!("{text:.128}")
+        ))),
+    }
+}
+
+fn volumes(driver: &Driver) -> Result<Vec<Volume>, Status> {
+    Ok(driver.cluster.confirmed(&endpoints::list_volumes())?.items)
+}
+
+fn group_of(volume: &Volume) -> Option<&str> {
+    volume.labels.get(labels::GROUP).map(String::as_str)
+}
+
+fn members<'a>(volumes: &'a [Volume], id: &'a str) -> impl Iterator<Item = &'a Volume> {
+    volumes.iter().filter(move |it| group_of(it) == Some(id))
+}
+
+fn described(driver: &Driver, volumes: &[Volume], id: &str) -> VolumeGroup {
+    VolumeGroup {
+        volume_group_id: id.to_owned(),
+        volumes: members(volumes, id)
+            .map(|it| describe::volume(driver, it))
+            .collect(),
+    }
+}

@@ -1,0 +1,327 @@
+//! Ramen's Regional-DR against two clusters. [`Resource`] makes the calls that the csi-addons controller makes for a VolumeReplication
+//! (`volumereplication_controller.go` in kubernetes-csi-addons), and the tests change its state in Ramen's order.
+
+use crate::requests::{MIB, SOON, delete_volume, fill, filling, map, strings};
+use crate::used::Used;
+use isthmus_api::{PeerList, ProtectionRole};
+use isthmus_csi_interface::addons::replication::controller_client::ControllerClient;
+use isthmus_csi_interface::addons::replication::get_volume_replication_info_response::Status as Health;
+use isthmus_csi_interface::addons::replication::replication_source::{
+    Type, VolumeGroupSource, VolumeSource,
+};
+use isthmus_csi_interface::addons::replication::*;
+use isthmus_csi_interface::addons::volumegroup::{
+    self, CreateVolumeGroupRequest, DeleteVolumeGroupRequest, ModifyVolumeGroupMembershipRequest,
+};
+use tests::Node;
+use tests::cluster::{Cluster, Options};
+use tests::csi::{self, Driver};
+use tests::pair::Pair;
+use tests::patience::wait_until;
+use tonic::Code;
+use tonic::Status;
+use tonic::transport::Channel;
+
+/// A VolumeReplication in one Kubernetes cluster.
+struct Resource<'a> {
+    driver: &'a Driver,
+    source: Option<ReplicationSource>,
+}
+
+impl<'a> Resource<'a> {
+    fn new(driver: &'a Driver, source: Type) -> Resource<'a> {
+        Resource {
+            driver,
+            source: Some(ReplicationSource {
+                r#type: Some(source),
+            }),
+        }
+    }
+
+    fn of_volume(driver: &'a Driver, id: &str) -> Resource<'a> {
+        Resource::new(
+            driver,
+            Type::Volume(VolumeSource {
+                volume_id: id.to_owned(),
+            }),
+        )
+    }
+
+    fn client(&self) -> ControllerClient<Channel> {
+        ControllerClient::new(self.driver.channel())
+    }
+
+    fn promote(&self, force: bool) -> Result<(), Status> {
+        let request = PromoteVolumeRequest {
+            force,
+            replication_source: self.source.clone(),
+            ..Default::default()
+        };
+        self.driver
+            .run(self.client().promote_volume(request))
+            .map(drop)
+    }
+
+    fn demote(&self) -> Result<(), Status> {
+        let request = DemoteVolumeRequest {
+            replication_source: self.source.clone(),
+            ..Default::default()
+        };
+        self.driver
+            .run(self.client().demote_volume(request))
+            .map(drop)
+    }
+
+    fn resync(&self, force: bool) -> Result<bool, Status> {
+        let request = ResyncVolumeRequest {
+            force,
+            replication_source: self.source.clone(),
+            ..Default::default()
+        };
+        self.driver
+            .run(self.client().resync_volume(request))
+            .map(|it| it.into_inner().ready)
+    }
+
+    fn info(&self) -> Result<GetVolumeReplicationInfoResponse, Status> {
+        let request = GetVolumeReplicationInfoRequest {
+            replication_source: self.source.clone(),
+            ..Default::default()
+        };
+        self.driver
+            .run(self.client().get_volume_replication_info(request))
+            .map(tonic::Response::into_inner)
+    }
+
+    /// `replicationState: primary`. Returns whether the controller had to use force.
+    fn make_primary(&self) -> bool {
+        let parameters = map(&[("schedulingInterval", "1h")]);
+        let request = EnableVolumeReplicationRequest {
+            parameters,
+            replication_source: self.source.clone(),
+            ..Default::default()
+        };
+        let mut is_forced = false;
+        for _ in 0..2 {
+            self.driver
+                .done(self.client().enable_volume_replication(request.clone()));
+            if let Err(error) = self.promote(false) {
+                assert_eq!(error.code(), Code::FailedPrecondition, "{error}");
+                self.promote(true).unwrap();
+                is_forced = true;
+            }
+        }
+        is_forced
+    }
+
+    /// `replicationState: secondary`. Ramen sets `autoResync` after a failover.
+    fn make_secondary(&self, auto_resync: bool) {
+        self.demote().unwrap();
+        wait_until("the secondary is ready", SOON, || {
+            self.demote().unwrap();
+            self.resync(auto_resync).unwrap().then_some(())
+        });
+    }
+
+    fn until_protected(&self) {
+        let info = wait_until("the peer has a point", SOON, || {
+            Some(self.info().unwrap()).filter(|it| it.status() == Health::Healthy)
+        });
+        assert!(info.last_sync_time.is_some());
+    }
+
+    fn delete(&self) {
+        let request = DisableVolumeReplicationRequest {
+            replication_source: self.source.clone(),
+            ..Default::default()
+        };
+        for _ in 0..2 {
+            self.driver
+                .done(self.client().disable_volume_replication(request.clone()));
+        }
+    }
+}
+
+fn code<T: std::fmt::Debug>(result: Result<T, Status>) -> Code {
+    result.unwrap_err().code()
+}
+
+fn drivers(clusters: [&Cluster; 2]) -> [Driver; 2] {
+    clusters.map(|it| Driver::start(it, Node::A1))
+}
+
+#[test]
+fn a_volume_is_deployed_failed_over_and_relocated_back() {
+    let Pair { mut near, far } = Pair::start(&Options::with_volume(1 << 20));
+    let drivers = drivers([&near, &far]);
+    let [here, there] = drivers.each_ref().map(|it| Resource::of_volume(it, "demo"));
+    assert_eq!(code(here.demote()), Code::FailedPrecondition);
+    assert_eq!(code(there.demote()), Code::NotFound);
+    fill(&near, "demo", 0, 1);
+    assert!(!here.make_primary());
+    here.until_protected();
+    assert_eq!(code(here.resync(true)), Code::FailedPrecondition);
+    assert_eq!(code(there.info()), Code::FailedPrecondition);
+
+    near.done(&["sync", "protection", "demo", "--wait"]);
+    fill(&near, "demo", 1, 2);
+    near.kill_at_once(&Node::ALL);
+    assert!(there.make_primary());
+    assert_eq!([0, 1].map(|it| filling(&far, "demo", it)), [1, 0]);
+    fill(&far, "demo", 2, 3);
+
+    Node::ALL.into_iter().for_each(|node| near.start_node(node));
+    near.until_protection("demo", |it| it.role == ProtectionRole::Superseded);
+    assert_eq!(
+        code(here.promote(true)),
+        Code::FailedPrecondition,
+        "a late call takes nothing back"
+    );
+    assert_eq!(code(here.resync(false)), Code::FailedPrecondition);
+    here.make_secondary(true);
+    assert!(near.protection("demo").unwrap().kept_snapshot.is_some());
+    here.delete();
+    delete_volume(&drivers[0], "demo");
+    there.until_protected();
+
+    let used = Used::new(&far, Node::A1, "demo", csi::block());
+    drivers[1].done(
+        drivers[1]
+            .controller()
+            .controller_publish_volume(used.publishing()),
+    );
+    fill(&far, "demo", 3, 4);
+    assert_eq!(
+        code(there.demote()),
+        Code::FailedPrecondition,
+        "it is in use"
+    );
+    used.down(&drivers[1]);
+    there.make_secondary(false);
+    assert!(!there.make_primary(), "a relocation can be called off");
+    fill(&far, "demo", 4, 5);
+    there.make_secondary(false);
+    assert!(!here.make_primary());
+    assert_eq!(
+        [0, 1, 2, 3, 4].map(|it| filling(&near, "demo", it)),
+        [1, 0, 3, 4, 5]
+    );
+    there.delete();
+    delete_volume(&drivers[1], "demo");
+    here.until_protected();
+
+    // Protection that is turned off and on goes on with the copy that is there.
+    here.delete();
+    far.until_protection("demo", |it| it.peer_role.is_none());
+    fill(&near, "demo", 5, 6);
+    assert!(!here.make_primary());
+    here.make_secondary(false);
+
+    // The demoted end is lost before it can hand over. It has no writes of its own, so it follows by itself.
+    near.kill_at_once(&Node::ALL);
+    wait_until("the peer counts as lost", SOON, || {
+        far.get::<PeerList>(&["get", "peers"])?.items[0].unreachable_since_ms
+    });
+    assert!(there.make_primary());
+    assert_eq!(filling(&far, "demo", 5), 6);
+    Node::ALL.into_iter().for_each(|node| near.start_node(node));
+    near.until_protection("demo", |it| it.role == ProtectionRole::Receiver);
+    there.until_protected();
+    there.delete();
+    near.until_protection("demo", |it| it.peer_role.is_none());
+    here.delete();
+    delete_volume(&drivers[0], "demo");
+    assert!(near.volume("demo").is_none());
+}
+
+#[test]
+fn a_group_gains_a_volume_and_is_relocated_under_another_name() {
+    let Pair { near, far } = Pair::start(&Options::with_volume(1 << 20));
+    let [a, b] = drivers([&near, &far]);
+    let client =
+        |driver: &Driver| volumegroup::controller_client::ControllerClient::new(driver.channel());
+    let creation = |name: &str, volumes: &[&str]| CreateVolumeGroupRequest {
+        name: name.to_owned(),
+        volume_ids: strings(volumes),
+    };
+    let create = |driver: &Driver, name, volumes| {
+        driver
+            .done(client(driver).create_volume_group(creation(name, volumes)))
+            .volume_group
+            .unwrap()
+            .volume_group_id
+    };
+    let id = create(
+        &a,
+        "vgrcontent-6f0c3f5e-7f8e-4c7b-9d44-0f2f0b5d4b6a",
+        &["demo"],
+    );
+    let modify = |driver: &Driver, volumes: &[&str]| {
+        let request = ModifyVolumeGroupMembershipRequest {
+            volume_group_id: id.clone(),
+            volume_ids: strings(volumes),
+        };
+        driver
+            .done(client(driver).modify_volume_group_membership(request))
+            .volume_group
+            .unwrap()
+            .volumes
+            .len()
+    };
+    let deletion = DeleteVolumeGroupRequest {
+        volume_group_id: id.clone(),
+    };
+    a.refused(
+        Code::FailedPrecondition,
+        client(&a).create_volume_group(creation("second", &["demo"])),
+    );
+    let [here, there] = [&a, &b].map(|it| {
+        Resource::new(
+            it,
+            Type::Volumegroup(VolumeGroupSource {
+                volume_group_id: id.clone(),
+            }),
+        )
+    });
+    assert!(!here.make_primary());
+    here.until_protected();
+    assert_eq!(
+        code(Resource::of_volume(&a, "demo").demote()),
+        Code::FailedPrecondition
+    );
+    a.refused(
+        Code::FailedPrecondition,
+        client(&a).delete_volume_group(deletion.clone()),
+    );
+
+    // The demotion follows at once, so it must not miss the new volume.
+    Used::new(&near, Node::A1, "log", csi::block()).create(&a, MIB);
+    fill(&near, "log", 0, 7);
+    assert_eq!(modify(&a, &["demo", "log"]), 2);
+    here.make_secondary(false);
+    Used::new(&near, Node::A1, "late", csi::block()).create(&a, MIB);
+    let late = ModifyVolumeGroupMembershipRequest {
+        volume_group_id: id.clone(),
+        volume_ids: strings(&["demo", "log", "late"]),
+    };
+    a.refused(
+        Code::FailedPrecondition,
+        client(&a).modify_volume_group_membership(late),
+    );
+    here.delete();
+    assert_eq!(
+        modify(&a, &[]),
+        2,
+        "the clean-up at a secondary changes nothing"
+    );
+    a.done(client(&a).delete_volume_group(deletion.clone()));
+
+    assert_eq!(create(&b, "vgrcontent-other", &["log", "demo"]), id);
+    assert!(!there.make_primary());
+    assert_eq!(filling(&far, "log", 0), 7);
+    there.until_protected();
+    assert_eq!(far.protection(&id).unwrap().volumes.len(), 2);
+    there.delete();
+    b.done(client(&b).delete_volume_group(deletion));
+    assert!(far.volume("log").unwrap().labels.is_empty());
+}
