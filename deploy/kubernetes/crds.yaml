@@ -39,7 +39,9 @@ spec:
               options:
                 additionalProperties:
                   type: string
-                description: "Leave this empty: both clusters use one storage cluster, so there is no storage to pair."
+                description: >-
+                  Empty if both clusters use one storage cluster. Otherwise `token` is a peer
+                  token of the other one, unless they are peers already.
                 type: object
               platformOptions:
                 description: Accepted and ignored.
@@ -53,7 +55,7 @@ spec:
                 description: "Isthmus only: what is wrong, and what to do."
                 type: string
               remoteStorageId:
-                description: Always empty.
+                description: The other storage cluster's ID; empty if both use the same.
                 type: string
               schedulerStatus:
                 description: Whether the other Kubernetes cluster answers and accepts the credentials.
@@ -67,7 +69,9 @@ spec:
                 - NotProvided
                 type: string
               storageStatus:
-                description: NotProvided, unless the options ask for a second storage cluster.
+                description: >-
+                  Whether the two storage clusters reach each other; NotProvided if there is only
+                  one.
                 enum:
                 - ""
                 - Pending
@@ -421,9 +425,7 @@ spec:
                         type: boolean
                       includeVolumes:
                         default: true
-                        description: >-
-                          If true, the migration fails unless each volume is in sync. No data is copied
-                          either way.
+                        description: "For a synchronous pair: fails the migration unless each volume is in sync. An asynchronous pair always copies the volumes."
                         type: boolean
                       namespaceSelectors:
                         additionalProperties:
@@ -441,7 +443,9 @@ spec:
                           failed.
                         type: string
                       preExecRule:
-                        description: A Rule in this namespace that runs before the volumes are checked.
+                        description: >-
+                          A Rule in this namespace that runs before the volumes are checked, or their
+                          point is cut.
                         type: string
                       purgeDeletedResources:
                         default: false
@@ -487,6 +491,72 @@ spec:
                 items:
                   type: string
                 type: array
+              far:
+                description: Isthmus only, on the static copy of an asynchronous pair.
+                nullable: true
+                properties:
+                  covered:
+                    description: "While the applications run here: the volumes that the protection has been told of."
+                    items:
+                      type: string
+                    type: array
+                  cutFor:
+                    description: "While the applications run here: the uid of the last action for which a point was cut."
+                    type: string
+                  intervalSeconds:
+                    description: The time between two migrations.
+                    format: int64
+                    type: integer
+                  points:
+                    description: >-
+                      The points whose objects are kept here, oldest first. The newest ones may not
+                      have arrived yet.
+                    items:
+                      description: The volumes and objects of an application at one time.
+                      properties:
+                        number:
+                          description: Its number in the protection; 0 if the application has no volumes.
+                          format: int64
+                          type: integer
+                        objects:
+                          description: "The hash of its objects, which Secrets hold. Empty if none were kept: then the objects in this cluster count."
+                          type: string
+                        parts:
+                          description: The number of those Secrets.
+                          format: int64
+                          type: integer
+                        timestamp:
+                          description: When it was cut.
+                          type: string
+                      type: object
+                    type: array
+                  protection:
+                    description: The protection of the volumes; empty if the application has none.
+                    type: string
+                  sourceIsUnreachable:
+                    default: false
+                    description: Whether this cluster's storage can't reach the source's.
+                    type: boolean
+                  usable:
+                    description: The point that a failover without the source goes back to.
+                    nullable: true
+                    properties:
+                      number:
+                        description: Its number in the protection; 0 if the application has no volumes.
+                        format: int64
+                        type: integer
+                      objects:
+                        description: "The hash of its objects, which Secrets hold. Empty if none were kept: then the objects in this cluster count."
+                        type: string
+                      parts:
+                        description: The number of those Secrets.
+                        format: int64
+                        type: integer
+                      timestamp:
+                        description: When it was cut.
+                        type: string
+                    type: object
+                type: object
               items:
                 additionalProperties:
                   items:
@@ -600,9 +670,7 @@ spec:
                 type: boolean
               includeVolumes:
                 default: true
-                description: >-
-                  If true, the migration fails unless each volume is in sync. No data is copied
-                  either way.
+                description: "For a synchronous pair: fails the migration unless each volume is in sync. An asynchronous pair always copies the volumes."
                 type: boolean
               namespaceSelectors:
                 additionalProperties:
@@ -620,7 +688,9 @@ spec:
                   failed.
                 type: string
               preExecRule:
-                description: A Rule in this namespace that runs before the volumes are checked.
+                description: >-
+                  A Rule in this namespace that runs before the volumes are checked, or their
+                  point is cut.
                 type: string
               purgeDeletedResources:
                 default: false
@@ -764,7 +834,9 @@ spec:
                     format: int64
                     type: integer
                   totalBytesMigrated:
-                    description: "Always 0: the data is already at both sites."
+                    description: >-
+                      The bytes that crossed the link to an asynchronous pair; 0 for a synchronous
+                      one.
                     format: int64
                     type: integer
                   totalNumberOfResources:
@@ -786,7 +858,7 @@ spec:
                   description: The outcome for one volume.
                   properties:
                     bytesTotal:
-                      description: "Always 0: the data is already at both sites."
+                      description: Always 0.
                       format: int64
                       type: integer
                     namespace:
@@ -884,12 +956,20 @@ spec:
                       migrationScheduleReference:
                         description: A MigrationSchedule in this namespace.
                         type: string
+                      point:
+                        description: "Isthmus only, for an asynchronous pair: goes back to this point, even if the source is alive."
+                        format: int64
+                        nullable: true
+                        type: integer
                       skipSourceOperations:
                         default: false
                         description: >-
                           Does not wait for the source to stop its applications. Its cluster domain is
                           still deactivated.
                         type: boolean
+                      testNamespace:
+                        description: "Isthmus only, for a testFailover: the new namespace. With several namespaces, it is the prefix of their names."
+                        type: string
                     type: object
                 type: object
               actionType:
@@ -898,6 +978,7 @@ spec:
                 - failover
                 - failback
                 - nearsyncFailover
+                - testFailover
                 type: string
             required:
             - actionType
@@ -928,6 +1009,21 @@ spec:
                   failure:
                     description: Why the action is being undone.
                     type: string
+                  far:
+                    description: Only for an asynchronous pair.
+                    nullable: true
+                    properties:
+                      point:
+                        description: >-
+                          The point that the volumes go back to; absent for a relocation, which loses
+                          nothing.
+                        format: int64
+                        nullable: true
+                        type: integer
+                      protection:
+                        description: The protection of the volumes; empty if the application has none.
+                        type: string
+                    type: object
                   fence:
                     description: The proof that the source's cluster domain serves no more.
                     type: string

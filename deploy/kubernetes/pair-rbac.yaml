@@ -20,7 +20,7 @@ kind: ClusterRole
 metadata:
   name: isthmus-pair
 rules:
-  # The pair's health: this cluster must be at the other site of the same storage cluster.
+  # The pair's health: which storage cluster this cluster uses, and at which site.
   - apiGroups: [stork.libopenstorage.org]
     resources: [clusterdomainsstatuses]
     verbs: [list]
@@ -28,6 +28,10 @@ rules:
   - apiGroups: [stork.libopenstorage.org]
     resources: [migrationschedules]
     verbs: [get, list, create, update]
+  # It keeps an asynchronous schedule's pair and policy here, so that far protection follows a failover to this site.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [clusterpairs, namespacedschedulepolicies]
+    verbs: [get, create, update]
   # It does the source's steps of the actions that are made here.
   - apiGroups: [stork.libopenstorage.org]
     resources: [actions]

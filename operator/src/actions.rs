@@ -17,9 +17,10 @@
 //!
 //! Reading order: `course` (which stage follows which), `record` (the status), `worker` (whose turn it is), `validation`,
 //! `job` (what a stage works with), `stages` (how one is run), and their steps: `stopping`, `last_mile`, `switching`, `starting`.
-//! `readiness` follows a successful action.
+//! `readiness` follows a successful action. With two storage clusters, `far` takes the place of `switching`, and `trial` runs a test failover.
 
 mod course;
+mod far;
 mod job;
 mod last_mile;
 mod readiness;
@@ -28,6 +29,7 @@ mod stages;
 mod starting;
 mod stopping;
 mod switching;
+mod trial;
 mod validation;
 mod worker;
 

@@ -4,7 +4,7 @@ use crate::events::{self, Severity};
 use crate::site::{Place, Site};
 use crate::storage::{Switch, Switched};
 use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
-use isthmus_api::{DomainRole, DomainState, SyncStatus, UpdateAction};
+use isthmus_api::{DomainRole, DomainState, SyncStatus, UpdateAction, endpoints};
 use isthmus_resources::cluster::{edit, edit_status, list, word};
 use isthmus_resources::domains::{DomainInfo, Domains, UpdateState, UpdateStatus};
 use isthmus_resources::kind::Kind;
@@ -61,7 +61,8 @@ pub async fn report(site: &Site) -> Result<(), Error> {
             .await?;
     }
     edit(&api, &name, |object| {
-        marks::set(object, marks::STORAGE, &place.storage)
+        marks::set(object, marks::STORAGE, &place.storage);
+        marks::set(object, marks::STORAGE_ID, &place.storage_id);
     })
     .await?;
     edit_status(&api, &name, |object| object.status = domains.clone()).await?;
@@ -99,8 +100,18 @@ async fn look(site: &Site, known: &mut Option<String>) -> Result<(String, Place,
             Error::Passing(text)
         });
     };
+    let storage = format!("{}/{}", status.name, status.created_ms);
+    let storage_id = match site
+        .place()
+        .filter(|it| it.storage == storage && !it.storage_id.is_empty())
+    {
+        Some(place) => place.storage_id,
+        None => (site.storage.call(endpoints::whoami()).await)
+            .map_or_else(|_| String::new(), |it| it.cluster_id),
+    };
     let place = Place {
-        storage: format!("{}/{}", status.name, status.created_ms),
+        storage,
+        storage_id,
         domain: local.clone(),
         is_active: own.state == DomainState::Active,
     };
@@ -141,6 +152,9 @@ pub async fn place_of(cluster: &Cluster) -> Result<Option<Place>, Error> {
         };
         Some(Place {
             storage: marks::get(report, marks::STORAGE)?.to_owned(),
+            storage_id: marks::get(report, marks::STORAGE_ID)
+                .unwrap_or_default()
+                .to_owned(),
             domain: local_domain.clone(),
             is_active: cluster_domain_infos.iter().any(is_active),
         })

@@ -4,10 +4,12 @@
 //!
 //! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`] and [`actions`].
 //! They share [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
+//! [`far`] is what they need for a pair with two storage clusters.
 
 mod actions;
 mod domains;
 mod events;
+mod far;
 mod hook;
 mod leftovers;
 mod migrations;

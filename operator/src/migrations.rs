@@ -1,8 +1,10 @@
 //! Carrying out one migration. Copying is idempotent, so a restarted operator begins it again.
 
+mod far;
 mod quiescing;
 
 use crate::events::{self, Severity, some_of};
+use crate::far::peers;
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
 use isthmus_api::SyncStatus;
@@ -77,7 +79,7 @@ async fn migrate(site: &Arc<Site>, migration: &mut Migration) -> Result<(), Erro
     let (namespace, spec) = (namespace_of(migration), migration.spec.clone());
     check_supported(&spec)?;
     site.check_namespaces(&namespace, &spec.namespaces)?;
-    let route = route(site, migration).await?;
+    let (route, far) = route(site, migration).await?;
     let selection = Selection::resolve(&route.from, &spec, &site.options.driver_name).await?;
     site.check_namespaces(&namespace, &selection.namespaces)?;
     check_allowed(site, migration, &route).await?;
@@ -87,11 +89,16 @@ async fn migrate(site: &Arc<Site>, migration: &mut Migration) -> Result<(), Erro
         status: MigrationState::InProgress,
         ..MigrationStatus::default()
     };
-    check_volumes(site, migration, &route, &selection).await?;
+    let capture = match &far {
+        Some(storage) => Some(far::send(site, migration, &route, &selection, storage).await?),
+        None => check_volumes(site, migration, &route, &selection)
+            .await
+            .map(|()| None)?,
+    };
     migration.status.volume_migration_finish_timestamp = Some(times::now());
     migration.status.stage = MigrationStage::Applications;
     save(site, migration).await?;
-    if quiescing::has_rules(migration) {
+    if quiescing::has_rules(migration) || far.is_some() {
         quiescing::check_not_suspended(site, migration).await?;
         check_allowed(site, migration, &route).await?;
     }
@@ -105,10 +112,11 @@ async fn migrate(site: &Arc<Site>, migration: &mut Migration) -> Result<(), Erro
         namespace,
         time: times::now(),
     };
-    note_changes(
-        &mut migration.status,
-        &copy::run(&route, &selection, &stamp).await?,
-    );
+    let changes = match capture {
+        Some(capture) => capture.copy(&route, &selection, Some(&stamp)).await?,
+        None => copy::run(&route, &selection, &stamp).await?,
+    };
+    note_changes(&mut migration.status, &changes);
     Ok(())
 }
 
@@ -120,20 +128,16 @@ async fn check_volumes(
     selection: &Selection,
 ) -> Result<(), Error> {
     let includes_volumes = migration.spec.include_volumes;
-    let mut quiesced = None;
-    if quiescing::has_rules(migration) {
-        quiesced = Some(quiescing::begin(site, migration, selection).await?);
-    } else if includes_volumes {
+    if includes_volumes && !quiescing::has_rules(migration) {
         save(site, migration).await?;
     }
-    let checked = match includes_volumes {
-        true => volumes(site, route, selection).await,
-        false => Ok(Vec::new()),
+    let checked = async {
+        match includes_volumes {
+            true => volumes(site, route, selection).await,
+            false => Ok(Vec::new()),
+        }
     };
-    if let Some(quiesced) = quiesced {
-        quiesced.end(site, migration).await?;
-    }
-    migration.status.volumes = checked?;
+    migration.status.volumes = quiescing::around(site, migration, selection, checked).await?;
     let mut all = migration.status.volumes.iter();
     match all.find(|volume| volume.status == MigrationState::Failed) {
         Some(failed) => Err(Error::Refused(failed.reason.clone())),
@@ -158,7 +162,8 @@ fn check_supported(spec: &MigrationSpec) -> Result<(), Error> {
     Ok(())
 }
 
-async fn route(site: &Site, migration: &Migration) -> Result<Route, Error> {
+/// Its clusters, and the ID of the paired one's storage cluster if that is another.
+async fn route(site: &Site, migration: &Migration) -> Result<(Route, Option<String>), Error> {
     let MigrationSpec {
         cluster_pair,
         admin_cluster_pair,
@@ -166,24 +171,31 @@ async fn route(site: &Site, migration: &Migration) -> Result<Route, Error> {
     } = &migration.spec;
     let own = site.cluster.clone();
     let paired = own.paired(&namespace_of(migration), cluster_pair).await?;
+    let pair = own
+        .within(&namespace_of(migration))
+        .get(cluster_pair)
+        .await?;
+    let far = peers::other_storage(site, &pair, &paired).await?;
     if marks::is_set(migration, marks::REVERSE) {
-        return Ok(Route {
+        let route = Route {
             from: paired,
             to: own,
             to_admin: None,
             direction: Direction::Back,
-        });
+        };
+        return Ok((route, far));
     }
     let to_admin = match admin_cluster_pair.as_str() {
         "" => None,
         pair => Some(own.paired(&site.options.admin_namespace, pair).await?),
     };
-    Ok(Route {
+    let route = Route {
         from: own,
         to: paired,
         to_admin,
         direction: Direction::Forward,
-    })
+    };
+    Ok((route, far))
 }
 
 /// After a failover the destination has the newer objects, even while its workloads are stopped.
@@ -369,7 +381,10 @@ fn finish(migration: &mut Migration) {
         num_of_migrated_volumes: volumes.1,
         total_number_of_resources: resources.0,
         num_of_migrated_resources: resources.1,
-        total_bytes_migrated: 0,
+        total_bytes_migrated: status
+            .summary
+            .as_ref()
+            .map_or(0, |it| it.total_bytes_migrated),
         elapsed_time_for_volume_migration: between(created, checked),
         elapsed_time_for_resource_migration: between(
             checked,

@@ -1,11 +1,12 @@
 //! Cluster pairs: checking their health again and again, and following the actions at their other end.
 
 use crate::events::{self, Severity};
+use crate::far::peers;
 use crate::site::{Site, namespace_of};
 use crate::workers::{self, Complaint, Task, Watched, subject};
 use crate::{actions, domains};
 use isthmus_resources::cluster::{edit_status, word};
-use isthmus_resources::pair::{PairConfig, PairState, PairStatus};
+use isthmus_resources::pair::{PairConfig, PairState, PairStatus, TOKEN};
 use isthmus_resources::{Action, Cluster, ClusterPair, Error};
 use kube::ResourceExt;
 use kube::api::ListParams;
@@ -44,8 +45,12 @@ async fn follow_actions(site: Arc<Site>, pair: ClusterPair, remote: Cluster) {
 }
 
 async fn examine(site: &Site, pair: &ClusterPair, remote: Result<Cluster, Error>) -> PairStatus {
-    let checked = async { check(site, &remote?, &namespace_of(pair)).await };
-    let (scheduler_status, reason) = match tokio::time::timeout(ANSWER_WITHIN, checked).await {
+    // While the other cluster is down, its storage stays the one that it had.
+    let mut far = Some(pair.status.remote_storage_id.clone()).filter(|it| !it.is_empty());
+    let checked = async { check(site, pair, &remote?, &mut far).await };
+    let (mut scheduler_status, mut reason) = match tokio::time::timeout(ANSWER_WITHIN, checked)
+        .await
+    {
         Ok(Ok(None)) => (PairState::Ready, String::new()),
         Ok(Ok(Some(flaw))) => (PairState::Degraded, flaw),
         Ok(Err(error)) if error.code() == Some(401) => (
@@ -58,27 +63,43 @@ async fn examine(site: &Site, pair: &ClusterPair, remote: Result<Cluster, Error>
             format!("the other cluster did not answer within {ANSWER_WITHIN:?}"),
         ),
     };
-    let mut status = PairStatus {
-        storage_status: PairState::NotProvided,
-        scheduler_status,
-        remote_storage_id: String::new(),
-        reason,
+    let (storage_status, flaw) = match &far {
+        Some(id) => match peers::ensure(site, pair, id).await {
+            Ok(peer) if peer.problems.is_empty() => (PairState::Ready, String::new()),
+            Ok(peer) => (PairState::Degraded, peer.problems.join("; ")),
+            Err(error) => (PairState::Error, error.to_string()),
+        },
+        None if pair.spec.options.contains_key(TOKEN) => (
+            PairState::Error,
+            "spec.options asks for a second storage cluster, but both Kubernetes clusters use the same; remove it".to_owned(),
+        ),
+        None => (PairState::NotProvided, String::new()),
     };
-    if pair.spec.options.contains_key("token") {
-        status.storage_status = PairState::Error;
-        if status.reason.is_empty() {
-            status.reason = "spec.options asks for a second storage cluster, but Isthmus pairs Kubernetes clusters over one; remove it".to_owned();
+    if reason.is_empty() {
+        if far.is_some() && storage_status == PairState::Error {
+            scheduler_status = PairState::Degraded;
         }
+        reason = flaw;
     }
-    status
+    PairStatus {
+        storage_status,
+        scheduler_status,
+        remote_storage_id: far.unwrap_or_default(),
+        reason,
+    }
 }
 
-/// What would keep a failover from working although the other cluster answers.
-async fn check(site: &Site, remote: &Cluster, namespace: &str) -> Result<Option<String>, Error> {
+/// What would keep a failover from working although the other cluster answers. `far` gets the ID of its own storage cluster.
+async fn check(
+    site: &Site,
+    pair: &ClusterPair,
+    remote: &Cluster,
+    far: &mut Option<String>,
+) -> Result<Option<String>, Error> {
     // Anybody may read /version. This also shows whether the credentials are still good.
     let one = ListParams::default().limit(1);
     match remote
-        .within::<Action>(namespace)
+        .within::<Action>(&namespace_of(pair))
         .list(&one)
         .await
         .map_err(Error::from)
@@ -90,12 +111,14 @@ async fn check(site: &Site, remote: &Cluster, namespace: &str) -> Result<Option<
         }
         listed => listed?,
     };
+    *far = match peers::other_storage(site, pair, remote).await {
+        Err(Error::Refused(flaw) | Error::Passing(flaw)) => return Ok(Some(flaw)),
+        found => found?,
+    };
     let (Some(here), Some(there)) = (site.place(), domains::place_of(remote).await?) else {
         return Ok(None);
     };
-    Ok(if here.storage != there.storage {
-        Some("the other cluster uses another storage cluster; point both operators' --api at the same one".to_owned())
-    } else if here.domain == there.domain {
+    Ok(if far.is_none() && here.domain == there.domain {
         Some(format!(
             "both ends are in cluster domain {}; generate the pair in the other site's cluster, and check each operator's --api or --domain",
             here.domain
@@ -112,9 +135,17 @@ async fn report(site: &Site, pair: &ClusterPair, status: &PairStatus) -> Result<
         before = std::mem::replace(&mut pair.status, status.clone())
     })
     .await?;
-    for (before, now) in [
-        (before.storage_status, status.storage_status),
-        (before.scheduler_status, status.scheduler_status),
+    for (before, now, paired) in [
+        (
+            before.storage_status,
+            status.storage_status,
+            "Storage successfully paired",
+        ),
+        (
+            before.scheduler_status,
+            status.scheduler_status,
+            "Scheduler successfully paired",
+        ),
     ] {
         let (severity, text) = match now {
             _ if now == before => continue,
@@ -122,7 +153,7 @@ async fn report(site: &Site, pair: &ClusterPair, status: &PairStatus) -> Result<
                 Severity::Normal,
                 "Skipping storage pairing since no storage options provided",
             ),
-            PairState::Ready => (Severity::Normal, "Scheduler successfully paired"),
+            PairState::Ready => (Severity::Normal, paired),
             _ => (Severity::Warning, status.reason.as_str()),
         };
         events::record(&site.cluster, pair, severity, &word(now), text).await;

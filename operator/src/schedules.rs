@@ -7,11 +7,12 @@ mod copy;
 mod runs;
 
 use crate::events::{self, Severity};
+use crate::far::{points, standby};
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
 use crate::{domains, hook, leftovers};
 use isthmus_resources::cluster::{edit, edit_status};
-use isthmus_resources::policy::Pace;
+use isthmus_resources::policy::{Pace, Policy};
 use isthmus_resources::{
     Error, Migration, MigrationSchedule, NamespacedSchedulePolicy, SchedulePolicy, marks,
 };
@@ -32,7 +33,7 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
     loop {
         let schedule = watched.latest();
         let outcome = match schedule.is_static_copy() {
-            true => Ok(None),
+            true => points::tend(&site, &schedule).await.map(|()| None),
             false => round(&site, schedule.clone()).await,
         };
         let wait = match outcome.is_err() || runs::is_busy(&schedule) {
@@ -74,13 +75,20 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
 /// Returns why the schedule can't be resumed, if that is so.
 async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'static str>, Error> {
     let (mut schedule, mut paused) = (runs::follow(site, &schedule).await?, None);
-    if site.is_inactive() {
+    let far = standby::far_pair(site, &schedule).await?;
+    if site.is_inactive() && far.is_none() {
         paused = Some(WHILE_INACTIVE_HERE);
         schedule = suspend(site, schedule, INACTIVE_HERE).await?;
     }
-    let paces = paces(site, &schedule).await;
-    if let Ok(paces) = &paces {
+    let policy = policy(site, &schedule).await;
+    if let Ok((_, paces)) = &policy {
         schedule = runs::prune(site, &schedule, paces).await?;
+    }
+    // A failover from the other site must not suspend it here, because the failback would resume it only there.
+    if far.is_some()
+        && let Some(why) = standby::elsewhere(site, &schedule).await?
+    {
+        return Ok(Some(why));
     }
     let destination = site.destination(&schedule).await?;
     if let Some(copy) = static_copy(&destination, &schedule).await?
@@ -102,9 +110,17 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'stat
         }
         leftovers::stop(site, &schedule, &destination).await?;
     }
+    if site.is_inactive() && paused.is_none() {
+        return Ok(Some(standby::INACTIVE));
+    }
     copy::renew(site, &schedule, &destination).await?;
+    // The other site may be down, which must not hold up this schedule's runs.
+    let followed = match (&far, &policy, paused) {
+        (Some(pair), Ok((policy, _)), None) => standby::renew(site, &schedule, pair, policy).await,
+        _ => Ok(()),
+    };
     if schedule.spec.suspend {
-        return Ok(paused);
+        return followed.map(|()| paused);
     }
     if marks::get(&schedule, marks::STOPPED_BY).is_some() {
         // Somebody resumed it. If they suspend it again, a failback must leave that alone.
@@ -118,12 +134,15 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'stat
         };
         edit(&api, &schedule.name_any(), unmark).await?;
     }
-    runs::start_due(site, &schedule, &paces?)
-        .await
-        .map(|()| None)
+    runs::start_due(site, &schedule, &policy?.1).await?;
+    followed.map(|()| None)
 }
 
-async fn paces(site: &Site, schedule: &MigrationSchedule) -> Result<Vec<Pace>, Error> {
+/// The schedule's policy, and its paces.
+pub async fn policy(
+    site: &Site,
+    schedule: &MigrationSchedule,
+) -> Result<(Policy, Vec<Pace>), Error> {
     let name = schedule.policy_name();
     let namespaced = site
         .cluster
@@ -136,7 +155,7 @@ async fn paces(site: &Site, schedule: &MigrationSchedule) -> Result<Vec<Pace>, E
         Ok(paces) if paces.is_empty() => Err(Error::Refused(format!(
             "schedule policy {name} is empty; set interval, daily, weekly or monthly under `policy`"
         ))),
-        paces => paces.map_err(Error::Refused),
+        paces => Ok((policy, paces.map_err(Error::Refused)?)),
     }
 }
 

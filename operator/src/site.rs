@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, watch};
 pub struct Site {
     /// Its Kubernetes cluster.
     pub cluster: Cluster,
-    /// The storage cluster of both sites.
+    /// Its storage cluster, which a synchronous pair shares.
     pub storage: Storage,
     /// How the operator runs.
     pub options: Options,
@@ -29,6 +29,8 @@ pub struct Site {
 pub struct Place {
     /// What tells its storage cluster from any other.
     pub storage: String,
+    /// The ID by which peers know that cluster; empty if it has not told.
+    pub storage_id: String,
     /// Its cluster domain.
     pub domain: String,
     /// Whether that domain was active when the storage last answered.

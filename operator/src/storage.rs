@@ -240,11 +240,14 @@ impl Storage {
         self.call(request).await
     }
 
-    async fn call<T: DeserializeOwned + 'static>(&self, request: Request<T>) -> Result<T, Error> {
+    pub async fn call<T: DeserializeOwned + 'static>(
+        &self,
+        request: Request<T>,
+    ) -> Result<T, Error> {
         decode(self.send(Route::AwakeFirst, request).await?)
     }
 
-    async fn confirmed<T: DeserializeOwned + 'static>(
+    pub async fn confirmed<T: DeserializeOwned + 'static>(
         &self,
         request: Request<T>,
     ) -> Result<T, Error> {
@@ -270,7 +273,7 @@ impl Storage {
                 if matches!(refusal.status.as_u16(), 401 | 403) =>
             {
                 Err(Error::Refused(format!(
-                    "the storage does not admit the operator ({}: {}); give it the role `operator`, as docs/kubernetes.md shows",
+                    "the storage does not admit the operator ({}: {}); give it the role `operator`, or `admin` for asynchronous pairs, as docs/kubernetes.md shows",
                     refusal.error.error, refusal.error.reason
                 )))
             }

@@ -231,6 +231,9 @@ pub enum Generate {
         /// The address at which the other cluster reaches this one, if the kubeconfig has another
         #[arg(long, value_name = "URL")]
         server: Option<String>,
+        /// sync-dr, or async-dr if the source has another storage cluster: adds a peer token of the one at --api
+        #[arg(long, default_value = "sync-dr")]
+        mode: String,
         /// Where.
         #[command(flatten)]
         _kubernetes: KubernetesOptions,
@@ -251,6 +254,12 @@ pub enum Perform {
         /// Do not wait for the source to stop its applications; its cluster domain is still deactivated
         #[arg(long)]
         skip_source_operations: bool,
+        /// For an asynchronous pair: go back to this point, even if the source is alive
+        #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i64).range(1..))]
+        point: Option<i64>,
+        /// For an asynchronous pair: only start the applications on clones, in this new namespace
+        #[arg(long, value_name = "NAME", conflicts_with_all = ["skip_source_operations", "include_namespaces", "exclude_namespaces"])]
+        test_namespace: Option<String>,
     },
     /// Activate the source's cluster domain, stop the applications at the destination, and start them at the source
     #[command(

@@ -59,7 +59,7 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
         Command::Create {
             what: Create::Applications(what),
         } => match &**what {
-            grammar::Create::ClusterPair(new) => pairs::create(place, new).await,
+            grammar::Create::ClusterPair(new) => pairs::create(arguments, place, new).await,
             grammar::Create::SchedulePolicy(new) => policies::create(place, new).await,
             grammar::Create::MigrationSchedules(new) => schedules::create(place, new).await,
             grammar::Create::Migrations(new) => migrations::create(place, new).await,
@@ -99,9 +99,20 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
                         names,
                         service_account,
                         server,
+                        mode,
                         ..
                     },
-            } => pairs::generate(place, names, service_account.as_deref(), server.as_deref()).await,
+            } => {
+                pairs::generate(
+                    arguments,
+                    place,
+                    names,
+                    mode,
+                    service_account.as_deref(),
+                    server.as_deref(),
+                )
+                .await
+            }
             grammar::Command::Suspend {
                 what: Suspend::MigrationSchedules(chosen),
             } => schedules::set_suspended(place, chosen, true).await,
@@ -142,14 +153,31 @@ async fn get(place: &Place, what: &grammar::Get) -> Result<(), Failure> {
 }
 
 async fn perform(arguments: &Arguments, place: &Place, what: &Perform) -> Result<(), Failure> {
-    let (action, movement, skips_source) = match what {
+    let (movement, request) = match what {
         Perform::Failover {
             movement,
             skip_source_operations,
-        } => (ActionType::Failover, movement, *skip_source_operations),
-        Perform::Failback(movement) => (ActionType::Failback, movement, false),
+            point,
+            test_namespace,
+        } => {
+            let mut request = Request::read(
+                place,
+                ActionType::Failover,
+                movement,
+                *skip_source_operations,
+            )
+            .await?;
+            test_namespace
+                .iter()
+                .try_for_each(|it| names::check_namespace(it))?;
+            (request.point, request.test_namespace) = (*point, test_namespace.clone());
+            (movement, request)
+        }
+        Perform::Failback(movement) => (
+            movement,
+            Request::read(place, ActionType::Failback, movement, false).await?,
+        ),
     };
-    let request = Request::read(place, action, movement, skips_source).await?;
     match movement.dry_run {
         true => plan::show(arguments, &request).await,
         false => actions::start(&request, movement.wait.then_some(movement.timeout)).await,

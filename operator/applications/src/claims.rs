@@ -34,7 +34,11 @@ pub struct Claim {
 pub async fn list(cluster: &Cluster, selection: &Selection) -> Result<Vec<Claim>, Error> {
     let kinds = [Kind::claim(), Kind::volume()];
     let inventory = Inventory::read(cluster, &kinds, &selection.namespaces).await?;
-    let claims = collect::claims(&inventory, selection).into_iter();
+    Ok(among(&inventory, selection))
+}
+
+pub(crate) fn among(inventory: &Inventory, selection: &Selection) -> Vec<Claim> {
+    let claims = collect::claims(inventory, selection).into_iter();
     let bound = claims.filter_map(|(claim, volume)| {
         let volume = volume.ok()?;
         Some(Claim {
@@ -44,7 +48,7 @@ pub async fn list(cluster: &Cluster, selection: &Selection) -> Result<Vec<Claim>
             handle: collect::handle(volume, &selection.driver)?.to_owned(),
         })
     });
-    Ok(bound.collect())
+    bound.collect()
 }
 
 /// The pods that use one of the claims and have not ended, as `NAMESPACE/NAME`, sorted.
@@ -92,6 +96,28 @@ pub async fn retain(cluster: &Cluster, claims: &[Claim]) -> Result<(), Error> {
             Some(volume) if !is_retained(volume) => store::edit(cluster, volume, &keep).await?,
             _ => None,
         };
+    }
+    Ok(())
+}
+
+/// Has the driver delete each claim's volume when the claim is deleted.
+///
+/// # Errors
+/// If a volume can't be read or written. Those before it are done.
+pub async fn make_disposable(
+    cluster: &Cluster,
+    claims: &[Claim],
+    driver: &str,
+) -> Result<(), Error> {
+    let dispose = |volume: &mut Object| {
+        volume.set(POLICY, "Delete");
+        volume.remove_annotation(RECLAIM_POLICY);
+        volume.annotate("pv.kubernetes.io/provisioned-by", driver);
+        Ok(())
+    };
+    for claim in claims {
+        let named = serde_json::json!({"metadata": {"name": claim.persistent_volume}});
+        store::edit(cluster, &Object::new(&Kind::volume(), named), &dispose).await?;
     }
     Ok(())
 }

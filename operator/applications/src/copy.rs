@@ -12,8 +12,10 @@
 //!
 //! Reading order: `change` (the terms), `survey`, `merge` and `arrival` (what an object becomes; no requests), `write`,
 //! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `ports`, `purge`, `omissions`, `order`.
+//! For a copy that is made later or elsewhere: `capture`, `relocation`.
 
 mod arrival;
+mod capture;
 mod change;
 mod groundwork;
 mod merge;
@@ -23,10 +25,12 @@ mod ports;
 mod purge;
 mod quantity;
 mod receipts;
+mod relocation;
 mod removal;
 mod survey;
 mod volumes;
 mod write;
 
+pub use capture::Capture;
 pub use change::{Change, Direction, Route, Stamp, Verb};
 pub use order::{plan, run, selected};

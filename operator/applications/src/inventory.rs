@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Objects by kind, namespace and name.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Inventory {
     objects: BTreeMap<(String, String, String), Object>,
     /// The kinds that [may fail](Kind::may_fail_with) and could not be listed, with the reason.
@@ -44,6 +44,14 @@ impl Inventory {
     pub fn insert(&mut self, object: Object) {
         let key = key(object.id(), object.namespace(), object.name());
         self.objects.insert(key, object);
+    }
+
+    /// Replaces each object with what `change` makes of it, and drops those of which it makes nothing.
+    pub fn rewrite(&mut self, change: impl FnMut(Object) -> Option<Object>) {
+        let changed = std::mem::take(&mut self.objects)
+            .into_values()
+            .filter_map(change);
+        changed.for_each(|it| self.insert(it));
     }
 
     pub fn absorb(&mut self, other: Inventory) {

@@ -153,7 +153,7 @@ fn service(service: &mut Object, notes: &mut Vec<String>) {
 }
 
 /// A token opens the cluster that signed it, and no other. The other cluster fills in its own.
-fn secret(secret: &mut Object, notes: &mut Vec<String>) {
+pub(crate) fn secret(secret: &mut Object, notes: &mut Vec<String>) {
     if secret.text(&["type"]) == "kubernetes.io/service-account-token" {
         secret.retain_keys(&["data"], |key| {
             !matches!(key, "token" | "ca.crt" | "namespace" | "service-ca.crt")

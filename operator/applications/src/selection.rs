@@ -10,7 +10,7 @@ use isthmus_resources::{Cluster, Error};
 use std::collections::BTreeSet;
 
 const SKIP: [&str; 2] = [
-    "stork.libopenstorage.org/skip-resource",
+    isthmus_resources::marks::SKIP,
     "stork.libopenstorage.org/skipresource",
 ];
 

@@ -43,7 +43,7 @@ impl ActionSpec {
         } = &self.action_parameter;
         match self.action_type {
             ActionType::Failback => &failback_parameter.migration_schedule_reference,
-            ActionType::Failover | ActionType::NearsyncFailover => {
+            ActionType::Failover | ActionType::TestFailover | ActionType::NearsyncFailover => {
                 &failover_parameter.migration_schedule_reference
             }
         }
@@ -58,7 +58,7 @@ impl ActionSpec {
         } = &self.action_parameter;
         match self.action_type {
             ActionType::Failback => &failback_parameter.failback_namespaces,
-            ActionType::Failover | ActionType::NearsyncFailover => {
+            ActionType::Failover | ActionType::TestFailover | ActionType::NearsyncFailover => {
                 &failover_parameter.failover_namespaces
             }
         }
@@ -76,6 +76,8 @@ pub enum ActionType {
     Failback,
     /// Not supported: such an action fails.
     NearsyncFailover,
+    /// Isthmus only, for an asynchronous pair: starts the applications on clones in another namespace.
+    TestFailover,
 }
 
 /// What an action moves. Only the part for its type counts.
@@ -98,6 +100,12 @@ pub struct FailoverParameter {
     pub migration_schedule_reference: String,
     /// Does not wait for the source to stop its applications. Its cluster domain is still deactivated.
     pub skip_source_operations: bool,
+    /// Isthmus only, for an asynchronous pair: goes back to this point, even if the source is alive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<i64>,
+    /// Isthmus only, for a testFailover: the new namespace. With several namespaces, it is the prefix of their names.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub test_namespace: String,
 }
 
 /// What a failback moves.
@@ -167,6 +175,20 @@ pub struct Progress {
     pub fence: String,
     /// Why the action is being undone.
     pub failure: String,
+    /// Only for an asynchronous pair.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub far: Option<FarProgress>,
+}
+
+/// What moves between two storage clusters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FarProgress {
+    /// The protection of the volumes; empty if the application has none.
+    pub protection: String,
+    /// The point that the volumes go back to; absent for a relocation, which loses nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<i64>,
 }
 
 /// The steps of an action.
@@ -178,7 +200,7 @@ pub enum ActionStage {
     Initial,
     /// Stopping the source's workloads.
     ScaleDownSource,
-    /// Isthmus only: activating the source's cluster domain and waiting until it is in sync.
+    /// Isthmus only: activating the source's cluster domain, or reversing its protection, and waiting until it is in sync.
     ActivateSource,
     /// Stopping the destination's workloads.
     ScaleDownDestination,
@@ -186,7 +208,7 @@ pub enum ActionStage {
     WaitAfterScaleDown,
     /// Copying the objects once more.
     LastMileMigration,
-    /// Isthmus only: deactivating the source's cluster domain and waiting for the proof.
+    /// Isthmus only: deactivating the source's cluster domain and waiting for the proof, or taking its protection over.
     DeactivateSource,
     /// Starting the destination's workloads.
     ScaleUpDestination,
@@ -198,10 +220,25 @@ pub enum ActionStage {
     Final,
 }
 
-impl ActionStage {
-    /// The stage as tables show it.
+impl Action {
+    /// Its stage as tables show it.
     #[must_use]
-    pub const fn shown(self, action: ActionType) -> &'static str {
+    pub fn shown_stage(&self) -> &'static str {
+        let is_far = self
+            .status
+            .progress
+            .as_ref()
+            .is_some_and(|it| it.far.is_some());
+        match self.status.stage {
+            ActionStage::DeactivateSource if is_far => "Take Over Volumes (on destination)",
+            ActionStage::ActivateSource if is_far => "Resync Volumes (on source)",
+            stage => stage.shown(self.spec.action_type),
+        }
+    }
+}
+
+impl ActionStage {
+    const fn shown(self, action: ActionType) -> &'static str {
         let is_failback = matches!(action, ActionType::Failback);
         match (self, is_failback) {
             (Self::Initial, _) => "Validations",

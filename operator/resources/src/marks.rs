@@ -23,6 +23,14 @@ pub const SOURCE_STORAGE: &str = "isthmus.dev/source-storage";
 pub const NAMESPACES: &str = "isthmus.dev/namespaces";
 /// On a `ClusterDomainsStatus`: what tells its storage cluster from others of the same name.
 pub const STORAGE: &str = "isthmus.dev/storage";
+/// On a `ClusterDomainsStatus`: its storage cluster's ID, by which peers know it.
+pub const STORAGE_ID: &str = "isthmus.dev/storage-id";
+/// On an asynchronous schedule and its pair at a synchronous destination: the schedule after whose failover it runs there.
+pub const FOLLOWS: &str = "isthmus.dev/follows";
+/// On a namespace: the uid of the test failover that made it.
+pub const TEST_FAILOVER: &str = "isthmus.dev/test-failover";
+/// On any object: no migration copies it.
+pub const SKIP: &str = "stork.libopenstorage.org/skip-resource";
 /// On a migration: it copies from the paired cluster to this one, for a failback.
 pub const REVERSE: &str = "isthmus.dev/reverse";
 /// On a copied workload that was started: no migration may overwrite it.

@@ -38,7 +38,7 @@ pub struct MigrationSpec {
     pub namespace_selectors: BTreeMap<String, String>,
     /// If false, only volumes and claims are copied.
     pub include_resources: bool,
-    /// If true, the migration fails unless each volume is in sync. No data is copied either way.
+    /// For a synchronous pair: fails the migration unless each volume is in sync. An asynchronous pair always copies the volumes.
     pub include_volumes: bool,
     /// If false, workloads arrive stopped.
     pub start_applications: bool,
@@ -55,7 +55,7 @@ pub struct MigrationSpec {
     /// No objects with any of these labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub exclude_selectors: BTreeMap<String, String>,
-    /// A Rule in this namespace that runs before the volumes are checked.
+    /// A Rule in this namespace that runs before the volumes are checked, or their point is cut.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub pre_exec_rule: String,
     /// A Rule in this namespace that runs afterwards, also if the preExecRule has failed.
@@ -246,7 +246,7 @@ pub struct VolumeInfo {
     pub volume: String,
     /// The outcome.
     pub status: MigrationState,
-    /// Always 0: the data is already at both sites.
+    /// Always 0.
     pub bytes_total: i64,
     /// The outcome in words.
     pub reason: String,
@@ -264,7 +264,7 @@ pub struct MigrationSummary {
     pub total_number_of_resources: i64,
     /// Objects copied.
     pub num_of_migrated_resources: i64,
-    /// Always 0: the data is already at both sites.
+    /// The bytes that crossed the link to an asynchronous pair; 0 for a synchronous one.
     pub total_bytes_migrated: i64,
     /// Such as 5m0s.
     pub elapsed_time_for_volume_migration: String,

@@ -26,6 +26,19 @@ kind! {
     ]
 }
 
+/// The option with a peer token of the other storage cluster.
+pub const TOKEN: &str = "token";
+
+impl ClusterPair {
+    /// Whether it is asynchronous, as far as that is known without asking the other cluster.
+    #[must_use]
+    pub fn is_far(&self) -> bool {
+        self.spec.options.contains_key(TOKEN)
+            || crate::marks::get(self, crate::marks::FOLLOWS).is_some()
+            || !self.status.remote_storage_id.is_empty()
+    }
+}
+
 /// How to reach the other cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -33,7 +46,7 @@ pub struct PairSpec {
     /// A kubeconfig with its credentials inline.
     #[schemars(schema_with = "any_object")]
     pub config: PairConfig,
-    /// Leave this empty: both clusters use one storage cluster, so there is no storage to pair.
+    /// Empty if both clusters use one storage cluster. Otherwise `token` is a peer token of the other one, unless they are peers already.
     pub options: BTreeMap<String, String>,
     /// Accepted and ignored.
     #[schemars(schema_with = "any_object")]
@@ -45,11 +58,11 @@ pub struct PairSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PairStatus {
-    /// NotProvided, unless the options ask for a second storage cluster.
+    /// Whether the two storage clusters reach each other; NotProvided if there is only one.
     pub storage_status: PairState,
     /// Whether the other Kubernetes cluster answers and accepts the credentials.
     pub scheduler_status: PairState,
-    /// Always empty.
+    /// The other storage cluster's ID; empty if both use the same.
     pub remote_storage_id: String,
     /// Isthmus only: what is wrong, and what to do.
     #[serde(skip_serializing_if = "String::is_empty")]

@@ -1,13 +1,14 @@
 //! `MigrationSchedule`: migrations on a policy, and the destination's static copy that a failover starts from.
 
 use crate::kind::kind;
-use crate::marks;
 use crate::migration::{MigrationSpec, MigrationState};
 use crate::policy::DEFAULT_FOR_MIGRATIONS;
+use crate::{marks, times};
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 
 kind! {
     /// Keeps the paired cluster's copy of an application up to date.
@@ -108,6 +109,58 @@ pub struct ScheduleStatus {
     /// Isthmus only: what is wrong, and what to do.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// Isthmus only, on the static copy of an asynchronous pair.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub far: Option<FarStatus>,
+}
+
+/// What the destination of an asynchronous pair needs in order to fail over without the source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FarStatus {
+    /// The protection of the volumes; empty if the application has none.
+    pub protection: String,
+    /// The time between two migrations.
+    pub interval_seconds: i64,
+    /// The points whose objects are kept here, oldest first. The newest ones may not have arrived yet.
+    pub points: Vec<Point>,
+    /// The point that a failover without the source goes back to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usable: Option<Point>,
+    /// Whether this cluster's storage can't reach the source's.
+    pub source_is_unreachable: bool,
+    /// While the applications run here: the volumes that the protection has been told of.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub covered: Vec<String>,
+    /// While the applications run here: the uid of the last action for which a point was cut.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub cut_for: String,
+}
+
+/// The volumes and objects of an application at one time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Point {
+    /// Its number in the protection; 0 if the application has no volumes.
+    pub number: i64,
+    /// When it was cut.
+    #[schemars(with = "String")]
+    pub timestamp: Timestamp,
+    /// The hash of its objects, which Secrets hold. Empty if none were kept: then the objects in this cluster count.
+    pub objects: String,
+    /// The number of those Secrets.
+    pub parts: i64,
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let age = times::duration(times::now().duration_since(self.timestamp));
+        write!(
+            out,
+            "point {}, which is {age} old ({:.0})",
+            self.number, self.timestamp
+        )
+    }
 }
 
 /// One migration of a schedule.

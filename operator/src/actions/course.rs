@@ -133,6 +133,12 @@ pub fn fail(action: &mut Action, why: &str) {
         }
         (Stage::ScaleUpDestination, false) => Stage::ScaleDownDestination,
         (Stage::DeactivateSource, false) if progress.source_beat == 0 => Stage::Final,
+        // The volumes may have gone back to the point, and then the source must not start again.
+        (Stage::DeactivateSource, false)
+            if progress.far.as_ref().is_some_and(|it| it.point.is_some()) =>
+        {
+            Stage::Final
+        }
         (Stage::DeactivateSource, false) => Stage::ActivateSource,
         (_, false) if progress.source_is_down && action.metadata.deletion_timestamp.is_none() => {
             return go_without_source(action, why);

@@ -3,6 +3,7 @@
 use super::course;
 use super::record::Record;
 use crate::events::{self, Severity, some_of};
+use crate::far::protection;
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{LOOK_EVERY, subject};
 use isthmus_api::DomainState;
@@ -40,6 +41,9 @@ impl<'a> Job<'a> {
     ) -> Result<Job<'a>, Error> {
         let progress = course::progress(&record.action);
         site.check_namespaces(&namespace_of(&schedule), &progress.namespaces)?;
+        if let Some(far) = &progress.far {
+            protection::check_own(&schedule, &far.protection)?;
+        }
         let own = match schedule.is_static_copy() {
             true => &progress.destination_domain,
             false => &progress.source_domain,
@@ -104,6 +108,15 @@ impl<'a> Job<'a> {
             there.extend(moving.iter().filter(|_| are_there).cloned());
             there.sort();
             copy.status.application_activated = !there.is_empty();
+            // The applications go on from here, so a later failover must not go back to an earlier point.
+            if let Some(far) = copy
+                .status
+                .far
+                .as_mut()
+                .filter(|far| are_there && !far.protection.is_empty())
+            {
+                far.points.clear();
+            }
         })
         .await?;
         match self.is_superseded(&copy) {

@@ -12,6 +12,12 @@ use kube::{Resource, ResourceExt};
 
 /// Has the source's operator copy the objects in the action's direction. Anything short of all objects fails.
 pub async fn run(job: &Job<'_>) -> Result<(), Error> {
+    let limit = match job.progress.far {
+        // Objects without their point would be newer than the volumes.
+        Some(_) if super::far::is_source_lost(job).await => return Ok(()),
+        Some(_) => job.sync_timeout(),
+        None => job.stop_timeout(),
+    };
     let wanted = migration(job);
     let (name, api) = (
         wanted.name_any(),
@@ -34,7 +40,7 @@ pub async fn run(job: &Job<'_>) -> Result<(), Error> {
     if !exists {
         api.create(&PostParams::default(), &wanted).await?;
     }
-    job.wait(job.stop_timeout(), || async {
+    job.wait(limit, || async {
         let status = api.get(&name).await?.status;
         match (status.stage, status.status) {
             (MigrationStage::Final, MigrationState::Successful) => Ok(Vec::new()),

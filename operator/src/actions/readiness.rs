@@ -4,7 +4,7 @@ use super::course;
 use crate::events::{self, Severity, some_of};
 use crate::site::{Site, namespace_of};
 use isthmus_applications::scale;
-use isthmus_resources::action::ActionState;
+use isthmus_resources::action::{ActionState, ActionType};
 use isthmus_resources::cluster::edit_status;
 use isthmus_resources::{Action, Cluster, Error, MigrationSchedule, times};
 use kube::ResourceExt;
@@ -30,7 +30,8 @@ pub async fn report(
         })
     };
     let is_reported = status.ready_timestamp.is_some() || !status.not_ready.is_empty();
-    if status.status != ActionState::Successful || is_reported || age() > limit {
+    let is_test = action.spec.action_type == ActionType::TestFailover;
+    if status.status != ActionState::Successful || is_test || is_reported || age() > limit {
         return Ok(());
     }
     let schedules = site

@@ -63,7 +63,7 @@ impl Record {
 
     async fn announce(&self, action: &Action) {
         let status = &action.status;
-        let shown = status.stage.shown(action.spec.action_type);
+        let shown = action.shown_stage();
         let text = match status.reason.as_str() {
             "" => shown.to_owned(),
             reason => format!("{shown}: {reason}"),

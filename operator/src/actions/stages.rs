@@ -2,7 +2,7 @@
 
 use super::course::{self, Party};
 use super::job::Job;
-use super::{last_mile, starting, stopping, switching};
+use super::{far, last_mile, starting, stopping, switching};
 use crate::hook::{self, Moved};
 use crate::site::{namespace_of, static_copy};
 use crate::workers::RETRY_AFTER;
@@ -117,6 +117,10 @@ async fn step(job: &Job<'_>) -> Result<(), Error> {
         (ActionStage::ScaleDownSource, false) => stopping::stop_source(job).await,
         (ActionStage::WaitAfterScaleDown, false) => stopping::wait_for_source(job).await,
         (ActionStage::LastMileMigration, _) => last_mile::run(job).await,
+        (ActionStage::DeactivateSource, _) if job.progress.far.is_some() => {
+            switching::fence(job).await?;
+            far::restore_objects(job).await
+        }
         (ActionStage::DeactivateSource, _) => switching::fence(job).await,
         (ActionStage::ScaleUpDestination, false) => starting::fail_over(job).await,
         (ActionStage::ScaleDownDestination, false) => stopping::undo_destination(job).await,

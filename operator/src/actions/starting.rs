@@ -1,7 +1,7 @@
 //! The stages that start workloads.
 
 use super::job::Job;
-use super::{course, stopping, switching};
+use super::{course, far, stopping, switching};
 use crate::{domains, schedules};
 use isthmus_api::{DomainState, SyncStatus};
 use isthmus_applications::scale::{self, Scope, Wish};
@@ -82,6 +82,9 @@ pub async fn fail_back(job: &Job<'_>) -> Result<(), Error> {
         )));
     }
     stopping::wait_for_destination(job).await?;
+    if let Some(far) = &job.progress.far {
+        far::fetch(job, far).await?;
+    }
     let are_others_there = {
         let _handover = job.site.handover.lock().await;
         job.set_failed_over(false).await?
@@ -93,6 +96,11 @@ pub async fn fail_back(job: &Job<'_>) -> Result<(), Error> {
 /// Undoing a failback: starts the destination's workloads again.
 pub async fn restart_destination(job: &Job<'_>) -> Result<(), Error> {
     job.set_failed_over(true).await?;
+    match &job.progress.far {
+        Some(far) if job.schedule.is_static_copy() => far::fetch(job, far).await?,
+        Some(far) => far::give_back(job, far).await?,
+        None => {}
+    }
     start(job, &job.destination, &ALL).await
 }
 

@@ -7,9 +7,13 @@ use isthmus_api::DomainState;
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{self, Scope, Step, Wish};
 use isthmus_applications::users;
+use isthmus_resources::action::ActionStage;
 use isthmus_resources::cluster::{edit, list, word};
-use isthmus_resources::{Cluster, Error, MigrationSchedule};
+use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
+
+/// With two storage clusters, every user at the other end is in the way, whatever its domain.
+const NO_DOMAIN: &str = "";
 
 /// Failover: stops the source's workloads.
 pub async fn stop_source(job: &Job<'_>) -> Result<(), Error> {
@@ -67,10 +71,14 @@ async fn stop_in_order(job: &Job<'_>, cluster: &Cluster, wish: &Wish) -> Result<
 
 /// Failover: lets the source's pods end cleanly before their storage is taken away.
 pub async fn wait_for_source(job: &Job<'_>) -> Result<(), Error> {
-    if job.progress.source_is_down {
+    if super::far::is_source_lost(job).await {
         return Ok(());
     }
     let source = &job.site.cluster;
+    if job.progress.far.is_some() {
+        // The last point must have what unmounting writes.
+        return wait_until_free(job, source, NO_DOMAIN).await;
+    }
     let claims = claims::list(source, &job.selection()?).await?;
     job.wait(job.stop_timeout(), || async {
         let pods = pods(source, &claims).await?;
@@ -113,7 +121,8 @@ pub async fn stop_destination(job: &Job<'_>) -> Result<(), Error> {
             .namespaces()
             .iter()
             .any(|name| job.progress.namespaces.contains(name));
-        if overlaps && !other.is_static_copy() {
+        // A schedule that follows this one pauses by itself, and must go on if the failback is undone.
+        if overlaps && !other.is_static_copy() && marks::get(&other, marks::FOLLOWS).is_none() {
             edit(&schedules, &other.name_any(), |it| it.spec.suspend = true).await?;
         }
     }
@@ -128,7 +137,13 @@ pub async fn stop_destination(job: &Job<'_>) -> Result<(), Error> {
 
 /// Waits until the source could have the volumes to itself.
 pub async fn wait_for_destination(job: &Job<'_>) -> Result<(), Error> {
-    wait_until_free(job, &job.destination, &job.progress.source_domain).await
+    wait_until_free(job, &job.destination, &job.progress.source_domain).await?;
+    match job.progress.far.is_some()
+        && job.record.action.status.stage == ActionStage::WaitAfterScaleDown
+    {
+        true => super::far::await_coverage(job).await,
+        false => Ok(()),
+    }
 }
 
 /// Undoing a failback: stops what it started.
@@ -173,8 +188,12 @@ pub async fn pods(cluster: &Cluster, claims: &[Claim]) -> Result<Vec<String>, Er
 async fn wait_until_free(job: &Job<'_>, cluster: &Cluster, for_domain: &str) -> Result<(), Error> {
     let claims = claims::list(cluster, &job.selection()?).await?;
     let volumes: Vec<String> = claims.iter().map(|claim| claim.handle.clone()).collect();
+    let is_far = job.progress.far.is_some();
+    let for_domain = if is_far { NO_DOMAIN } else { for_domain };
     job.wait(job.stop_timeout(), || async {
         match pods(cluster, &claims).await? {
+            // Another cluster's storage can't be asked. It refuses the relocation while a volume is in use.
+            pods if is_far && cluster.server() != job.site.cluster.server() => Ok(pods),
             pods if pods.is_empty() => job.site.storage.users(&volumes, for_domain).await,
             pods => Ok(pods),
         }

@@ -1,8 +1,8 @@
 //! The stages that deactivate and activate the source's cluster domain.
 
-use super::course;
 use super::job::Job;
 use super::stopping;
+use super::{course, far};
 use crate::leftovers;
 use crate::storage::{Switch, Switched};
 use isthmus_api::{DomainState, SyncStatus, UpdateAction};
@@ -17,6 +17,9 @@ const DETACHED_WITHIN: Duration = Duration::from_secs(90);
 
 /// Deactivates the source's domain, and returns once the storage has proven that it serves no more.
 pub async fn fence(job: &Job<'_>) -> Result<(), Error> {
+    if let Some(far) = &job.progress.far {
+        return far::take_over(job, far).await;
+    }
     let domain = &job.progress.source_domain;
     job.wait(job.sync_timeout(), || async {
         if job.site.storage.domain(domain).await?.state == DomainState::Active {
@@ -38,6 +41,9 @@ pub async fn fence(job: &Job<'_>) -> Result<(), Error> {
 
 /// Undoing a failover: activates the source's domain, if this action deactivated it.
 pub async fn undo_fence(job: &Job<'_>) -> Result<(), Error> {
+    if let Some(far) = &job.progress.far {
+        return far::fetch(job, far).await;
+    }
     let domain = job.site.storage.domain(&job.progress.source_domain).await?;
     match (domain.state, job.progress.deactivated) {
         // Either the deactivation was refused, or we have been here before and the replicas may still be catching up.
@@ -57,8 +63,18 @@ pub async fn prepare_source(job: &Job<'_>) -> Result<(), Error> {
     job.scale(source, &selection, &Wish::Stop { by: None }, Scope::All)
         .await?;
     let claims = claims::list(source, &selection).await?;
-    wait_for_leftovers(job, &claims).await?;
-    activate(job).await?;
+    match &job.progress.far {
+        // Once the source has heard of the failover, the I/O of its pods fails, and they can end.
+        Some(far) => {
+            far::follow(job, far).await?;
+            far::check_claims(job, far, &claims).await?;
+            wait_for_leftovers(job, &claims).await?;
+        }
+        None => {
+            wait_for_leftovers(job, &claims).await?;
+            activate(job).await?;
+        }
+    }
     // The failover has ended the publications behind Kubernetes' back. A new pod would take over an old VolumeAttachment, and
     // wait a minute or two for the attacher's next check. The application still runs, so waiting here costs no downtime.
     let (flag, limit) = job.stop_timeout();
@@ -71,6 +87,10 @@ pub async fn prepare_source(job: &Job<'_>) -> Result<(), Error> {
 
 /// Takes the volumes from the fenced source's nodes, so that its pods can end.
 pub async fn unpublish(job: &Job<'_>, claims: &[Claim]) -> Result<(), Error> {
+    // A protection ends the publications itself when it closes its volumes.
+    if job.progress.far.is_some() {
+        return Ok(());
+    }
     let volumes: Vec<String> = claims.iter().map(|claim| claim.handle.clone()).collect();
     job.site
         .storage

@@ -1,8 +1,9 @@
 //! The first stage: what moves between which domains, and whether that can work. A refusal has changed nothing.
 
-use super::course;
 use super::record::Record;
+use super::{course, far};
 use crate::domains;
+use crate::far::standby;
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_api::{DomainRole, DomainState};
 use isthmus_applications::moves;
@@ -89,6 +90,19 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
     progress.namespaces.clone_from(&decision.namespaces);
     progress.warnings.clone_from(&decision.warnings);
     progress.keeps_copies = decision.keeps_copies;
+    if let Some(status) = &copy.status.far {
+        far::validate(site, action, &copy, status, &mut progress).await?;
+    } else if action
+        .spec
+        .action_parameter
+        .failover_parameter
+        .point
+        .is_some()
+    {
+        return refuse(
+            "a synchronous pair has no points, and its failover loses nothing; leave out the point",
+        );
+    }
     if !course::is_failback(action) {
         check_failover(site, &mut progress).await?;
         let parameter = &action.spec.action_parameter.failover_parameter;
@@ -144,6 +158,12 @@ async fn find_copy(site: &Site, action: &Action) -> Result<(Cluster, MigrationSc
             "ensure that `domain-ctl perform failover` is run in the cluster you want to failover to",
         );
     }
+    let is_far = standby::far_pair(site, named).await?.is_some();
+    if is_far && let Some(why) = standby::elsewhere(site, named).await? {
+        return refuse(&format!(
+            "MigrationSchedule {name} can't fail back to this site. Its state here: {why}"
+        ));
+    }
     let destination = site.destination(named).await?;
     let copy = static_copy(&destination, named).await?;
     if let Some(copy) = copy.filter(|copy| copy.status.application_activated) {
@@ -158,7 +178,7 @@ async fn find_copy(site: &Site, action: &Action) -> Result<(Cluster, MigrationSc
                 .iter()
                 .any(|it| named.namespaces().contains(it))
     };
-    match schedules.iter().find(is_reversed) {
+    match schedules.iter().find(is_reversed).filter(|_| !is_far) {
         Some(copy) => Ok((site.cluster.clone(), copy.clone())),
         None => refuse(&format!(
             "the applications of MigrationSchedule {name} have not failed over"
@@ -205,13 +225,14 @@ async fn find_domains(
     let here = site
         .place()
         .ok_or_else(|| Error::Passing("this cluster's domain is not known yet".to_owned()))?;
-    if marks::get(copy, marks::SOURCE_STORAGE).is_some_and(|it| it != here.storage) {
+    let is_far = copy.status.far.is_some();
+    if !is_far && marks::get(copy, marks::SOURCE_STORAGE).is_some_and(|it| it != here.storage) {
         return refuse(
-            "the two Kubernetes clusters use different storage clusters; point both operators' --api at the same one",
+            "the two Kubernetes clusters use different storage clusters, and no point has been sent; see `domain-ctl get migrations` at the source",
         );
     }
     let source = marks::get(copy, marks::SOURCE_DOMAIN).filter(|_| is_destination);
-    if source == Some(&here.domain) {
+    if !is_far && source == Some(&here.domain) {
         return refuse(&format!(
             "both Kubernetes clusters are in cluster domain {}; check each operator's --api or --domain",
             here.domain
@@ -248,6 +269,9 @@ async fn check_failover(site: &Site, progress: &mut Progress) -> Result<(), Erro
             "this cluster's domain {0} is {1:?}; run `domain-ctl activate clusterdomain {0} --wait` first",
             own.name, own.state
         ));
+    }
+    if progress.far.is_some() {
+        return Ok(());
     }
     let source = site.storage.domain(&progress.source_domain).await?;
     if source.state == DomainState::Active {

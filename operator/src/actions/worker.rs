@@ -3,10 +3,10 @@
 use super::course::{self, Party};
 use super::job::Job;
 use super::record::Record;
-use super::{readiness, stages, validation};
+use super::{readiness, stages, trial, validation};
 use crate::site::{Site, namespace_of};
 use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
-use isthmus_resources::action::ActionStage;
+use isthmus_resources::action::{ActionStage, ActionType};
 use isthmus_resources::cluster::edit;
 use isthmus_resources::{Action, Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
@@ -104,10 +104,22 @@ impl Worker {
         match record.action.status.stage {
             ActionStage::Final => return Ok(()),
             ActionStage::Initial if self.pair.is_some() => return Ok(()),
+            ActionStage::Initial if record.action.spec.action_type == ActionType::TestFailover => {
+                return trial::run(&self.site, &record).await;
+            }
             ActionStage::Initial => return validation::run(&self.site, &record).await,
             _ => {}
         }
-        let name = course::progress(&record.action).schedule;
+        let progress = course::progress(&record.action);
+        // Both sites of a stretched cluster may hold the schedule. Only the one that ran it last is the source.
+        let is_other_site = self
+            .site
+            .place()
+            .is_none_or(|it| it.domain != progress.source_domain);
+        if self.pair.is_some() && progress.far.is_some() && is_other_site {
+            return Ok(());
+        }
+        let name = progress.schedule;
         let schedule = self
             .site
             .cluster

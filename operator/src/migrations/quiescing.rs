@@ -1,4 +1,4 @@
-//! A migration's rules, around its check of the volumes.
+//! A migration's rules, around its check of the volumes or the cut of their point.
 
 use super::save;
 use crate::events::{self, Severity};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// A migration whose `preExecRule` has run. Dropping it, as a deleted migration does, still runs the `postExecRule`.
-pub struct Quiesced {
+struct Quiesced {
     resume: oneshot::Sender<()>,
     resumed: tokio::task::JoinHandle<Result<(), Error>>,
 }
@@ -20,8 +20,24 @@ pub fn has_rules(migration: &Migration) -> bool {
     !migration.spec.pre_exec_rule.is_empty() || !migration.spec.post_exec_rule.is_empty()
 }
 
+/// Does the work between the migration's rules.
+pub async fn around<T>(
+    site: &Arc<Site>,
+    migration: &mut Migration,
+    selection: &Selection,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    if !has_rules(migration) {
+        return work.await;
+    }
+    let quiesced = begin(site, migration, selection).await?;
+    let done = work.await;
+    quiesced.end(site, migration).await?;
+    done
+}
+
 /// Runs the `preExecRule`. If that fails, the `postExecRule` has run when this returns.
-pub async fn begin(
+async fn begin(
     site: &Arc<Site>,
     migration: &mut Migration,
     selection: &Selection,
@@ -56,7 +72,7 @@ pub async fn begin(
 
 impl Quiesced {
     /// Runs the `postExecRule`.
-    pub async fn end(self, site: &Site, migration: &mut Migration) -> Result<(), Error> {
+    async fn end(self, site: &Site, migration: &mut Migration) -> Result<(), Error> {
         migration.status.stage = Stage::PostExecRule;
         // The application must not stay locked while the API server is slow.
         let (resumed, saved) = tokio::join!(self.resume(), save(site, migration));

@@ -47,7 +47,7 @@ pub struct NewPair {
     /// The destination cluster's kubeconfig
     #[arg(long, value_name = "FILE")]
     pub dest_kube_file: Option<PathBuf>,
-    /// Only sync-dr is supported
+    /// sync-dr, or async-dr for two storage clusters: --api must then lead to the destination's
     #[arg(long, default_value = "sync-dr")]
     pub mode: String,
     /// Create only the source's pair, which is all that failover and failback need
@@ -165,7 +165,7 @@ pub struct NewSchedule {
     /// Copy only volumes and claims
     #[arg(long)]
     pub exclude_resources: bool,
-    /// Always so: the volumes' data is at both sites already
+    /// Always so for a synchronous pair, whose data is at both sites already; never for an asynchronous one
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub exclude_volumes: Option<bool>,
     /// Only objects with all of these labels

@@ -33,6 +33,9 @@ pub async fn start(request: &Request, wait: Option<Duration>) -> Result<(), Fail
     {
         return Err(refused(format!("at the paired cluster, {why}")));
     }
+    if let (ActionType::Failover, Some(far)) = (request.action, &request.schedule.status.far) {
+        tell(&request.far_outlook(far));
+    }
     let (verb, namespace) = (word(request.action), &request.namespace);
     let schedule = request.schedule.name_any();
     let name = free_name(request).await?;
@@ -69,7 +72,11 @@ async fn free_name(request: &Request) -> Result<String, Failure> {
 
 fn action(name: &str, request: &Request) -> Action {
     let mut action = Action::named(name);
-    action.spec.action_type = request.action;
+    // A type of its own: a cluster that does not know it refuses, and does not fail over for real.
+    action.spec.action_type = request
+        .test_namespace
+        .as_ref()
+        .map_or(request.action, |_| ActionType::TestFailover);
     let parameters = &mut action.spec.action_parameter;
     let migration_schedule_reference = request.schedule.name_any();
     if request.action == ActionType::Failback {
@@ -86,6 +93,8 @@ fn action(name: &str, request: &Request) -> Action {
             failover_namespaces: request.namespaces.clone(),
             migration_schedule_reference,
             skip_source_operations: request.skips_source,
+            point: request.point,
+            test_namespace: request.test_namespace.clone().unwrap_or_default(),
         };
     }
     action
@@ -100,7 +109,7 @@ async fn follow(
     let mut told = String::new();
     let is_over = |seen: &Action| {
         let (status, is_over) = (&seen.status, seen.status.stage == ActionStage::Final);
-        let stage = status.stage.shown(request.action);
+        let stage = seen.shown_stage();
         let now = match status.reason.as_str() {
             reason if reason.is_empty() || is_over => stage.to_owned(),
             reason => format!("{stage}: {reason}"),

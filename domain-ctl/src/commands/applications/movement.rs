@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use isthmus_applications::{DRIVER, Selection};
 use isthmus_resources::action::{ActionStage, ActionType};
 use isthmus_resources::cluster::{self, word};
+use isthmus_resources::schedule::FarStatus;
 use isthmus_resources::{Action, Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
 
@@ -26,6 +27,10 @@ pub struct Request {
     pub is_narrowed: bool,
     /// `--skip-source-operations`.
     pub skips_source: bool,
+    /// `--point`.
+    pub point: Option<i64>,
+    /// `--test-namespace`.
+    pub test_namespace: Option<String>,
 }
 
 impl Request {
@@ -100,7 +105,42 @@ impl Request {
             namespaces,
             is_narrowed: !include.is_empty() || !exclude.is_empty(),
             skips_source,
+            point: None,
+            test_namespace: None,
         })
+    }
+
+    /// What a failover of an asynchronous pair does to the data, as the destination's operator saw it last.
+    pub fn far_outlook(&self, far: &FarStatus) -> String {
+        let listed = |number| {
+            far.points
+                .iter()
+                .find(|it| it.number == number)
+                .map_or_else(|| format!("point {number}"), ToString::to_string)
+        };
+        let Some(point) = self
+            .point
+            .map(listed)
+            .or(far.usable.as_ref().map(ToString::to_string))
+        else {
+            return "No complete point has arrived yet.".to_owned();
+        };
+        match (
+            &self.test_namespace,
+            self.point.is_some(),
+            far.source_is_unreachable,
+        ) {
+            (Some(_), ..) => format!("The test starts from clones of {point}."),
+            (None, true, _) => {
+                format!("The applications go back to {point}. Later writes are lost here.")
+            }
+            (None, false, true) => format!(
+                "The source's storage can't be reached. The applications go back to {point}. Later writes are lost here."
+            ),
+            (None, false, false) => format!(
+                "The source's storage answered last time, so nothing should be lost. If it is gone, the applications go back to {point}."
+            ),
+        }
     }
 
     /// The cluster at the other end of the schedule's pair.

@@ -4,12 +4,15 @@ mod access;
 
 use super::names;
 use super::place::{Place, found, refused, tell, usage};
-use crate::arguments::Format;
 use crate::arguments::applications::NewPair;
+use crate::arguments::{Arguments, Format};
+use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use access::Access;
+use isthmus_api::{CreatePeerToken, endpoints};
 use isthmus_resources::kind::Kind;
+use isthmus_resources::pair::TOKEN;
 use isthmus_resources::{Cluster, ClusterPair};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -21,20 +24,29 @@ const PLACEHOLDER: &str = "insert_storage_options_here";
 
 /// `generate clusterpair NAME`.
 pub async fn generate(
+    arguments: &Arguments,
     place: &Place,
     names: &[String],
+    mode: &str,
     account: Option<&str>,
     server: Option<&str>,
 ) -> Result<(), Failure> {
     let name = names::only(names, "clusterpair")?;
+    let is_far = is_asynchronous(mode)?;
     let mut access = Access::read(place)?;
     if let Some(server) = server {
         access.set_server(server)?;
     }
     let mut pair = pair_to(place, access, name, account).await?;
-    pair.spec
-        .options
-        .insert(PLACEHOLDER.to_owned(), String::new());
+    match is_far {
+        true => add_token(arguments, &mut pair)?,
+        false => {
+            _ = pair
+                .spec
+                .options
+                .insert(PLACEHOLDER.to_owned(), String::new())
+        }
+    }
     match output::format() {
         Format::Json | Format::Yaml => output::print(&pair, |_| String::new()),
         Format::Table => {
@@ -68,9 +80,9 @@ async fn pair_to(
 }
 
 /// `create clusterpair NAME`: both pairs or neither.
-pub async fn create(place: &Place, new: &NewPair) -> Result<(), Failure> {
+pub async fn create(arguments: &Arguments, place: &Place, new: &NewPair) -> Result<(), Failure> {
     let name = names::only(&new.names, "clusterpair")?;
-    check_mode(&new.mode)?;
+    let is_far = is_asynchronous(&new.mode)?;
     let side = |file: &Option<PathBuf>, flag: &str, side: &str| match file {
         Some(_) => Ok(Place {
             kubeconfig: file.clone(),
@@ -95,11 +107,14 @@ pub async fn create(place: &Place, new: &NewPair) -> Result<(), Failure> {
         ));
     }
     let account = new.service_account.as_deref();
-    let forward = pair_to(&destination, to_destination, name, account).await?;
+    let mut forward = pair_to(&destination, to_destination, name, account).await?;
     let back = match new.unidirectional {
         true => None,
         false => Some(pair_to(&source, to_source, name, account).await?),
     };
+    if is_far {
+        add_token(arguments, &mut forward)?;
+    }
     let source = source.open().await?;
     put(&source, &forward).await?;
     if let Some(back) = &back {
@@ -127,12 +142,26 @@ pub async fn create(place: &Place, new: &NewPair) -> Result<(), Failure> {
     Ok(())
 }
 
-fn check_mode(mode: &str) -> Result<(), Failure> {
+/// Lets the source's operator pair its storage with the one at `--api`, within an hour.
+fn add_token(arguments: &Arguments, pair: &mut ClusterPair) -> Result<(), Failure> {
+    let wanted = CreatePeerToken {
+        reason: format!("ClusterPair {}", pair.name_any()),
+        ..CreatePeerToken::default()
+    };
+    let token = Client::new(arguments)?
+        .call(&endpoints::create_peer_token(&wanted))?
+        .token;
+    pair.spec.options.insert(TOKEN.to_owned(), token.0);
+    Ok(())
+}
+
+fn is_asynchronous(mode: &str) -> Result<bool, Failure> {
     match mode {
-        "sync-dr" => Ok(()),
-        "async-dr" | "migration" => Err(usage(format!(
-            "mode {mode} is not supported: both Kubernetes clusters use one stretched storage cluster, so use --mode sync-dr"
-        ))),
+        "sync-dr" => Ok(false),
+        "async-dr" => Ok(true),
+        "migration" => Err(usage(
+            "mode migration is not supported: use --mode async-dr, and perform a failover",
+        )),
         _ => Err(usage(format!(
             "invalid mode {mode}, mode value should either be async-dr, sync-dr or migration"
         ))),

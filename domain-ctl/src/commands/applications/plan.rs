@@ -1,7 +1,8 @@
 //! `perform --dry-run`: every object and change of a failover or failback, by stage. It only reads.
 //!
-//! Reading order: [`sheet`] (what is shown), [`sites`] (the two clusters), [`stages`] (which fill the sheet), [`objects`], [`storage`].
+//! Reading order: [`sheet`] (what is shown), [`sites`] (the two clusters), [`stages`] (which fill the sheet), [`objects`], [`storage`], [`far`].
 
+mod far;
 mod objects;
 mod sheet;
 mod sites;

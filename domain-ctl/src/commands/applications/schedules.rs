@@ -71,11 +71,6 @@ fn schedule(name: &str, new: &NewSchedule) -> Result<MigrationSchedule, Failure>
         (None, Some(_)) => name,
         (None, None) => DEFAULT_FOR_MIGRATIONS,
     };
-    if new.exclude_volumes == Some(false) {
-        return Err(usage(
-            "--exclude-volumes can only be set to true if it is a sync-dr use case or when storage options are not provided in the cluster pair",
-        ));
-    }
     if new.transform_spec.iter().any(|name| !name.is_empty()) {
         return Err(usage("transform specs are not supported: leave them out"));
     }
@@ -128,8 +123,20 @@ async fn check_pairs_and_namespaces(
     ] {
         let Some(pair) = pair else { continue };
         names::check(pair)?;
-        if found(cluster.within::<ClusterPair>(namespace).get(pair).await)?.is_none() {
-            return Err(refused(format!("unable to find the {what} namespace")));
+        let pair = found(cluster.within::<ClusterPair>(namespace).get(pair).await)?;
+        let pair = pair.ok_or_else(|| refused(format!("unable to find the {what} namespace")))?;
+        match (new.exclude_volumes, pair.is_far()) {
+            (Some(false), false) => {
+                return Err(usage(
+                    "--exclude-volumes can only be set to true if it is a sync-dr use case or when storage options are not provided in the cluster pair",
+                ));
+            }
+            (Some(true), true) => {
+                return Err(usage(
+                    "an asynchronous pair always copies the volumes: leave out --exclude-volumes, or exclude their claims",
+                ));
+            }
+            _ => {}
         }
     }
     let mut selected = spec.namespaces.clone();

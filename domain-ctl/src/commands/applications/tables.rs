@@ -155,7 +155,7 @@ impl Shown for Action {
     fn cells(&self) -> Vec<String> {
         vec![
             time(created(self)),
-            self.status.stage.shown(self.spec.action_type).to_owned(),
+            self.shown_stage().to_owned(),
             word(self.status.status),
             more_info(&self.status),
         ]

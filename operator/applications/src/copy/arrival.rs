@@ -147,7 +147,12 @@ impl Arrival {
 
 /// Whether nobody changed a copy since a migration wrote it. Starting and stopping it do not count.
 pub(super) fn is_as_copied(task: Task<'_>, copy: &Object) -> bool {
-    copy.annotation(portable::HASH) == Some(&portable::hash(&wanted(task, copy).0))
+    is_copy_of(task, copy, copy)
+}
+
+/// Whether the last migration found the original as it is now.
+pub(super) fn is_copy_of(task: Task<'_>, copy: &Object, original: &Object) -> bool {
+    copy.annotation(portable::HASH) == Some(&portable::hash(&wanted(task, original).0))
 }
 
 /// Whether the API server would refuse the change, or worse, ignore it.

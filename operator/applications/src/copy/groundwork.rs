@@ -3,6 +3,7 @@
 use super::arrival::Arrival;
 use super::change::{Change, Failure, Verb};
 use super::survey::{Side, Task};
+use crate::inventory::Inventory;
 use crate::kinds::{Kind, Origin};
 use crate::object::Object;
 use crate::portable::portable;
@@ -71,6 +72,41 @@ pub(super) async fn lay(task: Task<'_>, from: &Side, to: &mut Side) -> Result<Ve
     Ok(changes)
 }
 
+/// The cluster-scoped objects that [`lay`] may need for these, as far as they can be read.
+pub(super) async fn read(task: Task<'_>, from: &Side) -> Result<Inventory, Error> {
+    let mut wanted = BTreeMap::new();
+    let mut want =
+        |kind: Arc<Kind>, name: &str| wanted.insert((kind.id.clone(), name.to_owned()), kind);
+    for Object { kind, .. } in collect::objects(&from.objects, task.selection) {
+        if let Origin::Registered(name) = &kind.origin {
+            want(Kind::application_registration(), name);
+        }
+        if kind.is_custom() && kind.origin != Origin::Shipped {
+            want(
+                Kind::definition(),
+                &format!("{}.{}", kind.plural, kind.group),
+            );
+        }
+    }
+    for volume in collect::claims(&from.objects, task.selection)
+        .into_iter()
+        .filter_map(|it| it.1.ok())
+    {
+        want(
+            Kind::storage_class(),
+            volume.text(&["spec", "storageClassName"]),
+        );
+    }
+    let mut found = Inventory::default();
+    for ((_, name), kind) in wanted.iter().filter(|it| !it.0.1.is_empty()) {
+        match store::get(&task.route.from, kind, "", name).await {
+            Err(error) if error.code() == Some(403) => {}
+            object => object?.into_iter().for_each(|it| found.insert(it)),
+        }
+    }
+    Ok(found)
+}
+
 /// Copies a cluster-scoped object if only `from` has it.
 async fn supply(task: Task<'_>, kind: &Arc<Kind>, name: &str) -> Result<Option<Change>, Error> {
     let named = Object::new(kind, serde_json::json!({"metadata": {"name": name}}));
@@ -84,7 +120,11 @@ async fn try_supply(task: Task<'_>, named: &Object) -> Result<Option<Change>, Fa
     if store::refresh(task.admin(), named).await?.is_some() {
         return Ok(None);
     }
-    match store::refresh(&task.route.from, named).await? {
+    let source = match task.capture {
+        Some(capture) => capture.groundwork.twin(named).cloned(),
+        None => store::refresh(&task.route.from, named).await?,
+    };
+    match source {
         None => Ok(None),
         Some(source) if task.is_back() => Ok(Some(Change::skip(&source, NOT_BACK))),
         Some(source) => create(task, &source).await,

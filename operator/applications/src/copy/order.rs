@@ -27,6 +27,7 @@ pub async fn plan(route: &Route, selection: &Selection) -> Result<Vec<Change>, E
         route,
         selection,
         stamp: None,
+        capture: None,
     };
     carry_out(task).boxed().await
 }
@@ -45,6 +46,7 @@ pub async fn run(
         route,
         selection,
         stamp: Some(stamp),
+        capture: None,
     };
     carry_out(task).boxed().await
 }
@@ -67,7 +69,7 @@ pub async fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<Ob
     Ok(all.map(Object::full_name).collect())
 }
 
-async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
+pub(super) async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
     let (from, to, omissions) = survey(task).await?;
     let mut changes = write(task, from, to).await?;
     changes.extend(omissions);

@@ -1,5 +1,6 @@
 //! Reading both clusters before anything is written, and refusing a copy that would hit a running application.
 
+use super::capture::Capture;
 use super::change::{Change, Direction, Route, Stamp};
 use super::omissions;
 use crate::inventory::{self, Inventory};
@@ -7,7 +8,7 @@ use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::{Object, text};
 use crate::selection::{Selection, read_namespaces};
 use crate::{collect, workload};
-use isthmus_resources::{Cluster, Error};
+use isthmus_resources::{ApplicationRegistration, Cluster, Error};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -18,6 +19,8 @@ pub(super) struct Task<'a> {
     pub selection: &'a Selection,
     /// Without one, nothing is written.
     pub stamp: Option<&'a Stamp>,
+    /// Stands in for the cluster that is read.
+    pub capture: Option<&'a Capture>,
 }
 
 impl<'a> Task<'a> {
@@ -44,6 +47,7 @@ impl<'a> Task<'a> {
 }
 
 /// One cluster as it was read.
+#[derive(Clone)]
 pub(super) struct Side {
     pub kinds: Vec<Arc<Kind>>,
     pub objects: Inventory,
@@ -57,8 +61,17 @@ impl Side {
     }
 }
 
-/// Both clusters. The objects of `from` include the selected namespaces that exist. The changes name what stays behind.
-pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), Error> {
+/// The cluster that is read.
+#[derive(Clone)]
+pub(super) struct Origins {
+    pub registrations: Vec<ApplicationRegistration>,
+    /// Its objects include the selected namespaces that exist.
+    pub side: Side,
+    /// What stays behind.
+    pub omissions: Vec<Change>,
+}
+
+pub(super) async fn read_origins(task: Task<'_>) -> Result<Origins, Error> {
     let (route, selection) = (task.route, task.selection);
     let mut registrations = inventory::registrations(&route.from).await?;
     if task.is_back() {
@@ -76,7 +89,24 @@ pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), 
         .cloned()
         .map(Arc::new);
     let omissions = omissions::list(task, &from, left.collect()).await?;
+    Ok(Origins {
+        registrations,
+        side: from,
+        omissions,
+    })
+}
 
+/// Both clusters. The changes name what stays behind.
+pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), Error> {
+    let (route, selection) = (task.route, task.selection);
+    let Origins {
+        registrations,
+        side: from,
+        omissions,
+    } = match task.capture {
+        Some(capture) => capture.origins.clone(),
+        None => read_origins(task).await?,
+    };
     let mut needed = BTreeSet::from([CLAIM.to_owned()]);
     for object in collect::objects(&from.objects, selection) {
         needed.insert(object.id().to_owned());
@@ -87,7 +117,7 @@ pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), 
     let mut kinds: Vec<Kind> = from.kinds.iter().map(|kind| Kind::clone(kind)).collect();
     kinds.retain(|kind| selection.spec.purge_deleted_resources || needed.contains(&kind.id));
     // A started workload forbids the copy, even if it is not selected.
-    for kind in all {
+    for kind in Kind::all(&registrations) {
         let is_left_alone = kind.is_custom() && !selection.takes_kind(&kind);
         if kind.is_workload() && !is_left_alone && kinds.iter().all(|other| other.id != kind.id) {
             kinds.push(kind);

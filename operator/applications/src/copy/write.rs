@@ -1,6 +1,6 @@
 //! Bringing one object up to date in the other cluster.
 
-use super::arrival::{Arrival, is_as_copied, needs_replacement};
+use super::arrival::{Arrival, is_as_copied, is_copy_of, needs_replacement};
 use super::change::{Change, Failure, Verb};
 use super::removal;
 use super::survey::{Task, started};
@@ -97,6 +97,8 @@ fn brings_nothing(task: Task<'_>, copy: &Object, original: &Object) -> bool {
         && !original.is_being_deleted()
         && (copy.id() != CLAIM || copy.at(&volume) == original.at(&volume))
         && is_as_copied(task, copy)
+        // After a failover to a point, the original's later changes belong to writes that the volumes no longer have.
+        && (task.capture.is_none() || [CLAIM, VOLUME].contains(&copy.id()) || is_copy_of(task, copy, original))
 }
 
 async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done, Failure> {

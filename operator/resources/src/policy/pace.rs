@@ -45,6 +45,18 @@ impl Pace {
 }
 
 impl Rhythm {
+    /// The longest time between two of its runs.
+    #[must_use]
+    pub const fn gap_seconds(&self) -> i64 {
+        const DAY: i64 = 86_400;
+        match self {
+            Rhythm::Interval { minutes } => minutes.saturating_mul(60),
+            Rhythm::Daily { .. } => DAY,
+            Rhythm::Weekly { .. } => 7 * DAY,
+            Rhythm::Monthly { .. } => 31 * DAY,
+        }
+    }
+
     /// Its key in a schedule's `status.items`.
     #[must_use]
     pub const fn key(self) -> &'static str {

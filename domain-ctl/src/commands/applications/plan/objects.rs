@@ -3,7 +3,7 @@
 use super::sheet::{Part, Side};
 use super::sites::{Site, Sites};
 use isthmus_applications::claims::{self, Claim};
-use isthmus_applications::copy::{self, Direction, Route};
+use isthmus_applications::copy::{self, Capture, Direction, Route};
 use isthmus_applications::scale::{self, Scope, Step, Wish};
 use isthmus_applications::{DRIVER, Selection, users};
 use isthmus_resources::Error;
@@ -106,7 +106,19 @@ impl<'a> Application<'a> {
             to_admin: None,
             direction,
         };
-        let changes = match copy::plan(&route, &self.selection).await {
+        let planned = async {
+            match self.sites.far() {
+                Some(_) => {
+                    Capture::read(&route, &self.selection)
+                        .await?
+                        .for_other_storage(DRIVER)
+                        .copy(&route, &self.selection, None)
+                        .await
+                }
+                None => copy::plan(&route, &self.selection).await,
+            }
+        };
+        let changes = match planned.await {
             Err(Error::Refused(why)) => {
                 part.sheet.refusals.push(why);
                 return Ok(());

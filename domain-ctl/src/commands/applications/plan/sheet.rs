@@ -40,6 +40,8 @@ pub struct Sheet {
     pub destination_domain: Option<String>,
     /// When the last successful migration ended.
     pub last_copy: Option<Timestamp>,
+    /// For a failover of an asynchronous pair: its point, and what is lost.
+    pub data: Option<String>,
     /// In the order in which they happen.
     steps: Vec<Step>,
     /// What could not be looked at, and what that means.
@@ -105,6 +107,7 @@ impl Sheet {
             source_domain: None,
             destination_domain: None,
             last_copy: None,
+            data: None,
             steps: Vec::new(),
             unseen: Vec::new(),
             warnings: Vec::new(),
@@ -150,6 +153,11 @@ impl Sheet {
             format!("Last copy:     {last_copy}"),
         ];
         let mut text: String = head.iter().map(|line| visible(line) + "\n").collect();
+        text.extend(
+            self.data
+                .iter()
+                .map(|it| format!("Data:          {}\n", visible(it))),
+        );
         let row = |step: &Step| {
             let cells = [
                 &word(step.stage),

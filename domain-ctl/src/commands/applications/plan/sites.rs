@@ -6,6 +6,7 @@ use crate::commands::applications::place::found;
 use crate::commands::applications::{domains, tables};
 use crate::failure::Failure;
 use isthmus_resources::action::ActionType;
+use isthmus_resources::schedule::FarStatus;
 use isthmus_resources::{Cluster, ClusterDomainsStatus, Error, MigrationSchedule, cluster, marks};
 use kube::ResourceExt;
 use std::time::Duration;
@@ -70,6 +71,11 @@ impl Sites {
         };
         sites.describe(sheet).await;
         Ok(sites)
+    }
+
+    /// The points, if the pair is asynchronous.
+    pub fn far(&self) -> Option<&FarStatus> {
+        self.destination.as_ref()?.schedule.status.far.as_ref()
     }
 
     async fn describe(&self, sheet: &mut Sheet) {

@@ -3,7 +3,7 @@
 use super::objects::{Application, selection};
 use super::sheet::{Part, Sheet, Side};
 use super::sites::{Site, Sites};
-use super::storage;
+use super::{far, storage};
 use crate::arguments::Arguments;
 use crate::commands::applications::domains;
 use crate::commands::applications::movement::Request;
@@ -12,10 +12,12 @@ use isthmus_applications::claims::Claim;
 use isthmus_applications::copy::Direction;
 use isthmus_applications::moves::{self, Move};
 use isthmus_resources::action::{ActionStage, ActionType};
+use isthmus_resources::schedule::FarStatus;
 use isthmus_resources::{Error, marks};
 use kube::ResourceExt;
 
 const HAVE_RUN: &str = "applications have run at the destination";
+const GOES_BACK: &str = "the applications go back to a point";
 
 /// The source's part in a failover.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,12 +40,36 @@ pub async fn fill(
             .refusals
             .extend(request.unfinished(&site.cluster).await?);
     }
-    check_domains(sites, sheet);
+    match sites.far() {
+        Some(_) if request.is_narrowed => sheet
+            .refusals
+            .push("all namespaces of an asynchronous schedule move together".to_owned()),
+        Some(far) if request.action == ActionType::Failover && far.usable.is_none() => sheet
+            .refusals
+            .push("no complete point has arrived".to_owned()),
+        Some(_) => {}
+        None if request.point.is_some() || request.test_namespace.is_some() => sheet
+            .refusals
+            .push("only an asynchronous pair has points".to_owned()),
+        None => check_domains(sites, sheet),
+    }
+    if let (ActionType::Failover, Some(far)) = (request.action, sites.far()) {
+        sheet.data = Some(request.far_outlook(far));
+        if let Some(namespace) = &request.test_namespace {
+            return test(sites, far, namespace, sheet).await;
+        }
+    }
     let Some(decision) = decide(request, sites, sheet).await? else {
         return Ok(());
     };
-    let is_down = state(sites, sheet.source_domain.as_deref()) != Some("Active");
+    let goes_back = sites
+        .far()
+        .is_some_and(|it| it.source_is_unreachable || request.point.is_some());
+    let is_down = goes_back
+        || (sites.far().is_none()
+            && state(sites, sheet.source_domain.as_deref()) != Some("Active"));
     let source = match (request.skips_source, decision.keeps_copies) {
+        (false, false) if goes_back => SourcePart::Skipped(GOES_BACK),
         (true, _) => SourcePart::Skipped("--skip-source-operations"),
         (false, true) if decision.leaves_out_source(is_down) => SourcePart::Skipped(HAVE_RUN),
         (false, true) => SourcePart::Stopped,
@@ -53,8 +79,31 @@ pub async fn fill(
     let application = Application::read(sites, &sheet.namespaces).await?;
     match request.action {
         ActionType::Failback => failback(arguments, sites, &application, sheet).await,
-        _ => failover(arguments, sites, &application, source, sheet).await,
+        _ => failover(arguments, sites, &application, (source, goes_back), sheet).await,
     }
+}
+
+async fn test(
+    sites: &Sites,
+    far: &FarStatus,
+    namespace: &str,
+    sheet: &mut Sheet,
+) -> Result<(), Failure> {
+    let application = Application::read(sites, &sheet.namespaces).await?;
+    let stage = ActionStage::ScaleUpDestination;
+    far::step(
+        far,
+        &application.claims,
+        ("clone", "it goes on as before"),
+        sheet.part(stage, Side::Storage),
+    );
+    let mut part = sheet.part(stage, Side::Destination);
+    part.add(
+        "create",
+        &format!("namespace {namespace}"),
+        "with the point's objects, without their routes from outside; these start there",
+    );
+    Ok(application.start(Side::Destination, &[], &mut part).await?)
 }
 
 fn state<'a>(sites: &'a Sites, domain: Option<&str>) -> Option<&'a str> {
@@ -122,17 +171,18 @@ async fn failover(
     arguments: &Arguments,
     sites: &Sites,
     application: &Application<'_>,
-    source: SourcePart,
+    (source, goes_back): (SourcePart, bool),
     sheet: &mut Sheet,
 ) -> Result<(), Failure> {
-    if let Some(state) =
-        state(sites, sheet.destination_domain.as_deref()).filter(|it| *it != "Active")
+    if let Some(state) = state(sites, sheet.destination_domain.as_deref())
+        .filter(|it| *it != "Active" && (sites.far().is_none() || sites.schedule.is_static_copy()))
     {
         sheet.refusals.push(format!(
             "the destination's cluster domain is {state}: activate it first"
         ));
     }
-    let is_fenced = state(sites, sheet.source_domain.as_deref()) == Some("Inactive");
+    let is_fenced =
+        sites.far().is_none() && state(sites, sheet.source_domain.as_deref()) == Some("Inactive");
     let schedule = format!("migrationschedule {}/{}", sheet.namespace, sheet.schedule);
     let mut part = sheet.part(ActionStage::ScaleDownSource, Side::Source);
     let mut stopped = Vec::new();
@@ -168,13 +218,30 @@ async fn failover(
     let mut part = sheet.part(ActionStage::DeactivateSource, Side::Storage);
     let change = if is_fenced { "unchanged" } else { "deactivate" };
     let detail = "nothing starts until it is proven to serve no more";
-    domain(
-        arguments,
-        sites,
-        &application.claims,
-        (change, detail),
-        &mut part,
-    );
+    match sites.far() {
+        Some(far) if goes_back => far::step(
+            far,
+            &application.claims,
+            ("failover", "to the point, whose objects are applied again"),
+            part,
+        ),
+        Some(far) => far::step(
+            far,
+            &application.claims,
+            (
+                "relocate",
+                "nothing starts until the last writes have arrived",
+            ),
+            part,
+        ),
+        None => domain(
+            arguments,
+            sites,
+            &application.claims,
+            (change, detail),
+            &mut part,
+        ),
+    }
     let mut part = sheet.part(ActionStage::ScaleUpDestination, Side::Destination);
     application
         .start(Side::Destination, &stopped, &mut part)
@@ -199,13 +266,24 @@ async fn failback(
     let change = if is_active { "unchanged" } else { "activate" };
     let mut part = sheet.part(ActionStage::ActivateSource, Side::Storage);
     let detail = "nothing stops until it is in sync";
-    domain(
-        arguments,
-        sites,
-        &application.claims,
-        (change, detail),
-        &mut part,
-    );
+    match sites.far() {
+        Some(far) => far::step(
+            far,
+            &application.claims,
+            (
+                "relocate",
+                "only differences are sent; writes that only the source has are kept as a snapshot",
+            ),
+            part,
+        ),
+        None => domain(
+            arguments,
+            sites,
+            &application.claims,
+            (change, detail),
+            &mut part,
+        ),
+    }
     let part = sheet.part(ActionStage::ScaleDownDestination, Side::Destination);
     let stopped = application.stop(Side::Destination, part).await?;
     let part = sheet.part(ActionStage::WaitAfterScaleDown, Side::Destination);
