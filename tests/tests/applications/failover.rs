@@ -151,9 +151,7 @@ fn a_dead_source_is_fenced_and_stops_its_pods_when_it_returns(sites: &mut Sites)
     sites.destination.restart_operator(&PATIENT);
     sites.storage.restart(Node::A1);
     sites.source.cluster.resume();
-    sites
-        .source
-        .start_kubelet(sites.destination.access.clone(), &sites.ledger);
+    sites.source.start_kubelet(sites.judge(), &sites.ledger);
     the_source_tries_in_vain(sites);
     sites.source.restart_operator(&[]);
     the_source_stops_by_itself(sites);

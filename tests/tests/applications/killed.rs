@@ -53,7 +53,7 @@ fn operators_killed_at_every_stage_go_on_and_call_the_hook() {
 }
 
 /// Kills both operators whenever a stage has done all its work, but has not recorded that. The stages that were entered.
-fn perform_with_kills(sites: &mut Sites, verb: &str) -> Vec<String> {
+pub fn perform_with_kills(sites: &mut Sites, verb: &str) -> Vec<String> {
     let (entered, held) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(None)));
     let fault = sites.destination.cluster.hang({
         let (entered, held, verb) = (entered.clone(), held.clone(), verb.to_owned());

@@ -9,6 +9,7 @@ mod checks;
 mod commands;
 mod failover;
 mod killed;
+mod regions;
 mod rules;
 mod sites;
 mod undoing;

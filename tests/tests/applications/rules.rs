@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// The `preExecRule` waits while the file `hang` exists, and fails if the file `fail` does.
-fn create_rules(sites: &Sites, folder: &Path) {
+pub fn create_rules(sites: &Sites, folder: &Path) {
     let pre = "echo pre >>log; while [ -e hang ]; do sleep 0.1; done; ! cat fail 2>/dev/null";
     for (name, command) in [("pre", pre), ("post", "echo post >>log")] {
         let value = format!("cd {}; {command}", folder.display());

@@ -1,4 +1,4 @@
-//! Two paired sites on one storage cluster, with the application of `sites/blue.yaml` running at the source.
+//! Two paired sites on one storage cluster, or on one each, with the application of `sites/blue.yaml` running at the source.
 //!
 //! Operators and the pair have the rights that `deploy/kubernetes` gives them. While any test runs, the pods check that
 //! * the destination starts nothing before the storage says that the source's domain is inactive;
@@ -14,15 +14,14 @@ mod site;
 mod storage;
 mod writer;
 
+pub use ledger::Ledger;
 pub use site::{SHELL, SYSTEM, Site};
-pub use storage::Storage;
+pub use storage::{Judge, Storage, VOLUMES, options};
 
 use isthmus_api::{DomainState, SyncStatus};
-use ledger::Ledger;
 use line::Line;
 use serde_json::Value;
 use std::time::{Duration, SystemTime};
-use storage::VOLUMES;
 use tests::nbd::endpoint::Endpoint;
 use tests::{Node, patience};
 
@@ -39,12 +38,19 @@ pub struct Sites {
     pub line: Line,
     pub ledger: Ledger,
     pub storage: Storage,
+    /// The destination's, if it has its own.
+    pub far: Option<Storage>,
 }
 
 impl Sites {
     /// Returns once the schedule has run, and the source has written to the volumes.
     pub fn start(storage: Storage) -> Sites {
-        let [source, destination] = Node::DATA.map(|node| Site::new(&storage, node));
+        Sites::start_on(storage, None)
+    }
+
+    pub fn start_on(storage: Storage, far: Option<Storage>) -> Sites {
+        let source = Site::new(&storage, Node::A1);
+        let destination = Site::new(far.as_ref().unwrap_or(&storage), Node::B1);
         let address = destination
             .cluster
             .url()
@@ -61,10 +67,15 @@ impl Sites {
             line,
             ledger: Ledger::default(),
             storage,
+            far,
         };
-        for site in [&mut sites.source, &mut sites.destination] {
+        let judges = [sites.judge(), sites.judge()];
+        for (site, judge) in [&mut sites.source, &mut sites.destination]
+            .into_iter()
+            .zip(judges)
+        {
             site.restart_operator(&PATIENT);
-            site.start_kubelet(sites.storage.access(Node::B1), &sites.ledger);
+            site.start_kubelet(judge, &sites.ledger);
         }
         sites
             .source
@@ -82,29 +93,18 @@ impl Sites {
         sites
     }
 
+    pub fn judge(&self) -> Judge {
+        match &self.far {
+            Some(far) => Judge::Far(far.access(Node::B1)),
+            None => Judge::Domains(self.storage.access(Node::B1)),
+        }
+    }
+
     /// Generates the pair at the destination and applies it at the source.
     pub fn pair(&self) {
-        until(|| {
-            let secret = self
-                .destination
-                .cluster
-                .get("Secret", SYSTEM, "isthmus-pair-token")
-                .unwrap();
-            secret["data"]
-                .get("token")
-                .map(drop)
-                .ok_or("the pair has no token".to_owned())
-        });
-        let generate = format!(
-            "generate clusterpair {PAIR} --service-account {SYSTEM}/isthmus-pair --server {}",
-            self.line.url()
-        );
-        self.source
-            .cluster
-            .apply(&self.destination.done(&generate))
-            .unwrap();
-        self.source
-            .until("ClusterPair", PAIR, "/status/schedulerStatus", "Ready");
+        let mode = self.far.as_ref().map_or("", |_| "--mode async-dr");
+        let flags = format!("--server {} {mode}", self.line.url());
+        self.source.pair_with(&self.destination, PAIR, &flags);
     }
 
     /// Starts a `failover` or `failback` at the destination. The action's name.
@@ -114,8 +114,14 @@ impl Sites {
         let said = self
             .destination
             .done(&format!("perform {verb} -m {SCHEDULE}"));
+        // A far failover first tells what it will lose.
+        let outlook = self
+            .far
+            .as_ref()
+            .filter(|_| verb == "failover")
+            .and(said.find('\n'));
         assert!(
-            said.starts_with(&format!(
+            said[outlook.map_or(0, |it| it + 1)..].starts_with(&format!(
                 "Started {verb} for MigrationSchedule blue/{SCHEDULE}\n"
             )),
             "{said}"
@@ -223,12 +229,7 @@ impl Sites {
 
     #[track_caller]
     pub fn source_state(&self) -> DomainState {
-        until(|| {
-            self.destination
-                .access
-                .state_of(Node::A1)
-                .ok_or("no majority".to_owned())
-        })
+        until(|| self.judge().source_state().ok_or("no majority".to_owned()))
     }
 
     /// What must hold at the end of every test.

@@ -1,6 +1,7 @@
 //! `docs/kubernetes.md`, run as written, while PostgreSQL commits rows. Every confirmed row must survive each step.
 
 mod database;
+mod regions;
 mod rig;
 
 use database::Database;

@@ -113,9 +113,9 @@ fn both_pairs_are_created_or_neither() {
     );
     assert!(
         source
-            .run(&format!("{create} --mode async-dr"))
+            .run(&format!("{create} --mode migration"))
             .err
-            .contains("use --mode sync-dr")
+            .contains("use --mode async-dr")
     );
     let forward = "ClusterPair remote created successfully. Direction Source -> Destination\n";
     let back = "Cluster pair remote created successfully. Direction: Destination -> Source";

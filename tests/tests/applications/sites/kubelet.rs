@@ -3,7 +3,7 @@
 //! It works through the API only, and notes in the ledger when a pod runs that must not.
 
 use super::ledger::Ledger;
-use super::storage::{Access, VOLUMES};
+use super::storage::{Access, Judge, VOLUMES};
 use super::writer::Writer;
 use isthmus_api::DomainState;
 use serde_json::{Value, json};
@@ -22,8 +22,7 @@ pub struct Kubelet {
 }
 
 impl Kubelet {
-    /// `judge` reaches the storage's majority.
-    pub fn start(client: Client, access: Access, judge: Access, ledger: Ledger) -> Kubelet {
+    pub fn start(client: Client, access: Access, judge: Judge, ledger: Ledger) -> Kubelet {
         let (stop, stopped) = mpsc::channel();
         let thread = thread::spawn(move || {
             let writers =
@@ -61,7 +60,7 @@ impl Drop for Kubelet {
 struct Rounds {
     client: Client,
     site: Node,
-    judge: Access,
+    judge: Judge,
     ledger: Ledger,
     writers: BTreeMap<&'static str, Writer>,
     /// Pods that were told to stop. As in Kubernetes, they end even if their workload wants them back; it gets new ones.
@@ -103,7 +102,7 @@ impl Rounds {
                 .iter()
                 .all(|site| self.ledger.lock().uses_volumes(*site))
         };
-        if run_both() && self.judge.state_of(Node::A1) == Some(DomainState::Active) && run_both() {
+        if run_both() && self.judge.source_state() == Some(DomainState::Active) && run_both() {
             self.ledger
                 .lock()
                 .violations
@@ -148,7 +147,7 @@ impl Rounds {
             .map(|claim| self.volume_of(claim))
             .transpose()?;
         if self.site == Node::B1 && !self.ledger.lock().is_undoing_failback {
-            let Some(state) = self.judge.state_of(Node::A1) else {
+            let Some(state) = self.judge.source_state() else {
                 return Ok(());
             };
             if state != DomainState::Inactive && self.wanted()?.contains_key(name) {

@@ -29,7 +29,7 @@ pub struct Entries {
 }
 
 /// Each write to a volume has a block of its own.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Writes {
     pub next_block: u64,
     /// The blocks that were acknowledged, and to whom.

@@ -2,7 +2,7 @@
 
 use super::kubelet::Kubelet;
 use super::ledger::Ledger;
-use super::storage::{Access, Storage};
+use super::storage::{Access, Judge, Storage};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
@@ -58,7 +58,7 @@ impl Site {
         }
     }
 
-    pub fn start_kubelet(&mut self, judge: Access, ledger: &Ledger) {
+    pub fn start_kubelet(&mut self, judge: Judge, ledger: &Ledger) {
         self.kubelet = Some(Kubelet::start(
             (*self.cluster).clone(),
             self.access.clone(),
@@ -133,6 +133,24 @@ impl Site {
         let said = self.domain_ctl(words);
         assert_eq!(said.code, Some(0), "domain-ctl {words}: {said:#?}");
         said.out
+    }
+
+    /// Generates a pair at the other site with these flags, and applies it here.
+    pub fn pair_with(&self, other: &Site, name: &str, flags: &str) {
+        super::until(|| {
+            let secret = other
+                .cluster
+                .get("Secret", SYSTEM, "isthmus-pair-token")
+                .unwrap();
+            secret["data"]
+                .get("token")
+                .map(drop)
+                .ok_or("the pair has no token".to_owned())
+        });
+        let generate =
+            format!("generate clusterpair {name} --service-account {SYSTEM}/isthmus-pair {flags}");
+        self.cluster.apply(&other.done(&generate)).unwrap();
+        self.until("ClusterPair", name, "/status/schedulerStatus", "Ready");
     }
 
     /// An object in namespace blue, or outside of namespaces. Null if there is none.

@@ -2,7 +2,7 @@
 
 use super::line::Line;
 use isthmus_api::client::{Client, Method, Options as ClientOptions, Route, is_confirmed};
-use isthmus_api::{ClusterDomainsStatus, DomainState};
+use isthmus_api::{ClusterDomainsStatus, DomainState, ProtectionList};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::process::{Child, Command, Stdio};
@@ -57,7 +57,7 @@ impl Storage {
     }
 
     pub fn on_loopback() -> Storage {
-        Storage::Cluster(Box::new(Cluster::start(&options())), Vec::new())
+        Cluster::start(&options()).into()
     }
 
     pub fn with_links() -> Storage {
@@ -69,6 +69,13 @@ impl Storage {
             })
         });
         Storage::Cluster(Box::new(cluster), lines.into())
+    }
+
+    pub fn cluster(&self) -> &Cluster {
+        match self {
+            Storage::Cluster(cluster, _) => cluster,
+            Storage::Quickstart(_) => panic!("quickstart runs its own nodes"),
+        }
     }
 
     fn api(&self, node: Node) -> String {
@@ -150,16 +157,47 @@ impl Storage {
 
     /// Changes the links of the source's node to both others.
     pub fn set_source_links(&self, condition: Condition) {
-        let Storage::Cluster(cluster, _) = self else {
-            panic!("quickstart has no links to cut");
-        };
         for other in [Node::B1, Node::W1] {
-            cluster.set_link(Node::A1, other, condition);
+            self.cluster().set_link(Node::A1, other, condition);
         }
     }
 }
 
-fn options() -> Options {
+impl From<Cluster> for Storage {
+    fn from(cluster: Cluster) -> Storage {
+        Storage::Cluster(Box::new(cluster), Vec::new())
+    }
+}
+
+/// Tells whether the source may serve.
+pub enum Judge {
+    /// The majority of a stretched cluster.
+    Domains(Access),
+    /// The destination's own storage cluster. The source counts as inactive while a protection serves there.
+    Far(Access),
+}
+
+impl Judge {
+    pub fn source_state(&self) -> Option<DomainState> {
+        match self {
+            Judge::Domains(access) => access.state_of(Node::A1),
+            Judge::Far(access) => {
+                let answer = access
+                    .client
+                    .read("/v1/protections")
+                    .ok()
+                    .filter(is_confirmed)?;
+                let list: ProtectionList = serde_json::from_value(answer).unwrap();
+                Some(match list.items.iter().any(|it| it.serves) {
+                    true => DomainState::Inactive,
+                    false => DomainState::Active,
+                })
+            }
+        }
+    }
+}
+
+pub fn options() -> Options {
     let none = Options {
         volumes: Vec::new(),
         ..Options::with_volume(0)

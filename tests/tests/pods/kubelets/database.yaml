@@ -36,7 +36,7 @@ spec:
             - |
               trap exit TERM
               while sleep 1; do
-                psql -qc 'create table if not exists rows (number bigserial, word uuid default gen_random_uuid())'
+                psql -qc 'create table if not exists rows (number bigserial, word uuid default gen_random_uuid(), at numeric default extract(epoch from clock_timestamp()))'
                 printf '%s\n' 'insert into rows default values returning * \watch 0.05' |
                   psql -qAt | grep --line-buffered '|' >>/confirmed/rows &
                 wait

@@ -14,7 +14,7 @@ const BUILT_WITHIN: Duration = Duration::from_secs(600);
 
 pub struct Rig {
     pub source: Host,
-    destination: Host,
+    pub destination: Host,
     /// The witness, and the administrator's workstation with the contexts `source` and `destination`.
     pub desk: Host,
     _switch: Namespace,
@@ -25,6 +25,25 @@ pub struct Rig {
 impl Rig {
     /// Returns once the driver and the operator run in both clusters.
     pub fn start() -> Rig {
+        Rig::start_with(Rig::install_storage)
+    }
+
+    /// The same with a storage cluster of one node under each. The desk gets the destination's `ca.pem` and `admin.token`.
+    pub fn start_apart() -> Rig {
+        Rig::start_with(|rig| {
+            for (host, node) in [
+                (&rig.source, "a1@site-a=10.0.1.10"),
+                (&rig.destination, "b1@site-b=10.0.2.10"),
+            ] {
+                host.run(&format!("isthmusd config new-cluster --name {} --node {node} --output bundles; cp bundles/* .", host.name));
+                host.run(&page("install", "node").replace("a1", host.name));
+                host.until("domain-ctl create token desk --role admin >admin.token");
+            }
+            rig.desk.run("cp ../b1/ca.pem ../b1/admin.token .");
+        })
+    }
+
+    fn start_with(install_storage: fn(&Rig)) -> Rig {
         let (folder, switch) = (scratch::folder(true), host::switch());
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
         build(folder.path());
@@ -40,18 +59,17 @@ impl Rig {
             _switch: switch,
             folder,
         };
-        rig.install_storage();
+        for host in [&rig.source, &rig.destination, &rig.desk] {
+            host.run(&format!("ln ../isthmus* .; {}", page("install", "package")));
+        }
+        install_storage(&rig);
         rig.install_kubernetes();
         rig
     }
 
     fn install_storage(&self) {
-        let hosts = [&self.source, &self.destination, &self.desk];
-        for host in hosts {
-            host.run(&format!("ln ../isthmus* .; {}", page("install", "package")));
-        }
         self.desk.run(&page("install", "bundles"));
-        for host in hosts {
+        for host in [&self.source, &self.destination, &self.desk] {
             host.run(&format!("cp ../w1/prod/{}.tar .", host.name));
             host.run(&page("install", "node").replace("a1", host.name));
         }
@@ -88,7 +106,7 @@ impl Rig {
         for (_, _, context) in sites {
             self.until_driver_runs(context);
             self.desk.until(&format!(
-                "kubectl --context {context} get clusterdomainsstatus | grep site-a"
+                "kubectl --context {context} get clusterdomainsstatus | grep site-"
             ));
         }
     }
