@@ -16,6 +16,7 @@ resources:
   - operator-rbac.yaml
   - pair-rbac.yaml
   - applications-rbac.yaml
+  - volsync-rbac.yaml
   - operator.yaml
 # Uncomment the options that you need, and keep their order. Each one's kustomization.yaml says what to install first.
 components:

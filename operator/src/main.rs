@@ -2,7 +2,7 @@
 //!
 //! One operator runs in each of the two clusters (decision 49). It keeps no state of its own, so it can be killed at any time.
 //!
-//! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`] and [`actions`].
+//! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`] and [`volsync`].
 //! They share [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
 //! [`far`] is what they need for a pair with two storage clusters.
 
@@ -19,6 +19,7 @@ mod schedules;
 mod server;
 mod site;
 mod storage;
+mod volsync;
 mod workers;
 
 use clap::{Parser, Subcommand, ValueEnum};

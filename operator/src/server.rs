@@ -84,6 +84,7 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
     tokio::join!(
         domains::keep(&site),
         restore_webhooks(&site),
+        crate::volsync::controllers::keep(own()),
         keep(cluster.all(), |update| domains::update(own(), update)),
         keep(cluster.all(), |pair| pairs::keep(own(), pair)),
         keep(cluster.all(), |migration| migrations::run(own(), migration)),

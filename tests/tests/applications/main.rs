@@ -14,3 +14,4 @@ mod rules;
 mod sites;
 mod undoing;
 mod upkeep;
+mod volsync;

@@ -1,0 +1,61 @@
+//! An object's jobs in the storage cluster. They are found by their reasons.
+
+use super::step::{Halt, Step};
+use isthmus_api::{CancelJob, Job, JobState, endpoints};
+use isthmus_resources::Error;
+
+/// The last job whose failure the status has shown.
+const FAILED_JOB: &str = "syncFailedJob";
+
+/// The last job with this reason, if there is one. Halts while that job runs.
+pub async fn ended(step: &Step<'_>, reason: &str) -> Result<Option<Job>, Halt> {
+    let jobs = step.site.storage.confirmed(endpoints::list_jobs()).await?;
+    match jobs.items.into_iter().rfind(|it| it.why == reason) {
+        Some(job) if job.blocked_since_ms.is_some() && job.ended_ms.is_none() => {
+            Err(Halt::refused(described(&job)))
+        }
+        Some(job) if job.ended_ms.is_none() => Err(Halt::Waiting(described(&job))),
+        ended => Ok(ended),
+    }
+}
+
+/// Fails once for a job that has not succeeded, so that the status shows why before the job is begun again.
+pub fn report_failure(step: &mut Step<'_>, job: Option<&Job>) -> Result<(), Halt> {
+    match job.filter(|it| it.state != JobState::Succeeded) {
+        Some(job) if step.noted(FAILED_JOB).as_ref() != Some(&job.id) => {
+            step.note(FAILED_JOB, &job.id);
+            Err(Halt::refused(described(job)))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Cancels the object's jobs, and halts until they have ended.
+pub async fn cancel_all(step: &Step<'_>) -> Result<(), Halt> {
+    let (storage, reason) = (&step.site.storage, step.reason());
+    let jobs = storage.confirmed(endpoints::list_jobs()).await?.items;
+    let is_running = |it: &Job| it.ended_ms.is_none() && it.why.starts_with(&reason);
+    let Some(job) = jobs.into_iter().find(is_running) else {
+        return Ok(());
+    };
+    match storage
+        .call(endpoints::cancel_job(&job.id, &CancelJob { reason }))
+        .await
+    {
+        // It has ended by itself.
+        Ok(_) | Err(Error::Refused(_)) => Err(Halt::Waiting(described(&job))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// A job's state, for a message.
+pub fn described(job: &Job) -> String {
+    let detail = match job.reason.is_empty() {
+        true => &job.stage,
+        false => &job.reason,
+    };
+    format!(
+        "job {} ({}) is {:?}: {detail}",
+        job.id, job.title, job.state
+    )
+}

@@ -1,0 +1,62 @@
+//! Names in the storage cluster. Each holds a hash of its owner, so that no choice of names reaches another namespace's things.
+
+use jiff::Timestamp;
+
+/// The beginning of them all.
+pub const PREFIX: &str = "volsync-";
+
+/// The protection of the ReplicationSource with this namespace and name. Both clusters compute it.
+pub fn protection(namespace: &str, source: &str) -> String {
+    format!("{PREFIX}{:.32}", hash(&["protection", namespace, source]))
+}
+
+/// The beginning of the names of a namespace's repositories.
+pub fn repositories_of(namespace: &str) -> String {
+    format!("{PREFIX}{:.32}-", hash(&["repositories", namespace]))
+}
+
+/// A namespace's repository at this place.
+pub fn repository(namespace: &str, server: &str, url: &str) -> String {
+    format!("{}{:.16}", repositories_of(namespace), hash(&[server, url]))
+}
+
+/// The beginning of the names of a ReplicationSource's snapshots. Backups record those names, so this tells a repository's series apart.
+pub fn series(namespace: &str, source: &str) -> String {
+    format!("{PREFIX}{:.20}-", hash(&["series", namespace, source]))
+}
+
+/// The series of a backup that was made from this snapshot, if a ReplicationSource made it.
+pub fn series_of(snapshot: &str) -> Option<&str> {
+    let end = snapshot.strip_prefix(PREFIX)?.find('-')?;
+    Some(&snapshot[..=PREFIX.len() + end])
+}
+
+/// The same as [`series`], for only the object with this UID.
+pub fn snapshots_of(namespace: &str, source: &str, uid: &str) -> String {
+    format!("{}{:.16}-", series(namespace, source), hash(&[uid]))
+}
+
+/// The beginning of the names of the volumes that a ReplicationDestination restores to.
+pub fn volumes_of(uid: &str) -> String {
+    format!("{PREFIX}{:.32}-", hash(&["volumes", uid]))
+}
+
+/// The VolumeSnapshotContent of a destination's image, which is also the tag of its hold.
+pub fn content(uid: &str, image: &str, handle: &str) -> String {
+    format!("{PREFIX}{:.32}", hash(&[uid, image, handle]))
+}
+
+/// `YYYYMMDDhhmmss`, in UTC.
+pub fn stamp(time: Timestamp) -> String {
+    time.strftime("%Y%m%d%H%M%S").to_string()
+}
+
+/// The hash of a list of texts, in hex.
+pub fn hash(parts: &[&str]) -> String {
+    let mut hasher = blake3::Hasher::new();
+    for part in parts {
+        hasher.update(&(part.len() as u64).to_le_bytes());
+        hasher.update(part.as_bytes());
+    }
+    hasher.finalize().to_hex().to_string()
+}

@@ -1,0 +1,203 @@
+//! A ReplicationSource with `isthmus.dev/peer`: a protection of the claim's volume, in which each sync cuts one point.
+
+use super::object::time_of_ms;
+use super::step::{Halt, Run, Step, Synced};
+use super::{names, tenancy};
+use isthmus_api::{
+    ChangeProtection, CreateProtection, DeleteProtectionQuery, Protection, ProtectionPlan,
+    ProtectionRequest, ProtectionRole, endpoints,
+};
+use isthmus_resources::Error;
+
+/// A protection must have a pace. With the slowest one, the trigger alone decides.
+const YEAR_SECONDS: u64 = 365 * 86_400;
+const RETAINED_POINTS: u16 = 24;
+/// For this long, a protection that transfers nothing may just be starting.
+const START_SECONDS: i64 = 30;
+/// How far the storage's clock may be ahead.
+const SKEW_SECONDS: i64 = 60;
+/// The lowest number of a point that was cut during this sync.
+const WANTED: &str = "syncPoint";
+/// The volume that this source last gave to its protection.
+const VOLUME: &str = "volume";
+
+/// Takes the sync a step further.
+pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
+    let mut parameters = step.parameters();
+    let peer = parameters.required("peer")?;
+    let retained = parameters.number("retainLast", 1..=256)?;
+    parameters.finish()?;
+    tenancy::check_peer(step, &peer, &step.namespace).await?;
+
+    let name = names::protection(&step.namespace, &step.owner.name);
+    let volume = tenancy::volume(step).await?;
+    let found = find(step, &name).await?;
+    if let Some(other) = found.as_ref().filter(|it| !is_own(step, it, Some(&volume))) {
+        return Err(Halt::refused(format!(
+            "protection {name} has another volume, or is not the source (its role is {:?}); see domain-ctl describe protection {name}",
+            other.role
+        )));
+    }
+    let newest = found
+        .as_ref()
+        .and_then(|it| it.points.last())
+        .map_or(0, |it| it.number);
+    let wanted = step.noted(WANTED).and_then(|it| it.parse::<u64>().ok());
+    let Some(wanted) = wanted.filter(|it| *it <= newest + 1) else {
+        step.note(WANTED, newest + 1);
+        step.note("protection", &name);
+        return Err(Halt::Chosen);
+    };
+    // The storage warns of a point that is older than two scheduled gaps. Those take long to compute, so not at every look.
+    let plan = ProtectionPlan {
+        every_seconds: Some(YEAR_SECONDS),
+        volumes: vec![volume.clone()],
+        keep_remote: Some(retained.unwrap_or(RETAINED_POINTS)),
+        rpo_target_seconds: match &found {
+            Some(it) if newest >= wanted => it.plan.rpo_target_seconds,
+            _ => Some((run.trigger.gap_max(run.start)).map_or(YEAR_SECONDS, |it| 2 * it.as_secs())),
+        },
+        ..ProtectionPlan::default()
+    };
+    let protection = conform(step, found, (&name, &peer), plan).await?;
+    step.note(VOLUME, &volume);
+
+    // The receiver may still have higher numbers from an earlier protection of this name.
+    let arrived = protection.far_point.filter(|far| {
+        let mut own = protection.points.iter();
+        far.number >= wanted && own.any(|it| (it.number, it.at_ms) == (far.number, far.at_ms))
+    });
+    if let Some(point) = arrived {
+        step.note("point", point.number);
+        return Ok(Synced {
+            point_time: time_of_ms(point.at_ms),
+            summary: format!("peer {peer} has point {}", point.number),
+        });
+    }
+    let is_due = |ms| time_of_ms(ms).as_second() <= step.now.as_second() + SKEW_SECONDS;
+    let is_cut = protection
+        .points
+        .last()
+        .is_some_and(|it| it.number >= wanted);
+    if !is_cut && !protection.next_ms.is_some_and(is_due) {
+        let request = ProtectionRequest {
+            reason: step.reason(),
+        };
+        step.site
+            .storage
+            .call(endpoints::sync_protection(&name, &request))
+            .await?;
+    }
+    Err(why_not_yet(step, run, &protection, &peer).await?)
+}
+
+/// Ends the source's protection. The peer keeps its copy and its points.
+pub async fn end(step: &Step<'_>) -> Result<(), Error> {
+    let name = names::protection(&step.namespace, &step.owner.name);
+    let Some(protection) = find(step, &name).await? else {
+        return Ok(());
+    };
+    let volume = match tenancy::volume(step).await {
+        Err(error) if error.is_passing() => return Err(error),
+        volume => volume.ok(),
+    };
+    match is_own(step, &protection, volume.as_ref()) {
+        true => delete(step, &name).await,
+        false => Ok(()),
+    }
+}
+
+/// The protection with this name.
+pub async fn find(step: &Step<'_>, name: &str) -> Result<Option<Protection>, Error> {
+    let all = step
+        .site
+        .storage
+        .confirmed(endpoints::list_protections())
+        .await?;
+    Ok(all.items.into_iter().find(|it| it.name == name))
+}
+
+/// A source of the same name in the other Kubernetes cluster of a stretched storage cluster has the same protection name. And an
+/// administrator may have changed the roles.
+fn is_own(step: &Step<'_>, protection: &Protection, volume: Option<&String>) -> bool {
+    let earlier = step.noted(VOLUME);
+    let is_ours = |it: &String| Some(it) == volume || Some(it) == earlier.as_ref();
+    protection.role == ProtectionRole::Source && protection.plan.volumes.iter().all(is_ours)
+}
+
+/// Creates the protection, or brings it in line with the plan.
+async fn conform(
+    step: &mut Step<'_>,
+    found: Option<Protection>,
+    (name, peer): (&str, &str),
+    plan: ProtectionPlan,
+) -> Result<Protection, Halt> {
+    let (storage, reason) = (&step.site.storage, step.reason());
+    let Some(found) = found else {
+        let wanted = CreateProtection {
+            name: name.to_owned(),
+            peer: peer.to_owned(),
+            plan,
+            reason,
+        };
+        return Ok(storage.call(endpoints::create_protection(&wanted)).await?);
+    };
+    if found.peer.as_deref().is_some_and(|it| it != peer) {
+        step.forget(WANTED);
+        delete(step, name).await?;
+        return Err(Halt::Chosen);
+    }
+    let settings = |it: &ProtectionPlan| (it.keep_remote, it.rpo_target_seconds);
+    let is_same_volume = found.plan.volumes == plan.volumes;
+    if is_same_volume && settings(&found.plan) == settings(&plan) {
+        return Ok(found);
+    }
+    let change = ChangeProtection { plan, reason };
+    let changed = storage
+        .call(endpoints::change_protection(name, &change))
+        .await?;
+    if !is_same_volume {
+        // A point that this sync has cut already has the old volume.
+        step.forget(WANTED);
+        return Err(Halt::Chosen);
+    }
+    Ok(changed)
+}
+
+async fn delete(step: &Step<'_>, name: &str) -> Result<(), Error> {
+    let query = DeleteProtectionQuery {
+        force: false,
+        reason: step.reason(),
+    };
+    let request = endpoints::delete_protection(name, &query);
+    step.site.storage.call(request).await.map(drop)
+}
+
+async fn why_not_yet(
+    step: &Step<'_>,
+    run: &Run,
+    protection: &Protection,
+    peer: &str,
+) -> Result<Halt, Error> {
+    let peers = step.site.storage.call(endpoints::list_peers()).await?.items;
+    if peers
+        .iter()
+        .any(|it| it.name == peer && it.unreachable_since_ms.is_some())
+    {
+        return Ok(Halt::refused(format!(
+            "peer {peer} can't be reached; the sync goes on when it answers"
+        )));
+    }
+    let mut told = vec![match &protection.transfer {
+        Some(it) => format!("point {} is on its way to peer {peer}", it.point.number),
+        None => format!("peer {peer} has not fetched the new point yet"),
+    }];
+    told.extend(protection.problems.iter().map(|it| it.reason.clone()));
+    let is_stuck = protection.transfer.is_none()
+        && !protection.problems.is_empty()
+        && step.now.duration_since(run.start).as_secs() > START_SECONDS;
+    Ok(match is_stuck {
+        true => Halt::refused(told.join("; ")),
+        false => Halt::Waiting(told.join("; ")),
+    })
+}

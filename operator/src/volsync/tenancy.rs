@@ -1,0 +1,89 @@
+//! What a namespace's user may reach: that namespace's claims, and the peers and S3 servers that its annotations allow.
+
+use super::step::Step;
+use isthmus_resources::Error;
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolume, PersistentVolumeClaim};
+use kube::ResourceExt;
+
+/// Lists `PEER` for copies between namespaces of the same name, and `PEER/NAMESPACE` for those from another one.
+const PEERS: &str = "isthmus.dev/volsync-peers";
+/// Lists `https://HOST[:PORT]`. The storage nodes make the requests, and they reach addresses that no pod does.
+const SERVERS: &str = "isthmus.dev/volsync-servers";
+/// Asks VolSync to wait until the application is quiet.
+const COPY_TRIGGER: &str = "volsync.backube/use-copy-trigger";
+
+/// Checks that the object may exchange copies with namespace `theirs` at this peer.
+pub async fn check_peer(step: &Step<'_>, peer: &str, theirs: &str) -> Result<(), Error> {
+    if peer.contains('/') {
+        return Err(Error::Refused(
+            "the parameter peer must be a peer's name".to_owned(),
+        ));
+    }
+    match theirs == step.namespace {
+        true => check(step, PEERS, peer).await,
+        false => check(step, PEERS, &format!("{peer}/{theirs}")).await,
+    }
+}
+
+/// Checks that the object may make the storage nodes contact this server.
+pub async fn check_server(step: &Step<'_>, server: &str) -> Result<(), Error> {
+    check(step, SERVERS, server).await
+}
+
+/// The Isthmus volume of a source's claim.
+pub async fn volume(step: &Step<'_>) -> Result<String, Error> {
+    let (cluster, name) = (&step.site.cluster, &step.spec.claim);
+    check_name("spec.sourcePVC", name)?;
+    let refused = |why: &str| Error::Refused(format!("claim {name} {why}"));
+    let claims = cluster.within::<PersistentVolumeClaim>(&step.namespace);
+    let claim = claims.get_opt(name).await?;
+    let claim = claim.ok_or_else(|| refused("does not exist"))?;
+    if claim.annotations().contains_key(COPY_TRIGGER) {
+        return Err(refused(&format!(
+            "has the annotation {COPY_TRIGGER}, which this provider does not support; remove it, and use spec.trigger.manual"
+        )));
+    }
+    let bound = claim.spec.as_ref().and_then(|it| it.volume_name.clone());
+    let bound = bound.filter(|it| !it.is_empty());
+    let bound = bound.ok_or_else(|| refused("is not bound yet"))?;
+    check_name("the claim's volumeName", &bound)?;
+    // A user can write any volume's name into a claim. Only the volume's own reference proves the binding.
+    let volume = cluster.all::<PersistentVolume>().get_opt(&bound).await?;
+    let volume = volume.and_then(|it| it.spec).filter(|it| {
+        it.claim_ref.as_ref().is_some_and(|it| {
+            it.uid == claim.metadata.uid && it.namespace == claim.metadata.namespace
+        })
+    });
+    let volume = volume.ok_or_else(|| refused("is not bound: its volume does not refer to it"))?;
+    let driver = &step.site.options.driver_name;
+    let csi = volume.csi.filter(|it| it.driver == *driver);
+    csi.map(|it| it.volume_handle)
+        .ok_or_else(|| refused(&format!("is not a volume of {driver}")))
+}
+
+/// Refuses a text that is no object's name, before it becomes part of a request's path.
+pub fn check_name(field: &str, name: &str) -> Result<(), Error> {
+    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit();
+    let is_name = name.starts_with(is_plain)
+        && name.len() <= 253
+        && name.chars().all(|it| is_plain(it) || "-.".contains(it));
+    match is_name {
+        true => Ok(()),
+        false => Err(Error::Refused(format!(
+            "{field} must be the name of an object"
+        ))),
+    }
+}
+
+async fn check(step: &Step<'_>, annotation: &str, wanted: &str) -> Result<(), Error> {
+    let name = &step.namespace;
+    let namespace = step.site.cluster.all::<Namespace>().get(name).await?;
+    let allowed = namespace.annotations().get(annotation);
+    let mut allowed = allowed.into_iter().flat_map(|it| it.split(','));
+    match allowed.any(|it| it.trim().trim_end_matches('/') == wanted) {
+        true => Ok(()),
+        false => Err(Error::Refused(format!(
+            "namespace {name} may not use {wanted:.300}; an administrator can add it to the namespace's annotation {annotation}"
+        ))),
+    }
+}

@@ -1,0 +1,5 @@
+//! VolSync's objects with Isthmus as their external provider.
+
+mod peer;
+mod restic;
+mod site;

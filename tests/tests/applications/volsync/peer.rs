@@ -1,0 +1,149 @@
+//! The provider `isthmus.dev/peer`.
+
+use super::site::{DESTINATION, SOURCE, Site, external, latest_image};
+use crate::sites::until;
+use serde_json::json;
+use tests::Node;
+use tests::cluster::Options;
+use tests::csi::Driver;
+use tests::pair::Pair;
+
+#[test]
+fn a_claim_reaches_only_its_namespace_at_an_allowed_peer_and_a_new_claim_is_made_from_the_image() {
+    let pair = Pair::start(&Options::with_volume(8 << 20));
+    let (mut near, mut far) = (Site::start(&pair.near), Site::start(&pair.far));
+    for site in [&near, &far] {
+        until(|| site.log().find("the operator is running").ok_or(site.log()));
+        site.install_definitions();
+    }
+    let sending = external("peer", json!({"peer": "far", "retainLast": "2"}));
+    near.claim("blue", "demo");
+    near.ask(
+        SOURCE,
+        "blue",
+        json!({"paused": true, "trigger": {"manual": "one"}, "external": sending["external"]}),
+    );
+    far.allow("blue", "peers", "other, near");
+    far.ask(
+        DESTINATION,
+        "blue",
+        external("peer", json!({"peer": "near"})),
+    );
+    // Red names blue's volume in a claim of its own.
+    near.claim("red", "demo");
+    near.ask(SOURCE, "red", sending);
+    near.until_error(SOURCE, "red", "namespace red may not use far");
+    near.allow("red", "peers", "far");
+    near.until_error(SOURCE, "red", "claim data is not bound");
+    near.allow("blue", "peers", "far");
+    let paused = near.until_status(SOURCE, "blue", "Paused");
+    assert!(paused["lastSyncStartTime"].is_null(), "{paused:#}");
+    far.until_status(DESTINATION, "blue", "has sent no point");
+
+    near.fill("demo", 1);
+    let sent = near.sync(SOURCE, "one", json!({"paused": false}));
+    let protection = sent["external"]["protection"].as_str().unwrap();
+    let received = far.until_status(DESTINATION, "blue", "latestImage");
+    assert_eq!(
+        received["external"]["pointTime"],
+        sent["external"]["pointTime"]
+    );
+    let first = latest_image(&received);
+    let keep = json!({"metadata": {"labels": {"volsync.backube/do-not-delete": ""}}});
+    far.kubernetes
+        .patch("VolumeSnapshot", "blue", &first, &keep)
+        .unwrap();
+
+    far.allow("red", "peers", "near");
+    far.ask(
+        DESTINATION,
+        "red",
+        external("peer", json!({"peer": "near"})),
+    );
+    far.until_status(
+        DESTINATION,
+        "red",
+        "has sent no point of ReplicationSource red/db",
+    );
+    far.ask(
+        DESTINATION,
+        "red",
+        external("peer", json!({"sourceNamespace": "blue"})),
+    );
+    far.until_error(DESTINATION, "red", "namespace red may not use near/blue");
+
+    far.sync(DESTINATION, "same", json!({}));
+    near.fill("demo", 2);
+    let sent = near.sync_with_kills(SOURCE, "two", json!({"trigger": {"schedule": "* * * * *"}}));
+    assert_eq!(sent["external"]["point"], "2");
+    assert!(sent["nextSyncTime"].is_null(), "{sent:#}");
+    let second = latest_image(&far.sync_with_kills(DESTINATION, "two", json!({})));
+    far.until_images(&[&first, &second]);
+    near.fill("demo", 3);
+    assert_eq!(
+        near.sync(SOURCE, "three", json!({}))["external"]["point"],
+        "3"
+    );
+    let third = latest_image(&far.sync(DESTINATION, "three", json!({})));
+    far.until_images(&[&first, &third]);
+
+    // The keep rules have dropped the first point, but its image holds it.
+    let driver = Driver::start(&pair.far, Node::A1);
+    assert_eq!(far.provision(&driver, &first, "first"), 1);
+    assert_eq!(far.provision(&driver, &third, "third"), 3);
+    // A status that names somebody else's snapshot yields no image of it.
+    let private = format!("{protection}-private");
+    pair.far
+        .done(&["create", "snapshot", &private, "--volume", "first"]);
+    far.until_status(DESTINATION, "blue", "WaitingForManual");
+    let time = &sent["lastSyncTime"];
+    let forged = json!({
+        "lastSyncStartTime": time, "lastManualSync": null,
+        "external": {"syncChoice": private, "syncChoiceTime": time, "syncManual": "three"},
+    });
+    far.kubernetes
+        .patch_status(DESTINATION, "blue", "db", &forged)
+        .unwrap();
+    assert_eq!(
+        latest_image(&far.sync(DESTINATION, "three", json!({}))),
+        third
+    );
+    pair.far.done(&["delete", "snapshot", &private]);
+    let previous = far.sync(
+        DESTINATION,
+        "previous",
+        external("peer", json!({"previous": "1"})),
+    );
+    assert_eq!(
+        far.provision(&driver, &latest_image(&previous), "second"),
+        2
+    );
+
+    near.ask(
+        SOURCE,
+        "blue",
+        json!({"trigger": {"manual": null, "schedule": "@yearly"}}),
+    );
+    let waiting = near.until_status(SOURCE, "blue", "WaitingForSchedule");
+    assert!(
+        waiting["nextSyncTime"]
+            .as_str()
+            .unwrap()
+            .ends_with("-01-01T00:00:00Z")
+    );
+    near.delete(SOURCE, "red");
+    assert!(pair.near.protection(protection).is_some());
+    near.delete(SOURCE, "blue");
+    assert_eq!(pair.near.protection(protection), None);
+    far.delete(DESTINATION, "blue");
+    far.until_images(&[&first]);
+    assert!(far.get("VolumeSnapshot", "blue", &first)["metadata"]["ownerReferences"].is_null());
+    far.kubernetes
+        .delete("VolumeSnapshot", "blue", &first)
+        .unwrap();
+    far.until_images(&[]);
+    let points = pair.far.protection(protection).unwrap().points;
+    assert_eq!(Vec::from_iter(points.iter().map(|it| it.number)), [2, 3]);
+    assert_eq!(far.snapshots().len(), 2);
+    assert_eq!((near.filling("demo"), far.filling("first")), (3, 1));
+}
