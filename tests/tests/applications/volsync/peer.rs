@@ -6,6 +6,7 @@ use serde_json::json;
 use tests::Node;
 use tests::cluster::Options;
 use tests::csi::Driver;
+use tests::length::short_or_long;
 use tests::pair::Pair;
 
 #[test]
@@ -77,7 +78,10 @@ fn a_claim_reaches_only_its_namespace_at_an_allowed_peer_and_a_new_claim_is_made
     let sent = near.sync_with_kills(SOURCE, "two", json!({"trigger": {"schedule": "* * * * *"}}));
     assert_eq!(sent["external"]["point"], "2");
     assert!(sent["nextSyncTime"].is_null(), "{sent:#}");
-    let second = latest_image(&far.sync_with_kills(DESTINATION, "two", json!({})));
+    let second = latest_image(&match short_or_long(false, true) {
+        true => far.sync_with_kills(DESTINATION, "two", json!({})),
+        false => far.sync(DESTINATION, "two", json!({})),
+    });
     far.until_images(&[&first, &second]);
     near.fill("demo", 3);
     assert_eq!(

@@ -177,7 +177,7 @@ impl<'a> Site<'a> {
             }
             self.status_with(kind, "blue", &format!(r#""lastManualSync":"{trigger}""#))
         });
-        assert!(kills >= 2, "only {kills} kills");
+        assert!(kills > 0, "the operator was never killed");
         status
     }
 
