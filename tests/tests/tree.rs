@@ -124,7 +124,12 @@ const ARROWS: [(&str, &[&str]); 32] = [
     ("isthmus-attach", &[]),
     (
         "isthmus-csi",
-        &["isthmus-api", "isthmus-attach", "isthmus-csi-interface"],
+        &[
+            "isthmus-api",
+            "isthmus-attach",
+            "isthmus-csi-interface",
+            "isthmus-notation",
+        ],
     ),
     (
         "isthmus-simulated-disk",

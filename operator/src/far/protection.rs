@@ -73,7 +73,7 @@ fn hash(text: &str) -> String {
     blake3::hash(text.as_bytes()).to_hex()[..8].to_owned()
 }
 
-/// Makes the schedule's protection cover exactly these sorted volumes. Returns its name.
+/// Makes the schedule's protection cover exactly these sorted volumes. Returns it as it was found or made.
 ///
 /// It is found by its volumes, so the same schedule at the other site of the storage cluster goes on with it.
 pub async fn ensure(
@@ -82,7 +82,7 @@ pub async fn ensure(
     peer: &str,
     volumes: &[String],
     interval_seconds: i64,
-) -> Result<String, Error> {
+) -> Result<Protection, Error> {
     let family = family(schedule);
     let own = format!("{family}{}", hash(&schedule.uid().unwrap_or_default()));
     let all = site
@@ -115,11 +115,10 @@ pub async fn ensure(
             plan,
             reason: subject(schedule),
         };
-        return Ok(site
+        return site
             .storage
             .call(endpoints::create_protection(&wanted))
-            .await?
-            .name);
+            .await;
     };
     if protection.peer.as_deref() != Some(peer) {
         return Err(Error::Refused(format!(
@@ -141,7 +140,7 @@ pub async fn ensure(
         Pace::Migrations,
     )
     .await?;
-    Ok(protection.name.clone())
+    Ok(protection.clone())
 }
 
 /// Changes the plan of a protection that serves here, if it differs.

@@ -59,10 +59,13 @@ pub async fn send(
         .map(|it| it.rhythm.gap_seconds())
         .min()
         .unwrap_or_default();
-    let name = match volumes.is_empty() {
-        true => String::new(),
+    let total = |it: &Protection| it.last_transfer.map_or(0, |it| it.total_bytes);
+    let (name, sent_before) = match volumes.is_empty() {
+        true => (String::new(), 0),
         false => {
-            protection::ensure(site, &schedule, &peer.name, &volumes, interval_seconds).await?
+            let found =
+                protection::ensure(site, &schedule, &peer.name, &volumes, interval_seconds).await?;
+            (found.name.clone(), total(&found))
         }
     };
     let stored = objects::store(&route.to, &copy, &capture).await?;
@@ -100,14 +103,13 @@ pub async fn send(
     })
     .await?;
 
-    if let Some(before) = before {
+    if before.is_some() {
         let after = await_arrival(site, migration, &claims, &name, point.number).await?;
-        let total = |it: &Protection| it.last_transfer.map_or(0, |it| it.total_bytes);
         migration
             .status
             .summary
             .get_or_insert_default()
-            .total_bytes_migrated = total(&after).saturating_sub(total(&before)).cast_signed();
+            .total_bytes_migrated = total(&after).saturating_sub(sent_before).cast_signed();
     }
     note_volumes(
         migration,
