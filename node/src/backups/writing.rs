@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// kvdb's snapshot in each backup, as `domain-ctl kvdb snapshot save` writes it.
 const KVDB_FILE: &str = "kvdb.json";
+/// The operator names the repositories of VolSync's users so. They own those, and must learn nothing of the rest of the cluster.
+const TENANTS_PREFIX: &str = "volsync-";
 
 pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Error> {
     let (repository, settings) = (&attempt.repository, &attempt.known.settings);
@@ -83,8 +85,12 @@ fn request(
                 }),
         })
     });
+    let is_own = !attempt.name.starts_with(TENANTS_PREFIX);
+    let schedules = is_own.then(|| saved_schedules(catalog, &attempt.name));
     // A catalog that is too large to be saved must not stop the volumes' backup.
-    let saved = kvdb_recovery::save(catalog, true, snapshot.created_ms).ok();
+    let saved = is_own
+        .then(|| kvdb_recovery::save(catalog, true, snapshot.created_ms).ok())
+        .flatten();
     let saved = saved.and_then(|it| serde_json::to_vec(&it).ok());
     Some(BackupRequest {
         // A cluster whose machines were all rolled back uses its job numbers again.
@@ -99,7 +105,7 @@ fn request(
         snapshot_name: task.snapshot_name.clone(),
         set: task.schedule.clone().map(|name| Set { name, writer }),
         volumes: volumes.collect::<Option<_>>()?,
-        schedules: serde_json::to_value(saved_schedules(catalog, &attempt.name)).ok()?,
+        schedules: serde_json::to_value(schedules.unwrap_or_default()).ok()?,
         files: Vec::from_iter(saved.map(|it| (KVDB_FILE.to_owned(), it.into()))),
     })
 }

@@ -111,6 +111,18 @@ pub async fn send(
             .get_or_insert_default()
             .total_bytes_migrated = total(&after).saturating_sub(sent_before).cast_signed();
     }
+    // The destination's operator would see that only at its next check, and a dry run may follow at once.
+    edit_status(&copies, &copy.name_any(), |it| {
+        if let Some(far) = it
+            .status
+            .far
+            .as_mut()
+            .filter(|far| far.points.contains(&point))
+        {
+            far.usable = Some(point.clone());
+        }
+    })
+    .await?;
     note_volumes(
         migration,
         &claims,

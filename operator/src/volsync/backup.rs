@@ -101,9 +101,10 @@ async fn forget(
     if let Some(failed) = job.as_ref().filter(|it| it.state != JobState::Succeeded) {
         return Ok(Some(jobs::described(failed)));
     }
-    let times = Vec::from_iter(series.iter().map(|it| time_of_ms(it.time_ms)));
+    // Another cluster with a wrong clock may have written a newer one, from which the rules must not count.
+    let older = series.iter().take_while(|it| it.time_ms <= written.time_ms);
+    let times = Vec::from_iter(older.map(|it| time_of_ms(it.time_ms)));
     let surplus = retention.surplus(&times, &TimeZone::system());
-    // Another cluster with a wrong clock may have written a newer one.
     let Some(place) = surplus.into_iter().find(|it| series[*it].id != written.id) else {
         return Ok(None);
     };

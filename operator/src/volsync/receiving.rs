@@ -23,6 +23,11 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
     let name = names::protection(&namespace, &source);
     step.note("protection", &name);
     let protection = sending::find(step, &name).await?;
+    if protection.as_ref().is_some_and(|it| it.peer.is_none()) {
+        return Err(Halt::refused(format!(
+            "the peer of protection {name} was removed; an administrator can pair it again, or clone one of its points"
+        )));
+    }
     let protection = protection.filter(|it| it.peer.as_ref() == Some(&peer));
     let nothing =
         format!("peer {peer} has sent no point of ReplicationSource {namespace}/{source:.253}");

@@ -43,8 +43,9 @@ pub fn read(values: &BTreeMap<String, String>) -> Result<(String, RepositoryAcce
             server.clone()
         }),
         region: Some(
-            optional("AWS_DEFAULT_REGION")
-                .or(amazon_region)
+            // The region chooses Amazon's server, so that of the allowed one counts.
+            amazon_region
+                .or(optional("AWS_DEFAULT_REGION"))
                 .unwrap_or_default()
                 .to_owned(),
         ),

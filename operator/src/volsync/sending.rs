@@ -1,6 +1,6 @@
 //! A ReplicationSource with `isthmus.dev/peer`: a protection of the claim's volume, in which each sync cuts one point.
 
-use super::object::time_of_ms;
+use super::object::{self, time_of_ms};
 use super::step::{Halt, Run, Step, Synced};
 use super::{names, tenancy};
 use isthmus_api::{
@@ -18,6 +18,10 @@ const START_SECONDS: i64 = 30;
 const SKEW_SECONDS: i64 = 60;
 /// The lowest number of a point that was cut during this sync.
 const WANTED: &str = "syncPoint";
+/// How far the transfer has come, and since when.
+const PROGRESS: (&str, &str) = ("syncProgress", "syncProgressTime");
+/// A transfer that stands still for this long is an error.
+const STILL_SECONDS: i64 = 300;
 /// The volume that this source last gave to its protection.
 const VOLUME: &str = "volume";
 
@@ -142,7 +146,17 @@ async fn conform(
         };
         return Ok(storage.call(endpoints::create_protection(&wanted)).await?);
     };
-    if found.peer.as_deref().is_some_and(|it| it != peer) {
+    let is_moved = match &found.peer {
+        Some(found) => found != peer,
+        // Its peer was removed. It goes on if that is paired again, and gives way to another one.
+        None => storage
+            .call(endpoints::list_peers())
+            .await?
+            .items
+            .iter()
+            .any(|it| it.name == peer),
+    };
+    if is_moved {
         step.forget(WANTED);
         delete(step, name).await?;
         return Err(Halt::Chosen);
@@ -174,7 +188,7 @@ async fn delete(step: &Step<'_>, name: &str) -> Result<(), Error> {
 }
 
 async fn why_not_yet(
-    step: &Step<'_>,
+    step: &mut Step<'_>,
     run: &Run,
     protection: &Protection,
     peer: &str,
@@ -193,6 +207,25 @@ async fn why_not_yet(
         None => format!("peer {peer} has not fetched the new point yet"),
     }];
     told.extend(protection.problems.iter().map(|it| it.reason.clone()));
+    let progress = format!(
+        "{:?}",
+        protection
+            .transfer
+            .as_ref()
+            .map(|it| (it.point.number, it.behind_bytes))
+    );
+    if step.noted(PROGRESS.0).as_ref() != Some(&progress) {
+        step.note(PROGRESS.0, progress);
+        step.note(PROGRESS.1, step.now);
+    }
+    if object::time(step.noted(PROGRESS.1).as_deref())
+        .is_some_and(|it| step.now.duration_since(it).as_secs() > STILL_SECONDS)
+    {
+        return Ok(Halt::refused(format!(
+            "no progress for {STILL_SECONDS} s: {}; see domain-ctl status at the peer",
+            told.join("; ")
+        )));
+    }
     let is_stuck = protection.transfer.is_none()
         && !protection.problems.is_empty()
         && step.now.duration_since(run.start).as_secs() > START_SECONDS;

@@ -3,7 +3,7 @@
 use super::object::{self, MoverStatus, Provider, Replication, State};
 use super::step::{Halt, Run, Shared, Step, Synced};
 use super::trigger::Trigger;
-use super::{backup, images, jobs, receiving, repository, restore, sending};
+use super::{backup, images, jobs, names, receiving, repository, restore, sending};
 use crate::events::{self, Severity};
 use crate::site::namespace_of;
 use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
@@ -19,6 +19,8 @@ use tokio::time::Instant;
 const FINALIZER: &str = "isthmus.dev/volsync";
 /// The value of the manual trigger when the sync began. A later value gets a sync of its own.
 const MANUAL: &str = "syncManual";
+/// A hash of the parameters with which a destination chose its point or backup.
+const CHOSEN_WITH: &str = "syncChosenWith";
 const WAITING_FOR: &str = "waitingFor";
 /// The longest pause after a failure, in check intervals.
 const RETRY_INTERVALS_MAX: u32 = 6;
@@ -111,6 +113,17 @@ impl<const IS_SOURCE: bool> Worker<'_, IS_SOURCE> {
         let outcome = match provider(&object) {
             Some(provider) => self.advance(&mut step, &object, provider).await,
             None if !has_finalizer(&object) => return Ok(RETRY_AFTER),
+            // A slip of the pen must not end the protection or delete the images.
+            None if object.metadata.deletion_timestamp.is_none()
+                && object.spec.external.provider.starts_with("isthmus.dev/") =>
+            {
+                match object.spec.built_in_method() {
+                    Some(_) => return Ok(RETRY_AFTER),
+                    None => Err(Halt::refused(
+                        "the provider must be isthmus.dev/peer or isthmus.dev/restic".to_owned(),
+                    )),
+                }
+            }
             None => match self.end(&step).await {
                 Ok(()) => {
                     return self
@@ -190,6 +203,12 @@ impl<const IS_SOURCE: bool> Worker<'_, IS_SOURCE> {
         provider: Provider,
         run: &Run,
     ) -> Result<Duration, Halt> {
+        let wishes = names::hash(&[&json!(step.spec.external).to_string()]);
+        if !IS_SOURCE && step.noted(CHOSEN_WITH).as_ref() != Some(&wishes) {
+            jobs::cancel_all(step).await?;
+            step.forget(images::CHOSEN);
+            step.note(CHOSEN_WITH, wishes);
+        }
         let outcome = match (provider, IS_SOURCE) {
             (Provider::Peer, true) => sending::sync(step, run).await,
             (Provider::Peer, false) => receiving::sync(step, run).await,

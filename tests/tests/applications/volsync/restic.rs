@@ -5,12 +5,13 @@ use crate::sites::until;
 use isthmus_api::{Backup, BackupList, JobKind, JobList, RepositoryList, VolumeList};
 use serde_json::{Value, json};
 use std::fs;
+use std::time::Duration;
 use tempfile::TempDir;
 use test_s3::{Faults, KEY_ID, SECRET, Server};
 use tests::cluster::{Cluster, Options};
 use tests::csi::Driver;
 use tests::length::short_or_long;
-use tests::{Node, scratch};
+use tests::{Node, scratch, tool};
 
 const PASSWORD: &str = "correct horse battery";
 
@@ -25,6 +26,25 @@ impl Store {
         fs::create_dir(folder.path().join("bucket")).unwrap();
         let server = Server::start(folder.path(), 0, None, Faults::default()).unwrap();
         Store { server, folder }
+    }
+
+    /// The files of the newest backup, as its owner sees them.
+    fn files(&self) -> String {
+        let mut restic = tool::command(None, Duration::from_secs(90), "restic");
+        restic.args([
+            "--no-cache",
+            "--no-lock",
+            "ls",
+            "latest",
+            "-r",
+            &format!("s3:{}/bucket/db", self.server.endpoint()),
+        ]);
+        restic.envs([
+            ("AWS_ACCESS_KEY_ID", KEY_ID),
+            ("AWS_SECRET_ACCESS_KEY", SECRET),
+            ("RESTIC_PASSWORD", PASSWORD),
+        ]);
+        String::from_utf8(restic.output().unwrap().stdout).unwrap()
     }
 
     /// Writes the Secret `restic`, with these values in place of the right ones.
@@ -94,6 +114,11 @@ fn backups_follow_the_keep_rules_outlive_their_source_and_are_restored_as_chosen
     let kept = [&second, &third].map(|it| it["external"]["backup"].clone());
     assert_eq!(ids(), kept);
     assert_eq!(jobs(&storage, JobKind::Backup), 3);
+    let files = store.files();
+    assert!(
+        files.contains("/demo.img") && !files.contains("kvdb.json"),
+        "{files}"
+    );
     assert!(backups(&storage)[1].read_bytes < 8 << 20);
     site.until_status(SOURCE, "blue", "WaitingForManual");
     assert_eq!(site.snapshots().len(), 1);
