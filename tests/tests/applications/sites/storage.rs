@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
+use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Options};
 use tests::link::Condition;
 use tests::nbd::endpoint::Endpoint;
@@ -200,6 +201,11 @@ impl Judge {
 pub fn options() -> Options {
     let none = Options {
         volumes: Vec::new(),
+        // Beside two API servers a replica may lag. If it were dropped for that, the failover would rightly be refused.
+        timing: Timing {
+            replica_timeout_ms: 8000,
+            ..Timing::USUAL
+        },
         ..Options::with_volume(0)
     };
     VOLUMES.iter().fold(none, |options, name| {
