@@ -197,6 +197,7 @@ fn a_schedule_of_backups_is_never_sent_to_version_0_2() {
 fn an_existing_snapshot_needs_a_hold_and_does_not_replace_a_newer_base() {
     let mut cluster = Cluster::with_repository();
     let snapshot = cluster.snapshot("old", &[DEMO]);
+    cluster.lead(DEMO);
     let newer = cluster.backed_up(&[DEMO]);
     let back_up = || {
         of(RepositoryCommand::BackUpSnapshot {
