@@ -40,7 +40,7 @@ pub struct Options {
     /// How long pods may take to stop before the action is undone
     #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = seconds)]
     pub stop_timeout: Duration,
-    /// How long a cluster domain may take to become inactive, or active and in sync
+    /// How long a cluster domain may take to become inactive, or active and in sync; also the limit for far transfers
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub sync_timeout: Duration,
     /// How long started workloads may take to become Ready before the action warns

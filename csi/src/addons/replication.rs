@@ -44,7 +44,7 @@ impl Named for ReplicationSource {
     }
 }
 
-/// What a call is about.
+/// The subject of a call.
 #[derive(Clone, Copy)]
 enum Subject<'a> {
     Volume(&'a str),

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use tonic::Status;
 
-/// What a new volume is to contain.
+/// The source of a new volume's content.
 pub enum Source {
     /// A snapshot or a backup.
     Snapshot(MemberId),

@@ -114,7 +114,7 @@ pub struct ScheduleStatus {
     pub far: Option<FarStatus>,
 }
 
-/// What the destination of an asynchronous pair needs in order to fail over without the source.
+/// The protection and points with which an asynchronous pair's destination fails over without the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FarStatus {

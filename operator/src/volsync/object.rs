@@ -33,7 +33,7 @@ pub struct Replication<const IS_SOURCE: bool> {
     pub status: Status,
 }
 
-/// What the user asks for.
+/// The object's spec.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Spec {
@@ -132,7 +132,7 @@ pub struct Condition {
     last_transition_time: String,
 }
 
-/// What the condition `Synchronizing` says.
+/// The state that the condition `Synchronizing` shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
     SyncInProgress,

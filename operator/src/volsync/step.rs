@@ -64,7 +64,7 @@ pub enum Halt {
 pub struct Synced {
     /// The time whose content the copy holds.
     pub point_time: Timestamp,
-    /// What was done, for people.
+    /// A summary of the sync, for people.
     pub summary: String,
 }
 

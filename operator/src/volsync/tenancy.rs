@@ -1,4 +1,4 @@
-//! What a namespace's user may reach: that namespace's claims, and the peers and S3 servers that its annotations allow.
+//! The limits of a namespace's user: that namespace's claims, and the peers and S3 servers that its annotations allow.
 
 use super::step::Step;
 use isthmus_resources::Error;

@@ -110,7 +110,7 @@ impl Request {
         })
     }
 
-    /// What a failover of an asynchronous pair does to the data, as the destination's operator saw it last.
+    /// A far failover's point and data loss, from the last check by the destination's operator.
     pub fn far_outlook(&self, far: &FarStatus) -> String {
         let listed = |number| {
             far.points
