@@ -6,27 +6,33 @@
 //! [`kind`] (what makes a type a resource), [`marks`] (annotations) and [`times`]. [`cluster`] reads and writes them.
 
 pub mod action;
+pub mod backup;
 pub mod cluster;
 pub mod domains;
 mod error;
 pub mod kind;
+pub mod location;
 pub mod marks;
 pub mod migration;
 pub mod pair;
 pub mod policy;
 pub mod registration;
+pub mod restore;
 pub mod rule;
 pub mod schedule;
 pub mod times;
 
 pub use action::Action;
+pub use backup::ApplicationBackup;
 pub use cluster::Cluster;
 pub use domains::{ClusterDomainUpdate, ClusterDomainsStatus};
 pub use error::Error;
+pub use location::BackupLocation;
 pub use migration::Migration;
 pub use pair::ClusterPair;
 pub use policy::{NamespacedSchedulePolicy, SchedulePolicy};
 pub use registration::ApplicationRegistration;
+pub use restore::ApplicationRestore;
 pub use rule::Rule;
 pub use schedule::MigrationSchedule;
 
