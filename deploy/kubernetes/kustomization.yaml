@@ -17,6 +17,7 @@ resources:
   - pair-rbac.yaml
   - applications-rbac.yaml
   - volsync-rbac.yaml
+  - backups-rbac.yaml
   - operator.yaml
 # Uncomment the options that you need, and keep their order. Each one's kustomization.yaml says what to install first.
 components:

@@ -2,8 +2,8 @@
 
 use crate::options::Options;
 use isthmus_api::endpoint::segment;
+use isthmus_resources::Error;
 use isthmus_resources::schedule::Hook;
-use isthmus_resources::{Error, MigrationSchedule};
 use serde::Serialize;
 use std::process::Stdio;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const SITE: &str = "{site}";
 pub struct Moved {
     /// The cluster domain that now runs the applications.
     pub site: String,
-    /// `failover` or `failback`.
+    /// `failover`, `failback` or `restore`.
     pub action: String,
     /// The schedule's name.
     pub schedule: String,
@@ -29,9 +29,9 @@ pub struct Moved {
     pub namespaces: Vec<String>,
 }
 
-/// Checks that this operator could call a schedule's hook.
-pub fn check(options: &Options, schedule: &MigrationSchedule) -> Result<(), Error> {
-    let Some(hook) = &schedule.spec.post_failover else {
+/// Checks that this operator could call a hook.
+pub fn check(options: &Options, hook: Option<&Hook>) -> Result<(), Error> {
+    let Some(hook) = hook else {
         return Ok(());
     };
     // Writing a schedule must not be a way to run any program with the operator's rights.
@@ -51,13 +51,9 @@ pub fn check(options: &Options, schedule: &MigrationSchedule) -> Result<(), Erro
 }
 
 /// Runs the command, then calls the URL.
-pub async fn call(
-    options: &Options,
-    schedule: &MigrationSchedule,
-    moved: &Moved,
-) -> Result<(), Error> {
-    check(options, schedule)?;
-    let Hook { command, url } = schedule.spec.post_failover.clone().unwrap_or_default();
+pub async fn call(options: &Options, hook: Option<&Hook>, moved: &Moved) -> Result<(), Error> {
+    check(options, hook)?;
+    let Hook { command, url } = hook.cloned().unwrap_or_default();
     if let [program, arguments @ ..] = command.as_slice() {
         insist(|| run(program, arguments, moved)).await?;
     }

@@ -41,8 +41,9 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
             false => site.options.check_interval,
         };
         // A hook that can't run should be known before the failover that needs it.
-        let outcome =
-            outcome.and_then(|paused| hook::check(&site.options, &schedule).map(|()| paused));
+        let outcome = outcome.and_then(|paused| {
+            hook::check(&site.options, schedule.spec.post_failover.as_ref()).map(|()| paused)
+        });
         let (trouble, reason) = match outcome {
             Ok(paused) => (String::new(), paused.unwrap_or_default().to_owned()),
             Err(error) => (error.to_string(), error.to_string()),

@@ -8,13 +8,13 @@ use crate::selection::Selection;
 use crate::{collect, store, workload};
 use isthmus_resources::{Cluster, Error, cluster};
 use k8s_openapi::api::storage::v1::VolumeAttachment;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 pub(crate) const POLICY: &[&str] = &["spec", "persistentVolumeReclaimPolicy"];
 
 /// A claim that is bound to a volume of our driver.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
     /// Its namespace.

@@ -13,20 +13,26 @@
 //! Reading order: `change` (the terms), `survey`, `merge` and `arrival` (what an object becomes; no requests), `write`,
 //! `removal`, `groundwork`, `quantity`, `volumes`, `receipts`, `ports`, `purge`, `omissions`, `order`.
 //! For a copy that is made later or elsewhere: `capture`, `relocation`.
+//! For backups: `hub`, [`archive`], then `mapping`, `ownership` and [`restore`].
 
+pub mod archive;
 mod arrival;
 mod capture;
 mod change;
 mod groundwork;
+mod hub;
+mod mapping;
 mod merge;
 mod omissions;
 mod order;
+mod ownership;
 mod ports;
 mod purge;
 mod quantity;
 mod receipts;
 mod relocation;
 mod removal;
+pub mod restore;
 mod survey;
 mod volumes;
 mod write;

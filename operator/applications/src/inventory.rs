@@ -1,13 +1,16 @@
 //! What one cluster serves and holds. A read that fails is an error or is noted, and never an empty answer.
 
-use crate::kinds::Kind;
+use crate::kinds::{Kind, Origin};
 use crate::object::Object;
 use crate::store::{self, READERS, together};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use isthmus_resources::{ApplicationRegistration, Cluster, Error, cluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIGroup, APIResource};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+type Listing<'a> = (&'a Arc<Kind>, BoxFuture<'a, Result<Vec<Object>, Error>>);
 
 /// Objects by kind, namespace and name.
 #[derive(Clone, Default)]
@@ -23,9 +26,34 @@ impl Inventory {
         kinds: &[Arc<Kind>],
         namespaces: &[String],
     ) -> Result<Inventory, Error> {
-        let mut jobs = Vec::new();
+        let mut lists = Vec::new();
         for kind in kinds {
-            let listed = store::list(cluster, kind, namespaces).map(move |found| match found {
+            lists.push((kind, store::list(cluster, kind, namespaces).boxed()));
+        }
+        Inventory::gather(lists).await
+    }
+
+    /// The objects of each kind that match its label selector, in one namespace, or in the whole cluster for "".
+    pub async fn read_labelled(
+        cluster: &Cluster,
+        namespace: &str,
+        queries: &[(&Arc<Kind>, &str)],
+    ) -> Result<Inventory, Error> {
+        let mut lists = Vec::new();
+        for &(kind, selector) in queries {
+            lists.push((
+                kind,
+                store::labelled(cluster, kind, namespace, selector).boxed(),
+            ));
+        }
+        Inventory::gather(lists).await
+    }
+
+    async fn gather(lists: Vec<Listing<'_>>) -> Result<Inventory, Error> {
+        let (mut kinds, mut jobs) = (Vec::new(), Vec::new());
+        for (kind, list) in lists {
+            kinds.push(kind);
+            let listed = list.map(move |found| match found {
                 Err(error) if kind.may_fail_with(error.code()) => Ok(Err(error.to_string())),
                 found => found.map(Ok),
             });
@@ -133,6 +161,52 @@ pub(crate) async fn served(cluster: &Cluster, kinds: Vec<Kind>) -> Result<Vec<Ar
 ///
 /// A group whose own server is down is passed over: the API server does not store its objects.
 pub(crate) async fn others(cluster: &Cluster, known: &[Kind]) -> Result<Vec<Kind>, Error> {
+    let mut kinds: Vec<Kind> = Vec::new();
+    for (group, version, list) in discover(cluster).await? {
+        for kind in list
+            .iter()
+            .filter_map(|it| Kind::found(&group, &version, it))
+        {
+            if !known.iter().chain(&kinds).any(|it| it.is_same(&kind)) {
+                kinds.push(kind);
+            }
+        }
+    }
+    Ok(kinds)
+}
+
+/// The kinds of both scopes that a backup can hold, in every served version. The preferred version comes first.
+pub(crate) async fn restorable(cluster: &Cluster) -> Result<Vec<Arc<Kind>>, Error> {
+    let mut known = Vec::from(Kind::groundwork().map(Arc::unwrap_or_clone));
+    known.extend(Kind::all(&registrations(cluster).await?));
+    let mut kinds = Vec::new();
+    for (group, version, list) in discover(cluster).await? {
+        for resource in list.iter().filter(|it| !it.name.contains('/')) {
+            let is_it = |it: &&Kind| {
+                (&it.group, &it.name, it.namespaced)
+                    == (&group, &resource.kind, resource.namespaced)
+                    && (it.plural.is_empty() || it.plural == resource.name)
+            };
+            let kind = known.iter().find(is_it).map(|it| Kind {
+                version: version.clone(),
+                plural: resource.name.clone(),
+                ..it.clone()
+            });
+            let kind = kind.or_else(|| Kind::discovered(&group, &version, resource));
+            kinds.extend(kind.filter(|it| it.origin != Origin::Local).map(Arc::new));
+        }
+    }
+    Ok(kinds)
+}
+
+/// The first version of each kind.
+pub(crate) fn preferred(kinds: &[Arc<Kind>]) -> Vec<&Arc<Kind>> {
+    let mut seen = BTreeSet::new();
+    kinds.iter().filter(|it| seen.insert(&it.id)).collect()
+}
+
+/// Each group and version with its resources.
+async fn discover(cluster: &Cluster) -> Result<Vec<(String, String, Vec<APIResource>)>, Error> {
     let mut versions = vec![(String::new(), "v1".to_owned(), "v1".to_owned())];
     for group in cluster.client().list_api_groups().await?.groups {
         let rest =
@@ -154,15 +228,10 @@ pub(crate) async fn others(cluster: &Cluster, known: &[Kind]) -> Result<Vec<Kind
         });
         jobs.push(listed.boxed());
     }
-    let mut kinds: Vec<Kind> = Vec::new();
-    for ((group, version, _), list) in versions.iter().zip(together(READERS, jobs).await?) {
-        for kind in list.iter().filter_map(|it| Kind::found(group, version, it)) {
-            if !known.iter().chain(&kinds).any(|it| it.is_same(&kind)) {
-                kinds.push(kind);
-            }
-        }
-    }
-    Ok(kinds)
+    let lists = versions.iter().cloned().zip(together(READERS, jobs).await?);
+    Ok(lists
+        .map(|((group, version, _), list)| (group, version, list))
+        .collect())
 }
 
 fn version(groups: &[APIGroup], kind: &Kind) -> Option<String> {

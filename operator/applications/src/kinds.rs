@@ -151,6 +151,11 @@ impl Kind {
 
     /// A kind from a cluster's discovery; none if it can't be part of an application.
     pub fn found(group: &str, version: &str, resource: &APIResource) -> Option<Kind> {
+        Kind::discovered(group, version, resource).filter(|it| it.namespaced)
+    }
+
+    /// A stored kind of either scope from a cluster's discovery.
+    pub fn discovered(group: &str, version: &str, resource: &APIResource) -> Option<Kind> {
         // Views of other objects, and metrics, lack one of these.
         let is_stored = ["create", "list", "watch"]
             .iter()
@@ -160,23 +165,21 @@ impl Kind {
             true => Origin::Local,
             false => Origin::Found,
         };
-        (resource.namespaced && is_stored && !is_record && !resource.name.contains('/')).then(
-            || Kind {
-                id: match origin {
-                    Origin::Local if !group.contains('.') => resource.kind.clone(),
-                    _ => format!("{}.{group}", resource.kind),
-                },
-                group: group.to_owned(),
-                version: version.to_owned(),
-                name: resource.kind.clone(),
-                plural: resource.name.clone(),
-                namespaced: true,
-                switches: Vec::new(),
-                keep_status: false,
-                origin,
-                flaw: None,
+        (is_stored && !is_record && !resource.name.contains('/')).then(|| Kind {
+            id: match origin {
+                Origin::Local if !group.contains('.') => resource.kind.clone(),
+                _ => format!("{}.{group}", resource.kind),
             },
-        )
+            group: group.to_owned(),
+            version: version.to_owned(),
+            name: resource.kind.clone(),
+            plural: resource.name.clone(),
+            namespaced: resource.namespaced,
+            switches: Vec::new(),
+            keep_status: false,
+            origin,
+            flaw: None,
+        })
     }
 
     pub fn is_same(&self, other: &Kind) -> bool {
@@ -238,6 +241,16 @@ impl Kind {
     pub fn application_registration() -> Arc<Kind> {
         let (name, plural) = ("ApplicationRegistration", "applicationregistrations");
         Arc::new(Kind::built_in((GROUP, VERSION, name, plural), false))
+    }
+
+    /// The kinds that only make room for an application.
+    pub fn groundwork() -> [Arc<Kind>; 4] {
+        [
+            Kind::definition(),
+            Kind::application_registration(),
+            Kind::storage_class(),
+            Kind::namespace(),
+        ]
     }
 
     pub fn api_version(&self) -> String {

@@ -27,6 +27,7 @@ pub mod users;
 pub mod webhooks;
 mod workload;
 
+pub use copy::{archive, restore};
 pub use isthmus_resources::Error;
 pub use object::ObjectName;
 pub use selection::Selection;

@@ -1,9 +1,11 @@
 //! An object of any kind, as the API server sent it.
 
 use crate::kinds::Kind;
+use isthmus_resources::backup::ObjectInfo;
 use isthmus_resources::marks;
 use serde::Serialize;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -20,6 +22,45 @@ pub struct ObjectName {
     pub namespace: String,
     /// Its name.
     pub name: String,
+}
+
+impl ObjectName {
+    /// The name in an object's body.
+    pub(crate) fn of(body: &Value) -> ObjectName {
+        let api_version = text(&body["apiVersion"]);
+        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        ObjectName {
+            group: group.to_owned(),
+            version: version.to_owned(),
+            kind: text(&body["kind"]).to_owned(),
+            namespace: text(&body["metadata"]["namespace"]).to_owned(),
+            name: text(&body["metadata"]["name"]).to_owned(),
+        }
+    }
+
+    /// Whether an entry of `includeResources` names it. The entry may omit the group.
+    pub(crate) fn is(&self, entry: &ObjectInfo) -> bool {
+        (&entry.namespace, &entry.name) == (&self.namespace, &self.name)
+            && entry.kind.eq_ignore_ascii_case(&self.kind)
+            && ["", group_name(&self.group)].contains(&entry.group.as_str())
+    }
+}
+
+/// An API group as stork's statuses spell it.
+pub(crate) fn group_name(group: &str) -> &str {
+    if group.is_empty() { "core" } else { group }
+}
+
+impl From<ObjectName> for ObjectInfo {
+    fn from(name: ObjectName) -> ObjectInfo {
+        ObjectInfo {
+            group: group_name(&name.group).to_owned(),
+            version: name.version,
+            kind: name.kind,
+            namespace: name.namespace,
+            name: name.name,
+        }
+    }
 }
 
 impl fmt::Display for ObjectName {
@@ -110,6 +151,10 @@ impl Object {
 
     pub fn label(&self, key: &str) -> Option<&str> {
         self.at(&["metadata", "labels", key]).as_str()
+    }
+
+    pub fn labels(&self) -> BTreeMap<String, String> {
+        serde_json::from_value(self.at(&["metadata", "labels"]).clone()).unwrap_or_default()
     }
 
     pub fn annotation(&self, key: &str) -> Option<&str> {

@@ -22,6 +22,12 @@ pub(crate) const STORAGE_CLASS: &str = "stork.libopenstorage.org/current-storage
 pub(crate) const COPIED: &str = "isthmus.dev/copied";
 /// On a namespace at the destination: the uid of the namespace that its copies came from.
 pub(crate) const ORIGIN: &str = "isthmus.dev/origin";
+/// The label of a restored object: the series of backups that it came from.
+pub(crate) const RESTORED: &str = "isthmus.dev/restored";
+/// On a restored object: the restore's uid, and the object's own name.
+pub(crate) const RESTORED_BY: &str = "isthmus.dev/restored-by";
+/// On a ClusterRoleBinding that was selected for itself, and not for the accounts of an application.
+pub(crate) const ALL_SUBJECTS: &str = "isthmus.dev/all-subjects";
 const SKIP_MODIFY: &str = "stork.libopenstorage.org/skip-modify-resource";
 
 const LABELS: &[&str] = &["metadata", "labels"];
@@ -38,6 +44,8 @@ const MARKS: &[&str] = &[
     STORAGE_CLASS,
     COPIED,
     ORIGIN,
+    RESTORED,
+    RESTORED_BY,
     ACTIVATED,
     STOPPED_BY,
     webhooks::AWAITS_SERVER,
@@ -107,7 +115,7 @@ pub(crate) fn portable(original: &Object, selection: &Selection) -> (Object, Vec
             object.remove(&["spec", "persistentVolumeReclaimPolicy"]);
         }
         MACHINE => machine(&mut object, &mut notes),
-        "ClusterRoleBinding" => {
+        "ClusterRoleBinding" if !object.is_marked(ALL_SUBJECTS) => {
             let mut subjects = object.items(&["subjects"]).to_vec();
             subjects.retain(|subject| is_selected_subject(subject, selection));
             object.set_items(&["subjects"], subjects);

@@ -123,7 +123,7 @@ pub(crate) async fn read_namespaces(
     Ok(living.collect())
 }
 
-fn names(list: &[String], kind: &Kind) -> bool {
+pub(crate) fn names(list: &[String], kind: &Kind) -> bool {
     (list.iter()).any(|name| {
         name.eq_ignore_ascii_case(&kind.name) || name.eq_ignore_ascii_case(&kind.plural)
     })

@@ -41,10 +41,10 @@ pub(crate) async fn list(
     namespaces: &[String],
 ) -> Result<Vec<Object>, Error> {
     if !kind.namespaced {
-        return pages(cluster, kind, "", &[]).await;
+        return pages(cluster, kind, "", None, "").await;
     }
     if namespaces.len() > NAMESPACES_LISTED_SINGLY_MAX {
-        match pages(cluster, kind, "", namespaces).await {
+        match pages(cluster, kind, "", Some(namespaces), "").await {
             // The rights may be given namespace by namespace.
             Err(error) if error.code() == Some(403) => {}
             outcome => return outcome,
@@ -52,9 +52,28 @@ pub(crate) async fn list(
     }
     let mut jobs = Vec::new();
     for namespace in namespaces {
-        jobs.push(pages(cluster, kind, namespace, std::slice::from_ref(namespace)).boxed());
+        jobs.push(
+            pages(
+                cluster,
+                kind,
+                namespace,
+                Some(std::slice::from_ref(namespace)),
+                "",
+            )
+            .boxed(),
+        );
     }
     Ok(together(4, jobs).await?.into_iter().flatten().collect())
+}
+
+/// The objects that match a label selector, in one namespace, or in the whole cluster for "".
+pub(crate) async fn labelled(
+    cluster: &Cluster,
+    kind: &Arc<Kind>,
+    namespace: &str,
+    selector: &str,
+) -> Result<Vec<Object>, Error> {
+    pages(cluster, kind, namespace, None, selector).await
 }
 
 pub(crate) async fn get(
@@ -197,10 +216,12 @@ async fn pages(
     cluster: &Cluster,
     kind: &Arc<Kind>,
     namespace: &str,
-    wanted: &[String],
+    wanted: Option<&[String]>,
+    selector: &str,
 ) -> Result<Vec<Object>, Error> {
     let mut objects = Vec::new();
     let mut options = ListParams::default().limit(PAGE_OBJECTS);
+    options.label_selector = (!selector.is_empty()).then(|| selector.to_owned());
     for _ in 0..PAGES_MAX {
         let request = collection(kind, namespace).list(&options);
         let mut page: Value = (cluster.client().request(request.map_err(unsendable)?)).await?;
@@ -211,7 +232,7 @@ async fn pages(
         };
         for body in bodies {
             let object = Object::new(kind, body);
-            if !kind.namespaced || wanted.iter().any(|name| name == object.namespace()) {
+            if wanted.is_none_or(|it| it.iter().any(|name| name == object.namespace())) {
                 objects.push(object);
             }
         }
@@ -243,7 +264,7 @@ fn collection(kind: &Kind, namespace: &str) -> Request {
 }
 
 /// A name as one segment of a path. Names of roles may hold nearly anything.
-fn segment(name: &str) -> String {
+pub(crate) fn segment(name: &str) -> String {
     let mut escaped = String::new();
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._:".contains(&byte) {

@@ -106,11 +106,13 @@ pub struct RestoreStatus {
     pub backup_path: String,
     /// Isthmus only: the schedule that wrote that backup.
     pub backup_schedule: String,
-    /// Isthmus only: the time whose state that backup holds.
+    /// Isthmus only: the time of the last backup that it has restored.
     #[schemars(with = "Option<String>")]
     pub backup_timestamp: Option<Timestamp>,
     /// Isthmus only: the backup is chosen for good, and the workloads will be started.
     pub committed: bool,
+    /// Isthmus only: the objects are written, and only the start of the workloads is left.
+    pub applied: bool,
     /// Isthmus only: the ID of the backup whose content all volumes have.
     pub volumes_from: String,
 }

@@ -147,7 +147,12 @@ async fn step(job: &Job<'_>) -> Result<(), Error> {
                 namespace: namespace_of(action),
                 namespaces: progress.namespaces,
             };
-            hook::call(&job.site.options, &job.schedule, &moved).await
+            hook::call(
+                &job.site.options,
+                job.schedule.spec.post_failover.as_ref(),
+                &moved,
+            )
+            .await
         }
         (ActionStage::Initial | ActionStage::Final, _) => Ok(()),
     }

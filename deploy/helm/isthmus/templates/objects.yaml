@@ -8,7 +8,7 @@ Each enabled option adds the files and patches of its kustomize component.
   {{- $skipped = append $skipped "storageclass.yaml" }}
 {{- end }}
 {{- if not .Values.operator.enabled }}
-  {{- $skipped = concat $skipped (list "operator.yaml" "operator-rbac.yaml" "pair-rbac.yaml" "applications-rbac.yaml" "volsync-rbac.yaml") }}
+  {{- $skipped = concat $skipped (list "operator.yaml" "operator-rbac.yaml" "pair-rbac.yaml" "applications-rbac.yaml" "volsync-rbac.yaml" "backups-rbac.yaml") }}
 {{- end }}
 {{- $image := print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) }}
 {{- $kustomization := .Files.Get "kubernetes/kustomization.yaml" | fromYaml }}

@@ -48,7 +48,9 @@ impl Arrival {
             arrival.object.set(&["spec", "claimRef"], claim);
             arrival.retain(source);
         }
-        if !task.is_back() {
+        if let Some(owner) = task.restore {
+            owner.mark(&mut arrival.object);
+        } else if !task.is_back() {
             arrival.object.annotate(MIGRATED, "true");
         }
         arrival
@@ -72,7 +74,13 @@ impl Arrival {
         keep_foreign_entries(task, &mut arrival.object, existing);
         // What the other cluster's administrator made for all does not become ours to purge.
         let is_shared = !source.kind.namespaced && source.id() != VOLUME;
-        if !task.is_back() && !existing.is_copy() && !is_shared {
+        if let Some(owner) = task
+            .restore
+            .filter(|_| !is_shared && source.id() != "ServiceAccount")
+        {
+            owner.mark(&mut arrival.object);
+        }
+        if task.makes_copies() && !existing.is_copy() && !is_shared {
             arrival.object.annotate(MIGRATED, "true");
             arrival
                 .notes
@@ -86,7 +94,7 @@ impl Arrival {
 
     /// Says which migration wrote it. Originals, and what we only add to, get no marks.
     pub fn stamp(&mut self, task: Task<'_>, stamp: &Stamp) {
-        if !task.is_back() && self.object.is_copy() {
+        if task.makes_copies() && self.object.is_copy() {
             let object = &mut self.object;
             object.annotate(portable::MIGRATION_NAME, &stamp.migration);
             object.annotate(portable::MIGRATION_NAMESPACE, &stamp.namespace);
@@ -114,7 +122,7 @@ impl Arrival {
             if stopping.contains(switch) {
                 workload::turn_off(object, switch, &value);
                 self.notes.push(switch.describe(&value, &switch.off));
-                if switch.is_replicas() && !task.is_back() {
+                if switch.is_replicas() && task.makes_copies() {
                     object.set(&["metadata", "labels", MIGRATED], "true");
                 }
             } else if object.annotation(&switch.annotation).is_some() {
@@ -204,7 +212,7 @@ fn yield_to_existing(task: Task<'_>, wanted: &mut Object, before: &Object, exist
                 }
             }
         }
-        "ClusterRoleBinding" if !existing.is_copy() => {
+        "ClusterRoleBinding" if !task.has_written(existing) => {
             let subjects = union(before.items(&["subjects"]), wanted.items(&["subjects"]));
             wanted.body = before.body.clone();
             wanted.set_items(&["subjects"], subjects);
@@ -254,7 +262,7 @@ fn keep_foreign_entries(task: Task<'_>, object: &mut Object, existing: &Object) 
                 object.set_items(&[list], all);
             }
         }
-        "ClusterRoleBinding" => {
+        "ClusterRoleBinding" if !existing.is_marked(portable::ALL_SUBJECTS) => {
             let mut foreign = existing.items(&["subjects"]).to_vec();
             foreign.retain(|subject| !is_selected_subject(subject, task.selection));
             object.set_items(&["subjects"], union(object.items(&["subjects"]), &foreign));

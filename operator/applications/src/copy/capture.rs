@@ -58,6 +58,7 @@ impl Capture {
             selection,
             stamp: None,
             capture: None,
+            restore: None,
         };
         let mut origins = read_origins(task).boxed().await?;
         let groundwork = groundwork::read(task, &origins.side).boxed().await?;
@@ -89,6 +90,7 @@ impl Capture {
             selection,
             stamp,
             capture: Some(self),
+            restore: None,
         })
         .boxed()
         .await

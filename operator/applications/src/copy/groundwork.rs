@@ -4,14 +4,14 @@ use super::arrival::Arrival;
 use super::change::{Change, Failure, Verb};
 use super::survey::{Side, Task};
 use crate::inventory::Inventory;
-use crate::kinds::{Kind, Origin};
+use crate::kinds::{Kind, Origin, VOLUME};
 use crate::object::Object;
 use crate::portable::portable;
 use crate::selection::is_skipped;
 use crate::store::{self, READERS, together};
 use crate::{collect, inventory};
 use futures_util::FutureExt;
-use isthmus_resources::Error;
+use isthmus_resources::{Cluster, Error};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,10 +74,21 @@ pub(super) async fn lay(task: Task<'_>, from: &Side, to: &mut Side) -> Result<Ve
 
 /// The cluster-scoped objects that [`lay`] may need for these, as far as they can be read.
 pub(super) async fn read(task: Task<'_>, from: &Side) -> Result<Inventory, Error> {
+    let mut objects = collect::objects(&from.objects, task.selection);
+    objects.extend(
+        collect::claims(&from.objects, task.selection)
+            .into_iter()
+            .filter_map(|it| it.1.ok()),
+    );
+    read_for(&task.route.from, &objects).await
+}
+
+/// The definitions, registrations and storage classes of these objects and volumes.
+pub(super) async fn read_for(cluster: &Cluster, objects: &[&Object]) -> Result<Inventory, Error> {
     let mut wanted = BTreeMap::new();
     let mut want =
         |kind: Arc<Kind>, name: &str| wanted.insert((kind.id.clone(), name.to_owned()), kind);
-    for Object { kind, .. } in collect::objects(&from.objects, task.selection) {
+    for Object { kind, .. } in objects {
         if let Origin::Registered(name) = &kind.origin {
             want(Kind::application_registration(), name);
         }
@@ -88,10 +99,7 @@ pub(super) async fn read(task: Task<'_>, from: &Side) -> Result<Inventory, Error
             );
         }
     }
-    for volume in collect::claims(&from.objects, task.selection)
-        .into_iter()
-        .filter_map(|it| it.1.ok())
-    {
+    for volume in objects.iter().filter(|it| it.id() == VOLUME) {
         want(
             Kind::storage_class(),
             volume.text(&["spec", "storageClassName"]),
@@ -99,7 +107,7 @@ pub(super) async fn read(task: Task<'_>, from: &Side) -> Result<Inventory, Error
     }
     let mut found = Inventory::default();
     for ((_, name), kind) in wanted.iter().filter(|it| !it.0.1.is_empty()) {
-        match store::get(&task.route.from, kind, "", name).await {
+        match store::get(cluster, kind, "", name).await {
             Err(error) if error.code() == Some(403) => {}
             object => object?.into_iter().for_each(|it| found.insert(it)),
         }
@@ -131,7 +139,7 @@ async fn try_supply(task: Task<'_>, named: &Object) -> Result<Option<Change>, Fa
     }
 }
 
-async fn create(task: Task<'_>, source: &Object) -> Result<Option<Change>, Failure> {
+pub(super) async fn create(task: Task<'_>, source: &Object) -> Result<Option<Change>, Failure> {
     let mut arrival = Arrival::fresh(task, source);
     if let Some(stamp) = task.stamp {
         arrival.stamp(task, stamp);
@@ -144,7 +152,7 @@ async fn create(task: Task<'_>, source: &Object) -> Result<Option<Change>, Failu
     Ok(Some(Change::new(source, Verb::Create, arrival.notes)))
 }
 
-async fn await_served(task: Task<'_>, kind: &Kind) -> Result<(), Error> {
+pub(super) async fn await_served(task: Task<'_>, kind: &Kind) -> Result<(), Error> {
     for _ in 0..LOOKS_MAX {
         if task.is_plan() {
             break;
@@ -158,7 +166,7 @@ async fn await_served(task: Task<'_>, kind: &Kind) -> Result<(), Error> {
     Ok(())
 }
 
-async fn namespace(task: Task<'_>, source: &Object) -> Result<Option<Change>, Error> {
+pub(super) async fn namespace(task: Task<'_>, source: &Object) -> Result<Option<Change>, Error> {
     let (verb, outcome) = match store::refresh(task.admin(), source).await {
         Ok(None) => (Verb::Create, create(task, source).await),
         Ok(Some(existing)) if task.is_back() || is_skipped(&existing) => return Ok(None),
@@ -188,7 +196,7 @@ async fn label(
                 .into_iter()
                 .flatten()
             {
-                if namespace.is_copy() || namespace.at(&["metadata", map, key]).is_null() {
+                if task.has_written(namespace) || namespace.at(&["metadata", map, key]).is_null() {
                     namespace.set(&["metadata", map, key], value.clone());
                 }
             }

@@ -16,7 +16,7 @@ use futures_util::FutureExt;
 use isthmus_resources::{Cluster, Error};
 
 /// Objects that are written at once.
-const WORKERS: usize = 4;
+pub(super) const WORKERS: usize = 4;
 
 /// What [`run`] would do now. It writes nothing, so it does not know what the API server would refuse.
 ///
@@ -28,6 +28,7 @@ pub async fn plan(route: &Route, selection: &Selection) -> Result<Vec<Change>, E
         selection,
         stamp: None,
         capture: None,
+        restore: None,
     };
     carry_out(task).boxed().await
 }
@@ -47,6 +48,7 @@ pub async fn run(
         selection,
         stamp: Some(stamp),
         capture: None,
+        restore: None,
     };
     carry_out(task).boxed().await
 }
@@ -126,15 +128,15 @@ async fn write(task: Task<'_>, from: Side, mut to: Side) -> Result<Vec<Change>, 
 }
 
 /// What an object needs comes before it, and what could refuse it comes after it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Rank {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
     Rights,
     Settings,
     Workloads,
     Guards,
 }
 
-fn rank(object: &Object) -> Rank {
+pub(super) fn rank(object: &Object) -> Rank {
     match object.id() {
         "ServiceAccount" | "Role" | "ClusterRole" | "PriorityClass" => Rank::Rights,
         "ResourceQuota" | "LimitRange" => Rank::Guards,

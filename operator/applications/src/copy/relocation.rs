@@ -32,16 +32,12 @@ impl Capture {
     /// Lets its volumes be used on every node of the driver: the other storage cluster has other domains.
     #[must_use]
     pub fn for_other_storage(mut self, driver: &str) -> Capture {
-        let anywhere = json!({"key": format!("topology.{driver}/domain"), "operator": "Exists"});
         self.origins.side.objects.rewrite(|mut object| {
             if object.id() == VOLUME
                 && handle(&object, driver).is_some()
                 && !object.at(&["spec", "nodeAffinity"]).is_null()
             {
-                object.set(
-                    &["spec", "nodeAffinity"],
-                    json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [anywhere]}]}}),
-                );
+                object.set(&["spec", "nodeAffinity"], any_domain(driver));
             }
             Some(object)
         });
@@ -98,7 +94,16 @@ impl Capture {
     }
 }
 
-fn move_reference(reference: &mut Map<String, Value>, namespaces: &BTreeMap<String, String>) {
+/// The node affinity of a volume that every node of the driver can use.
+pub(super) fn any_domain(driver: &str) -> Value {
+    let anywhere = json!({"key": format!("topology.{driver}/domain"), "operator": "Exists"});
+    json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [anywhere]}]}})
+}
+
+pub(super) fn move_reference(
+    reference: &mut Map<String, Value>,
+    namespaces: &BTreeMap<String, String>,
+) {
     if let Some(namespace) = reference
         .get("namespace")
         .and_then(|it| namespaces.get(text(it)))

@@ -12,7 +12,7 @@ use kube::api::PropagationPolicy;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-const FINALIZERS: &[&str] = &["metadata", "finalizers"];
+pub(super) const FINALIZERS: &[&str] = &["metadata", "finalizers"];
 /// They hold a claim or volume while it is in use, which we have checked ourselves. Their controller may not run.
 const PROTECTIONS: [&str; 2] = [
     "kubernetes.io/pvc-protection",
@@ -113,7 +113,7 @@ async fn spare_claims(task: Task<'_>, owner: &Object) -> Result<PropagationPolic
         // A machine owns its claims through DataVolumes, which we can't disown. An original's volume may be deleted
         // with its claim.
         let has_other_owner = claim.owners().iter().any(|link| link["uid"] != owner.uid());
-        if task.is_back() && owner.kind.is_custom() && has_other_owner {
+        if !task.makes_copies() && owner.kind.is_custom() && has_other_owner {
             dependents = PropagationPolicy::Orphan;
         }
     }

@@ -3,6 +3,7 @@
 use super::capture::Capture;
 use super::change::{Change, Direction, Route, Stamp};
 use super::omissions;
+use super::ownership::Owner;
 use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::{Object, text};
@@ -21,11 +22,24 @@ pub(super) struct Task<'a> {
     pub stamp: Option<&'a Stamp>,
     /// Stands in for the cluster that is read.
     pub capture: Option<&'a Capture>,
+    /// Set if the objects come from a backup.
+    pub restore: Option<&'a Owner>,
 }
 
 impl<'a> Task<'a> {
     pub fn is_back(self) -> bool {
         self.route.direction == Direction::Back
+    }
+
+    /// Whether the written objects are marked as a migration's copies.
+    pub fn makes_copies(self) -> bool {
+        !self.is_back() && self.restore.is_none()
+    }
+
+    /// Whether an earlier run of the same kind has written this object.
+    pub fn has_written(self, object: &Object) -> bool {
+        self.restore
+            .map_or_else(|| object.is_copy(), |it| it.owns(object))
     }
 
     pub fn is_plan(self) -> bool {

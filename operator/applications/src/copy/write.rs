@@ -160,14 +160,19 @@ async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Do
     let mut arrival = Arrival::onto(task, source, existing);
     let takes_subjects =
         source.id() == "ClusterRoleBinding" && source.at(&["roleRef"]) == existing.at(&["roleRef"]);
-    let is_foreign = !source.kind.namespaced && source.id() != VOLUME && !existing.is_copy();
+    // A restore has applied its replace policy already.
+    let may_replace = task.restore.is_some() && source.id() != "ClusterRoleBinding";
+    let is_foreign = !source.kind.namespaced
+        && source.id() != VOLUME
+        && !task.has_written(existing)
+        && !may_replace;
     let is_same = arrival.object.body == existing.body;
     if is_foreign && !takes_subjects && (!is_same || source.id() == "ClusterRoleBinding") {
         let why = "the other cluster has its own, which differs and is left as it is";
         return Ok(Done::skip(source, why));
     }
     // After a failback, a changed copy equals its original again. The next failback must know that from the hash.
-    let needs_hash = !task.is_back()
+    let needs_hash = task.makes_copies()
         && source.kind.namespaced
         && existing.annotation(HASH) != Some(arrival.hash.as_str());
     if is_same && !needs_hash {
@@ -221,7 +226,9 @@ async fn replace(
     existing: &Object,
     refusal: Option<Error>,
 ) -> Result<Done, Failure> {
-    if source.id() == VOLUME || (source.id() == CLAIM && (task.is_back() || !existing.is_copy())) {
+    if source.id() == VOLUME
+        || (source.id() == CLAIM && (task.is_back() || !task.has_written(existing)))
+    {
         let why = if existing.is_being_deleted() {
             "it is being deleted in the other cluster; try again when it is gone".to_owned()
         } else {
@@ -232,6 +239,16 @@ async fn replace(
             )
         };
         return Err(refusal.map_or_else(|| Failure::refused(why), Failure::Object));
+    }
+    // Deleting a live hub's object could destroy the cluster or machines that it stands for.
+    if task.restore.is_some()
+        && source.kind.is_custom()
+        && !existing.items(removal::FINALIZERS).is_empty()
+    {
+        let why = refusal.map_or("it is being deleted".to_owned(), |it| it.to_string());
+        return Err(Failure::refused(format!(
+            "it can't be changed in place ({why}), and a restore runs no finalizers; delete it yourself"
+        )));
     }
     let mut arrival = Arrival::fresh(task, source);
     let kept: [&[&str]; 3] = [

@@ -1,0 +1,139 @@
+//! Stops the workloads that a restore replaces, and starts those that it has written.
+
+use super::plan::Plan;
+use crate::claims::{self, Claim};
+use crate::copy::archive::path;
+use crate::copy::ownership::Owner;
+use crate::kinds::{CLAIM, Kind};
+use crate::portable::RECLAIM_POLICY;
+use crate::scale::{self, Scope, Step, Wish};
+use crate::selection::Selection;
+use crate::{cron, store, users, webhooks};
+use isthmus_resources::{Cluster, Error};
+use std::collections::BTreeSet;
+
+impl Plan<'_> {
+    /// Stops the workloads that will be replaced, and returns the pods that still use a claim that will be. Repeat it until there is none.
+    ///
+    /// # Errors
+    /// If the cluster can't be read or written.
+    pub async fn stop(&self) -> Result<Vec<String>, Error> {
+        let cluster = self.request.cluster;
+        let displaced = self
+            .wanted
+            .of(CLAIM)
+            .into_iter()
+            .filter_map(|it| self.displaced(it));
+        let displaced = BTreeSet::from_iter(displaced.map(|it| (it.namespace(), it.name())));
+        let steps = self
+            .steps(&Wish::Stop {
+                by: Some(self.request.owner.uid.clone()),
+            })
+            .await?;
+        if !steps.is_empty() {
+            webhooks::relax(cluster, &self.selection).await?;
+        }
+        // A custom kind's controller may be among the other workloads, and must end its pods first.
+        let (first, rest) =
+            steps.split_at(steps.partition_point(|it| it.is_cron_job() || it.is_custom()));
+        for step in first {
+            step.apply(cluster).await?;
+        }
+        let pods = claims::users(cluster, &displaced).await?;
+        if !pods.is_empty() && !rest.is_empty() {
+            let custom = users::of_custom_kinds(cluster, &self.selection).await?;
+            if pods.iter().any(|it| custom.contains(&format!("pod {it}"))) {
+                return Ok(pods);
+            }
+        }
+        for step in rest {
+            step.apply(cluster).await?;
+        }
+        Ok(pods)
+    }
+
+    /// Starts the restore's workloads, and returns why some did not start.
+    ///
+    /// # Errors
+    /// If the cluster can't be read or written for now.
+    pub async fn start(&self) -> Result<Vec<String>, Error> {
+        let cluster = self.request.cluster;
+        cron::skip_missed_runs(cluster, &self.selection).await?;
+        webhooks::expect_servers(cluster, &self.selection).await?;
+        let mut failures = Vec::new();
+        for step in self.steps(&Wish::Start { stopped_by: None }).await? {
+            match step.apply(cluster).await {
+                Err(error) if !error.is_passing() => {
+                    failures.push(format!("{} did not start: {error}", step.object))
+                }
+                started => drop(started?),
+            }
+        }
+        Ok(failures)
+    }
+
+    async fn steps(&self, wish: &Wish) -> Result<Vec<Step>, Error> {
+        let own = BTreeSet::from_iter(
+            self.wanted
+                .all()
+                .filter(|it| it.kind.is_workload())
+                .map(|it| path(&it.full_name())),
+        );
+        let mut steps =
+            scale::plan(self.request.cluster, &self.selection, wish, Scope::All).await?;
+        steps.retain(|it| own.contains(&path(&it.object)));
+        Ok(steps)
+    }
+}
+
+/// Starts the workloads again that the restore with this uid has stopped. Call it only if that restore has written no object.
+///
+/// # Errors
+/// If the cluster can't be read or written.
+pub async fn undo_stop(cluster: &Cluster, uid: &str, tenant: Option<&str>) -> Result<(), Error> {
+    let mut namespaces = Vec::from_iter(tenant.map(str::to_owned));
+    if namespaces.is_empty() {
+        namespaces.extend(
+            store::list(cluster, &Kind::namespace(), &[])
+                .await?
+                .iter()
+                .map(|it| it.name().to_owned()),
+        );
+    }
+    let mut selection = Selection::everything(namespaces);
+    selection.spec.ignore_owner_references_check = true;
+    let steps = scale::plan(
+        cluster,
+        &selection,
+        &Wish::Start {
+            stopped_by: Some(uid.to_owned()),
+        },
+        Scope::All,
+    )
+    .await?;
+    selection
+        .namespaces
+        .retain(|name| steps.iter().any(|it| it.object.namespace == *name));
+    webhooks::expect_servers(cluster, &selection).await?;
+    for step in steps {
+        step.apply(cluster).await?;
+    }
+    Ok(())
+}
+
+/// Gives the PersistentVolumes of the restore with this uid the reclaim policies that they had in the backup.
+///
+/// # Errors
+/// If a volume can't be read or written.
+pub async fn release_volumes(cluster: &Cluster, uid: &str, driver: &str) -> Result<(), Error> {
+    let mut volumes = store::list(cluster, &Kind::volume(), &[]).await?;
+    let prefix = Owner::volume_prefix(uid);
+    volumes.retain(|it| {
+        it.name().starts_with(&prefix) && it.annotation(RECLAIM_POLICY) == Some("Delete")
+    });
+    let claims = Vec::from_iter(volumes.iter().map(|it| Claim {
+        persistent_volume: it.name().to_owned(),
+        ..Claim::default()
+    }));
+    claims::make_disposable(cluster, &claims, driver).await
+}
