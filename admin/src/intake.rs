@@ -5,18 +5,22 @@ use crate::events::stream;
 use crate::input::{self, BODY_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::server::Connection;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use isthmus_api::endpoint::Endpoint;
-use isthmus_api::{ApiError, endpoints};
+use isthmus_api::{ApiError, BackupFiles, endpoints};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The one path that takes a long body.
+/// The route that takes a part of a backup's files.
+const FILES_PATH: &str = endpoints::stage_files::PATH;
+/// JSON spells a control character with six bytes.
+const FILES_BYTES_MAX: usize = 7 * BackupFiles::PART_BYTES_MAX;
+/// The path that takes a saved kvdb.
 const RECOVER_PATH: &str = endpoints::recover_kvdb::PATH;
 /// The path that may answer with a stream of events.
 const EVENTS_PATH: &str = endpoints::list_events::PATH;
@@ -73,7 +77,9 @@ pub async fn admit(
 ) -> Result<Response, HttpError> {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
-    let limit = match path {
+    let route = head.extensions.get::<MatchedPath>();
+    let limit = match route.map_or(path, MatchedPath::as_str) {
+        FILES_PATH => FILES_BYTES_MAX,
         RECOVER_PATH => SNAPSHOT_BYTES_MAX,
         _ => BODY_BYTES_MAX,
     };

@@ -1,6 +1,9 @@
 //! The admin API's questions to a data node about a repository.
 
-use isthmus_api::{Backup, RepositoryAccess};
+use isthmus_api::{
+    Backup, BackupSet, BackupSetQuery, FilesPart, FilesQuery, RepositoryAccess, StageFiles,
+    StagedFiles,
+};
 use isthmus_catalog::RepositorySettings;
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +30,26 @@ pub enum RepositoryCall {
         /// The time and the id of the last backup on the page before.
         after: Option<(u64, String)>,
     },
+    /// Passes on a client's request.
+    Client {
+        /// The repository's name.
+        name: String,
+        /// Its settings.
+        settings: Box<RepositorySettings>,
+        /// The request.
+        question: ClientQuestion,
+    },
+}
+
+/// A client's request about files or a backup set.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ClientQuestion {
+    /// Stages a part of a backup's files.
+    Stage(StageFiles),
+    /// Reads a part of them.
+    Files(FilesQuery),
+    /// Reads a set's writer.
+    Set(BackupSetQuery),
 }
 
 /// Its answer.
@@ -50,6 +73,12 @@ pub enum RepositoryReply {
         /// Those that can't be read.
         unreadable: u64,
     },
+    /// The part is staged.
+    Staged(StagedFiles),
+    /// The part that was read.
+    Files(FilesPart),
+    /// The set's writer.
+    Set(BackupSet),
     /// Why it failed, and what to do.
     Failed(String),
 }

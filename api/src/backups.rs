@@ -18,8 +18,17 @@ pub struct Backup {
     pub cluster: String,
     /// That cluster's ID.
     pub cluster_id: String,
-    /// Its backup set, which is named after its schedule; null if it was taken by hand.
+    /// Its backup set, which is its schedule's name or a client's `NAMESPACE/NAME`; null if it was taken by hand.
     pub set: Option<String>,
+    /// Rises with each backup of its set, whatever the clocks say, and has gaps; 0 without a set.
+    #[serde(default)]
+    pub sequence: u64,
+    /// The labels that were staged with its files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// The number of its files, if it was made with staged files. It has no schedules then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<u64>,
     /// The name of the snapshot that it was made from.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub snapshot: String,
@@ -92,6 +101,9 @@ pub struct BackupQuery {
     /// Its repository; without this, all are searched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repository: Option<String>,
+    /// For a deletion from a client's set: fail with `BackupCollision` unless this is the set's writer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
     /// For a deletion: the reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
@@ -125,6 +137,15 @@ pub struct CreateBackup {
     /// deleted after that backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
+    /// The ID of staged files to include. The backup has the volumes of `snapshot`, or none without that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<String>,
+    /// With `files` and `writer`: the backup set, as `NAMESPACE/NAME`; at most 320 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set: Option<String>,
+    /// Names the client that writes the set; at most 128 bytes. If the set has another writer, the job fails with `BackupCollision`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
     /// A rate limit in place of the repository's; 0 for none.
     pub bytes_per_second_max: Option<u64>,
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -178,6 +199,9 @@ pub struct RestoreBackup {
     pub volumes: Vec<RestoredVolume>,
     /// Overwrite volumes that exist, after taking a snapshot of them. Without this, an existing name is refused.
     pub in_place: bool,
+    /// With `in_place`: delete that snapshot when the restore succeeds.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub discard_previous: bool,
     /// With `in_place`: disconnect their clients, and end their attachments and publications.
     pub force: bool,
     /// Restore what can be read of a damaged backup, and zeroes for the rest. The job lists those ranges.
@@ -196,6 +220,9 @@ pub struct RestoredVolume {
     pub name: String,
     /// Its name in the backup. By default the same name; for a new volume, else the only one that there is.
     pub from: Option<String>,
+    /// For a new volume: its labels, instead of those in the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<BTreeMap<String, String>>,
 }
 
 /// A restore from a backup has begun.

@@ -185,6 +185,15 @@ endpoints! {
     prune_repository: Operator POST "/v1/repositories/{name}/prune" (name: REPOSITORY) body(PruneRepository) => ObservedJob [202 "The job"];
     /// Makes this cluster the writer of a backup set; its earlier writer stops
     take_over_set: Admin POST "/v1/repositories/{name}/take-over" (name: REPOSITORY) body(TakeOverSet) => ObservedJob [202 "The job"];
+    /// The writer of a backup set
+    get_backup_set: Viewer GET "/v1/repositories/{name}/set" (name: REPOSITORY) query(BackupSetQuery)
+        => BackupSet [200 "OK"] or [409 "The repository can't be read"];
+    /// Stores one part of a later backup's files in the repository, encrypted
+    /// Files that no backup has used are deleted after a week.
+    stage_files: Admin POST "/v1/repositories/{name}/files" (name: REPOSITORY) body(StageFiles) => StagedFiles [200 "Done"];
+    /// One part of a backup's files
+    get_backup_files: Admin GET "/v1/repositories/{name}/files" (name: REPOSITORY) query(FilesQuery)
+        => FilesPart [200 "OK"] or [409 "The files can't be read"];
     /// Restores volumes from a backup
     restore_backup: Admin POST "/v1/repositories/{name}/restore" (name: REPOSITORY) body(RestoreBackup)
         => BackupRestoreBegun [202 "Started; the job shows the progress"] or [404 "No such repository, or no backup is eligible"];

@@ -10,6 +10,7 @@
 
 mod attachments;
 pub mod authority;
+mod backup_files;
 mod backups;
 pub mod caller;
 mod changed_blocks;
@@ -57,6 +58,7 @@ pub mod verdict;
 pub mod volumes;
 
 pub use attachments::*;
+pub use backup_files::*;
 pub use backups::*;
 pub use caller::CALLER_HEADER;
 pub use changed_blocks::*;

@@ -98,6 +98,15 @@ pub struct RepositoryAccess {
     pub keys: Option<S3Keys>,
     /// Let each node ask its cloud's metadata service for S3 credentials.
     pub instance_credentials: bool,
+    /// S3's server-side encryption: `AES256`, `aws:kms` or `aws:kms:dsse`; empty for the bucket's default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_side_encryption: Option<String>,
+    /// The key for `aws:kms` and `aws:kms:dsse`; empty for the default key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kms_key_id: Option<String>,
+    /// The S3 storage class of new objects; empty for the default. Archive classes are refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_class: Option<String>,
     /// The rate limit of each backup; 0 for none.
     pub bytes_per_second_max: Option<u64>,
 }
@@ -148,8 +157,30 @@ pub struct PruneRepository {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TakeOverSet {
-    /// The name of the set, which is that of its schedule.
+    /// The name of the set, which is that of its schedule, or a client's `NAMESPACE/NAME`.
     pub set: String,
+    /// For a client's set: the client that writes it from now on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
+}
+
+/// Names a backup set, and the writer that asks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupSetQuery {
+    /// The set's name.
+    pub set: String,
+    /// For a client's set: the client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
+}
+
+/// The writer of a backup set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupSet {
+    /// Its description; null if the set was never written.
+    pub writer: Option<String>,
+    /// Whether it is the writer that asks. False if the set was never written.
+    pub is_ours: bool,
 }

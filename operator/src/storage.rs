@@ -3,8 +3,9 @@
 use isthmus_api::client::{Answer, Client, ClientError, Options, Route, is_confirmed};
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    ClusterDomain, ClusterDomainsStatus, DomainChange, DomainChanged, DomainState, Published,
-    UnpublishVolume, UpdateAction, UpdateStatus, Volume, VolumeQuery, endpoints,
+    BackupFiles, ClusterDomain, ClusterDomainsStatus, DomainChange, DomainChanged, DomainState,
+    FilesQuery, Published, StageFiles, UnpublishVolume, UpdateAction, UpdateStatus, Volume,
+    VolumeQuery, endpoints,
 };
 use isthmus_resources::Error;
 use serde::de::DeserializeOwned;
@@ -15,6 +16,8 @@ use std::time::Duration;
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// The audit trail takes 512 bytes, and names are ASCII.
 const REASON_CHARACTERS_MAX: usize = 500;
+/// A node that was too slow for one request goes on loading the repository's index, so a later try can succeed.
+const PART_TRIES: usize = 3;
 
 /// The storage cluster.
 #[derive(Debug)]
@@ -225,6 +228,52 @@ impl Storage {
             .into_iter()
             .map(|volume| (volume.name.clone(), volume))
             .collect())
+    }
+
+    /// Stores files in a repository, and returns their id for the request that backs them up.
+    pub async fn stage_files(&self, repository: &str, files: BackupFiles) -> Result<String, Error> {
+        let mut after = None;
+        for part in files.into_parts().map_err(Error::Refused)? {
+            let body = StageFiles { after, part };
+            let staged = self.transfer_part(|| endpoints::stage_files(repository, &body));
+            after = Some(staged.await?.id);
+        }
+        Ok(after.unwrap_or_default())
+    }
+
+    /// All files of a backup, by path. A backup that was made without files is refused.
+    pub async fn backup_files(
+        &self,
+        repository: &str,
+        backup_id: &str,
+    ) -> Result<BTreeMap<String, String>, Error> {
+        let mut all = BackupFiles::default();
+        let mut query = FilesQuery {
+            backup: backup_id.to_owned(),
+            part: 0,
+        };
+        loop {
+            let read = self
+                .transfer_part(|| endpoints::get_backup_files(repository, &query))
+                .await?;
+            all.append(read.part);
+            if !read.has_more {
+                return Ok(all.files);
+            }
+            query.part += 1;
+        }
+    }
+
+    async fn transfer_part<T: DeserializeOwned + 'static>(
+        &self,
+        request: impl Fn() -> Request<T>,
+    ) -> Result<T, Error> {
+        for _ in 1..PART_TRIES {
+            if let Ok(answer) = self.call(request()).await {
+                return Ok(answer);
+            }
+        }
+        self.call(request()).await
     }
 
     async fn change(

@@ -89,6 +89,15 @@ pub fn unlisted(name: &str, why: &str) -> HttpError {
     HttpError::conflict(ApiError::new(format!("repository {name} can't be listed")).because(why))
 }
 
+/// The nodes that can open the repository, or why there are none.
+pub fn nodes_for(facts: &Facts, name: &str) -> Result<Vec<NodeId>, String> {
+    let catalog = &facts.whole_catalog;
+    able_nodes(catalog, &reports(catalog, &facts.observations), name).map_err(|it| {
+        let (why, next) = words(facts, name, it);
+        format!("{why}; {next}")
+    })
+}
+
 async fn list_one(
     cluster: &impl ClusterAccess,
     facts: &Facts,
@@ -97,11 +106,7 @@ async fn list_one(
 ) -> Result<BackupList, String> {
     let catalog = &facts.whole_catalog;
     let record = catalog.repository(name).map_err(|it| it.to_string())?;
-    let nodes =
-        able_nodes(catalog, &reports(catalog, &facts.observations), name).map_err(|it| {
-            let (why, next) = words(facts, name, it);
-            format!("{why}; {next}")
-        })?;
+    let nodes = nodes_for(facts, name)?;
     let mut list = BackupList::default();
     loop {
         let call = RepositoryCall::List {

@@ -39,7 +39,10 @@ impl Handler for endpoints::delete_backup {
         let backup = find(&api, &self.id, self.query.repository.as_deref()).await?;
         let command = RepositoryCommand::Begin {
             name: backup.repository,
-            task: RepositoryTask::Forget { backup: backup.id },
+            task: RepositoryTask::Forget {
+                backup: backup.id,
+                writer: self.query.writer,
+            },
         };
         taking::begin(&api, call.id, cause, command).await
     }

@@ -26,6 +26,15 @@ impl Handler for endpoints::create_backup {
             return shown(&api, *job).await;
         }
         catalog.repository(&wanted.repository)?;
+        if let Some(files) = choice::files(&wanted)? {
+            let command = RepositoryCommand::BackUpFiles {
+                name: wanted.repository,
+                files,
+                snapshot: wanted.snapshot,
+                bytes_per_second_max: wanted.bytes_per_second_max,
+            };
+            return begin(&api, call.id, cause, command).await;
+        }
         if let Some(snapshot) = choice::snapshot(&wanted)? {
             let command = RepositoryCommand::BackUpSnapshot {
                 name: wanted.repository,
@@ -83,7 +92,13 @@ impl Handler for endpoints::prune_repository {
 
 impl Handler for endpoints::take_over_set {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
-        let (name, task) = (self.name, RepositoryTask::TakeOver { set: self.body.set });
+        let (name, task) = (
+            self.name,
+            RepositoryTask::TakeOver {
+                set: self.body.set,
+                writer: self.body.writer,
+            },
+        );
         begin(
             &api,
             call.id,

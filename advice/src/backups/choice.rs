@@ -5,7 +5,7 @@ use crate::rejection::{Rejection, RejectionKind};
 use isthmus_api::{
     ApiError, Backup, BackupChoice, BackupVolume, CreateBackup, RestoredVolume, timestamp,
 };
-use isthmus_catalog::{Catalog, Subjects};
+use isthmus_catalog::{Catalog, ClientFiles, Subjects};
 use isthmus_control::schedules::subjects;
 use isthmus_engine::VolumeId;
 use std::collections::BTreeSet;
@@ -26,6 +26,35 @@ pub fn snapshot(wanted: &CreateBackup) -> Result<Option<String>, Rejection> {
             "all its volumes are backed up: leave out volumes and selector",
         )),
         false => Ok(wanted.snapshot.clone()),
+    }
+}
+
+/// The staged files to back up, if the request names any.
+///
+/// # Errors
+/// If its other fields do not fit.
+pub fn files(wanted: &CreateBackup) -> Result<Option<ClientFiles>, Rejection> {
+    let (id, set) = match (
+        wanted.files.clone(),
+        wanted.set.clone(),
+        wanted.writer.clone(),
+    ) {
+        (None, None, None) => return Ok(None),
+        (Some(id), set, writer) if set.is_some() == writer.is_some() => (id, set.zip(writer)),
+        // Only admins can stage files, so only they can add to a set that a standby follows.
+        _ => {
+            return Err(Rejection::field(
+                "set",
+                "give set, writer and files together",
+            ));
+        }
+    };
+    match wanted.selector.is_some() || !wanted.volumes.is_empty() {
+        true => Err(Rejection::field(
+            "files",
+            "name a held snapshot instead of volumes or a selector",
+        )),
+        false => Ok(Some(ClientFiles { id, set })),
     }
 }
 

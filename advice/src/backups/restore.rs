@@ -38,7 +38,8 @@ pub fn plan(
             backup.id
         ));
     }
-    for (name, source) in wanted.volumes.iter().map(|it| &it.name).zip(sources) {
+    for (target, source) in wanted.volumes.iter().zip(sources) {
+        let name = &target.name;
         let refusal = |why: String, next: &str| {
             let error = ApiError::new(format!("volume {name} was not restored"));
             Err(Rejection::conflict(error.because(why).next(next)))
@@ -72,8 +73,9 @@ pub fn plan(
             }
             Some((id, _)) => Destination::Existing(id),
             None => {
-                let (volume, remarks) =
-                    descriptions::new_volume(catalog, name, &description(source));
+                let mut description = description(source);
+                description.labels = target.labels.clone().unwrap_or(description.labels);
+                let (volume, remarks) = descriptions::new_volume(catalog, name, &description);
                 notes.extend(remarks);
                 Destination::New(volume)
             }
@@ -102,7 +104,7 @@ pub fn plan(
         },
         volumes,
         force: wanted.force,
-        keeps_before: true,
+        keeps_before: !wanted.discard_previous,
         snapshot: None,
     };
     let answer = BackupRestoreBegun {
@@ -121,6 +123,7 @@ pub fn begun(catalog: &Catalog, job: JobId, mut answer: BackupRestoreBegun) -> B
     let intake = catalog.jobs.get(job).and_then(|it| it.intake());
     let mut existing = intake
         .iter()
+        .filter(|it| it.keeps_before)
         .flat_map(|it| &it.volumes)
         .filter(|(_, it)| !it.is_new);
     let before = existing.find_map(|(id, _)| {

@@ -110,6 +110,10 @@ pub fn waits_for(catalog: &Catalog, id: JobId, job: &RepositoryJob) -> Option<Jo
             users.find(|(other, it)| *other < prune || (*other > prune && it.worker.is_some()));
         found.map(|(other, _)| other)
     };
+    // A takeover needs no lock, and a failover may be waiting for it.
+    if matches!(job.task, RepositoryTask::TakeOver { .. }) {
+        return None;
+    }
     if job.task == RepositoryTask::Prune {
         return before_prune(id);
     }
@@ -126,10 +130,12 @@ pub fn waits_for(catalog: &Catalog, id: JobId, job: &RepositoryJob) -> Option<Jo
             RepositoryTask::Backup(_) | RepositoryTask::Check { .. }
         )
     };
-    // The later backup of a volume builds on the earlier one.
+    // The later backup of a volume builds on the earlier one, and a set's backups are numbered in the order of their jobs.
     let overlaps = |other: &RepositoryJob| {
-        (job.backup().zip(other.backup()))
-            .is_some_and(|(ours, theirs)| ours.volumes.iter().any(|it| theirs.volumes.contains(it)))
+        (job.backup().zip(other.backup())).is_some_and(|(ours, theirs)| {
+            ours.volumes.iter().any(|it| theirs.volumes.contains(it))
+                || (ours.client_set().is_some() && ours.client_set() == theirs.client_set())
+        })
     };
     let older = jobs().take_while(|it| it.0 < id && is_long(job));
     let mut older = older.filter(|it| is_long(it.2)).enumerate();
@@ -147,7 +153,7 @@ fn worker(
     (id, record): (JobId, &JobRecord),
     job: &RepositoryJob,
 ) -> Result<Option<NodeId>, Obstacle> {
-    let is_cutting = job.backup().is_some_and(|it| it.snapshot.is_none());
+    let is_cutting = job.backup().is_some_and(|it| !it.is_ready());
     if is_cutting || (record.worker.is_none() && waits_for(catalog, id, job).is_some()) {
         return Ok(None);
     }

@@ -195,6 +195,7 @@ impl Wanted<'_> {
             volumes: vec![RestoredVolume {
                 name: self.name.to_owned(),
                 from: Some(origin.to_owned()),
+                labels: None,
             }],
             reason: self.reason(),
             ..RestoreBackup::default()

@@ -142,6 +142,7 @@ pub fn delete(cluster: &Cluster, name: &str, repository: &str) -> Result<(), Sta
     }
     let query = BackupQuery {
         repository: Some(repository.to_owned()),
+        writer: None,
         reason: String::new(),
     };
     for backup in find(cluster, name, repository)? {

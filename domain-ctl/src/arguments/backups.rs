@@ -49,6 +49,15 @@ pub struct RepositorySettings {
     /// The certificate of the private authority that has signed the S3 server's, as PEM
     #[arg(long, visible_alias = "cacert", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
+    /// Have S3 encrypt new objects too: AES256, aws:kms or aws:kms:dsse; '' for the bucket's default
+    #[arg(long, value_name = "KIND")]
+    pub server_side_encryption: Option<String>,
+    /// The key for aws:kms and aws:kms:dsse; '' for the default key
+    #[arg(long, value_name = "ID")]
+    pub kms_key_id: Option<String>,
+    /// The S3 storage class of new objects, e.g. STANDARD_IA; '' for the default
+    #[arg(long, value_name = "CLASS")]
+    pub storage_class: Option<String>,
     /// A file with the password that the backups are encrypted with
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,

@@ -61,9 +61,9 @@ pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
         repository,
         volumes: names,
         selector: (!selector.is_empty()).then(|| selector.join(",")),
-        snapshot: None,
         bytes_per_second_max: limit,
         reason,
+        ..CreateBackup::default()
     };
     let begun = client.call(&endpoints::create_backup(&wanted))?;
     jobs::conclude(client, begun, wait.then_some(timeout), |job| {
@@ -111,6 +111,7 @@ pub fn describe(
 ) -> Result<(), Failure> {
     let query = BackupQuery {
         repository,
+        writer: None,
         reason: String::new(),
     };
     output::print(
@@ -127,6 +128,7 @@ pub fn delete(
 ) -> Result<(), Failure> {
     let query = BackupQuery {
         repository,
+        writer: None,
         reason: manner.reason.clone(),
     };
     let begun = client.call(&endpoints::delete_backup(&id, &query))?;
@@ -151,6 +153,10 @@ fn description(backup: &Backup) -> String {
                 .set
                 .clone()
                 .unwrap_or_else(|| "- (taken by hand)".to_owned()),
+        ),
+        (
+            "Files",
+            backup.files.map(|it| it.to_string()).unwrap_or_default(),
         ),
         ("Read", size::format(backup.read_bytes)),
         (

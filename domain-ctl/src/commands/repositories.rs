@@ -168,6 +168,7 @@ pub fn take_over(client: &Client, what: TakeOver) -> Result<(), Failure> {
     })?;
     let wanted = TakeOverSet {
         set: name.clone(),
+        writer: None,
         reason: manner.reason.clone(),
     };
     let begun = client.call(&endpoints::take_over_set(&repository, &wanted))?;
@@ -196,6 +197,9 @@ fn access(given: RepositorySettings) -> Result<(RepositoryAccess, String), Failu
             .transpose()?,
         keys,
         instance_credentials: given.instance_credentials,
+        server_side_encryption: given.server_side_encryption,
+        kms_key_id: given.kms_key_id,
+        storage_class: given.storage_class,
         bytes_per_second_max: given.limit,
     };
     Ok((access, given.reason))

@@ -54,8 +54,8 @@ pub use protection::{
 };
 pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
 pub use repository::{
-    BackupPoint, BackupTask, RepositoryCheck, RepositoryJob, RepositoryRecord, RepositorySettings,
-    RepositoryTask, SealedSecret, VolumeBackups,
+    BackupPoint, BackupTask, ClientFiles, RepositoryCheck, RepositoryJob, RepositoryRecord,
+    RepositorySettings, RepositoryTask, SealedSecret, VolumeBackups,
 };
 pub use restore::{HalfRestore, Restore, RestoreCourse, RestoreEnd};
 pub use schedule::{

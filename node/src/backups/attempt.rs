@@ -2,6 +2,7 @@
 
 use crate::own_state::OwnState;
 use crate::repositories::opening;
+use crate::repositories::writers::writer;
 use crate::transfer_reports::Transfer;
 use isthmus_catalog::{
     Answer, Catalog, Command, JobId, JobRecord, RepositoryRecord, RepositoryTask, Request,
@@ -153,7 +154,7 @@ impl Worker {
         let found = found.and_then(|it| Ok((it.clone(), catalog.repository(&name)?.clone())));
         let (record, known) = found.map_err(|it| Error::Invalid(it.to_string()))?;
         let (prefix, kvdb) = (
-            format!("{} job ", writer(&catalog, &known).token),
+            format!("{} job ", writer(&catalog, &known.settings, None).token),
             own.kvdb.clone(),
         );
         let owner = LockOwner {
@@ -203,9 +204,9 @@ impl Worker {
 }
 
 impl Attempt {
-    /// This cluster as the writer of backup sets.
-    pub fn writer(&self) -> Writer {
-        writer(&self.catalog, &self.known)
+    /// This cluster, or one of its clients, as the writer of backup sets.
+    pub fn writer(&self, client: Option<&str>) -> Writer {
+        writer(&self.catalog, &self.known.settings, client)
     }
 
     /// Sets the rate limit; none or zero for no limit.
@@ -218,18 +219,4 @@ impl Attempt {
 pub async fn confirmed(own: &OwnState) -> Result<Arc<Catalog>, Error> {
     let catalog = own.kvdb.confirm_within(KVDB_WITHIN).await;
     catalog.map_err(|it| VolumeError::Unavailable(format!("kvdb has no majority: {it}")).into())
-}
-
-/// Both sides of a forced generation may be running, so each is a writer of its own.
-fn writer(catalog: &Catalog, known: &RepositoryRecord) -> Writer {
-    let (number, lineage) = (known.settings.writer, &catalog.lineage);
-    Writer {
-        token: format!("{number:016x}{:016x}", lineage.id()),
-        description: format!(
-            "cluster {} (id {:016x}, generation {lineage}, writer {:08x})",
-            catalog.cluster_name,
-            catalog.cluster_id,
-            number >> 32
-        ),
-    }
 }

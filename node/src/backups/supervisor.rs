@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, Worker};
 use super::{restoring, upkeep, writing};
 use crate::own_state::OwnState;
-use crate::repositories::{opening, peers, runtime};
+use crate::repositories::{opening, peers, runtime, writers};
 use crate::tasks;
 use isthmus_catalog::{
     Catalog, Command, IntakeStep, JobCommand, JobId, JobRecord, RepositoryCommand, RepositoryTask,
@@ -62,8 +62,12 @@ async fn work(worker: Worker) {
                 upkeep::check(&attempt, *read_per_mille).await?
             }
             RepositoryTask::Prune => upkeep::prune(&attempt).await?,
-            RepositoryTask::Forget { backup } => upkeep::forget(&attempt, backup).await?,
-            RepositoryTask::TakeOver { set } => upkeep::take_over(&attempt, set).await?,
+            RepositoryTask::Forget { backup, writer } => {
+                upkeep::forget(&attempt, backup, writer.as_deref()).await?
+            }
+            RepositoryTask::TakeOver { set, writer } => {
+                upkeep::take_over(&attempt, set, writer.as_deref()).await?
+            }
         };
         Ok(Command::Repository(Box::new(RepositoryCommand::Finish {
             job,
@@ -84,6 +88,7 @@ async fn work(worker: Worker) {
 async fn give_up(worker: Worker, error: Error) {
     let ((job, fence), name) = (worker.job, &worker.repository);
     let why = match &error {
+        Error::Collision { set, .. } if writers::is_client_set(set) => error.to_string(),
         Error::Collision { set, .. } => {
             format!("{error}: domain-ctl take-over backup-set {set} --repository {name}")
         }

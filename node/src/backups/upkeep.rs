@@ -1,6 +1,7 @@
 //! Checking and pruning a repository, deleting a backup, and taking a backup set over.
 
 use super::attempt::Attempt;
+use crate::repositories::writers::is_client_set;
 use isthmus_api::size;
 use isthmus_catalog::{BackupPoint, TaskResult};
 use isthmus_repository::{Backup, CheckReport, Error, ranges_in_words};
@@ -59,24 +60,41 @@ pub async fn prune(attempt: &Attempt) -> Result<TaskResult, Error> {
     result(attempt, summary).await
 }
 
-pub async fn forget(attempt: &Attempt, backup: &str) -> Result<TaskResult, Error> {
-    attempt
-        .repository
-        .forget(&[backup.to_owned()], &attempt.writer())
-        .await?;
-    result(
-        attempt,
-        format!(
-            "domain-ctl prune repository {} frees its space",
-            attempt.name
-        ),
-    )
-    .await
+pub async fn forget(
+    attempt: &Attempt,
+    backup: &str,
+    client: Option<&str>,
+) -> Result<TaskResult, Error> {
+    let (repository, ids) = (&attempt.repository, [backup.to_owned()]);
+    let set = match repository.find(backup).await {
+        Err(Error::UnknownBackup(_)) => None,
+        found => found?.set,
+    };
+    match client.is_none() && set.as_deref().is_some_and(is_client_set) {
+        // An administrator can't become this set's writer without stopping the client's schedule.
+        true => repository.forget_unclaimed(&ids).await?,
+        false => repository.forget(&ids, &attempt.writer(client)).await?,
+    }
+    let summary = format!(
+        "domain-ctl prune repository {} frees its space",
+        attempt.name
+    );
+    Ok(TaskResult {
+        has_forgotten: client.is_some(),
+        ..result(attempt, summary).await?
+    })
 }
 
-pub async fn take_over(attempt: &Attempt, set: &str) -> Result<TaskResult, Error> {
+pub async fn take_over(
+    attempt: &Attempt,
+    set: &str,
+    client: Option<&str>,
+) -> Result<TaskResult, Error> {
     let before = attempt.repository.set_writer(set).await?;
-    attempt.repository.take_over(set, &attempt.writer()).await?;
+    attempt
+        .repository
+        .take_over(set, &attempt.writer(client))
+        .await?;
     let summary = match before {
         Some(it) => format!("its writer was {}", it.description),
         None => "it had no writer".to_owned(),

@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, confirmed};
 use super::upkeep;
 use super::yielding::{Load, YieldingImage};
-use crate::repositories::peers;
+use crate::repositories::{peers, writers};
 use crate::transfers::reading::ImageReader;
 use isthmus_advice::backups::view::saved_schedules;
 use isthmus_advice::{descriptions, kvdb_recovery};
@@ -64,10 +64,14 @@ fn request(
     task: &BackupTask,
     load: &Load,
 ) -> Option<BackupRequest<YieldingImage<ImageReader>>> {
-    let (catalog, id, writer) = (&attempt.catalog, task.snapshot?, attempt.writer());
-    let snapshot = catalog.snapshots.get(&id)?;
+    let (catalog, writer) = (&attempt.catalog, attempt.writer(None));
+    let (snapshot_id, time_ms) = match task.snapshot {
+        Some(id) => (id.0, catalog.snapshots.get(&id)?.created_ms),
+        None => (0, attempt.record.begun_ms),
+    };
     let volumes = task.volumes.iter().map(|&volume| {
-        let bytes = snapshot.members.get(&volume)?.cut?.bytes;
+        let id = task.snapshot?;
+        let bytes = catalog.snapshots.get(&id)?.members.get(&volume)?.cut?.bytes;
         let base = catalog.backup_base(&attempt.name, volume);
         Some(BackupVolume {
             description: descriptions::describe(catalog, volume, bytes)?,
@@ -85,25 +89,38 @@ fn request(
                 }),
         })
     });
-    let is_own = !attempt.name.starts_with(TENANTS_PREFIX);
+    let is_own = task.files.is_none() && !attempt.name.starts_with(TENANTS_PREFIX);
     let schedules = is_own.then(|| saved_schedules(catalog, &attempt.name));
     // A catalog that is too large to be saved must not stop the volumes' backup.
     let saved = is_own
-        .then(|| kvdb_recovery::save(catalog, true, snapshot.created_ms).ok())
+        .then(|| kvdb_recovery::save(catalog, true, time_ms).ok())
         .flatten();
     let saved = saved.and_then(|it| serde_json::to_vec(&it).ok());
+    let client_set = task.client_set().map(|(name, client)| Set {
+        name: name.clone(),
+        writer: attempt.writer(Some(client)),
+    });
     Some(BackupRequest {
-        // A cluster whose machines were all rolled back uses its job numbers again.
-        token: format!("{}-{}-{}", writer.token, attempt.job.0, snapshot.created_ms),
-        time_ms: snapshot.created_ms,
+        token: match &task.files {
+            // A client that repeats its request gets the same backup, although the staged files are gone.
+            Some(files) => serde_json::json!([files.id, files.set, snapshot_id]).to_string(),
+            // A cluster whose machines were all rolled back uses its job numbers again.
+            None => format!("{}-{}-{time_ms}", writer.token, attempt.job.0),
+        },
+        time_ms,
         cluster_name: catalog.cluster_name.clone(),
         snapshot: SnapshotIdentity {
             cluster_id: catalog.cluster_id,
             lineage: catalog.lineage.0.clone(),
-            snapshot_id: id.0,
+            snapshot_id,
         },
         snapshot_name: task.snapshot_name.clone(),
-        set: task.schedule.clone().map(|name| Set { name, writer }),
+        set: task
+            .schedule
+            .clone()
+            .map(|name| Set { name, writer })
+            .or(client_set),
+        staged: task.files.as_ref().map(|it| it.id.clone()),
         volumes: volumes.collect::<Option<_>>()?,
         schedules: serde_json::to_value(schedules.unwrap_or_default()).ok()?,
         files: Vec::from_iter(saved.map(|it| (KVDB_FILE.to_owned(), it.into()))),
@@ -116,7 +133,7 @@ async fn apply_keep_rules(
     newest: &Backup,
     mut backups: Vec<Backup>,
 ) -> Result<usize, Error> {
-    let Some(set) = &newest.set else {
+    let Some(set) = newest.set.as_ref().filter(|it| !writers::is_client_set(it)) else {
         return Ok(0);
     };
     // The rules may have changed while the backup ran, and restores may have begun.
@@ -148,7 +165,10 @@ async fn apply_keep_rules(
     let mut ids = Vec::from_iter(surplus.into_iter().map(|at| backups[at].id.clone()));
     ids.retain(|id| catalog.restore_from(id).is_none());
     if !ids.is_empty() {
-        attempt.repository.forget(&ids, &attempt.writer()).await?;
+        attempt
+            .repository
+            .forget(&ids, &attempt.writer(None))
+            .await?;
     }
     Ok(ids.len())
 }

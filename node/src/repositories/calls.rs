@@ -1,11 +1,15 @@
 //! Carries the admin API's questions about a repository to a data node, and answers them there.
 
-use super::{opening, runtime};
+use super::{opening, runtime, writers};
 use crate::own_state::OwnState;
 use bytes::Bytes;
-use isthmus_api::{Backup, BackupVolume, SavedSchedule};
+use isthmus_api::{
+    Backup, BackupFiles, BackupSet, BackupVolume, FilesPart, SavedSchedule, StagedFiles,
+};
+use isthmus_catalog::RepositorySettings;
 use isthmus_engine::NodeId;
-use isthmusd_admin::repository_call::{RepositoryCall, RepositoryReply};
+use isthmus_repository::{Error, FILE_LIMITS};
+use isthmusd_admin::repository_call::{ClientQuestion, RepositoryCall, RepositoryReply};
 use isthmusd_data_path::peers::SERVICE_REPOSITORIES;
 use serde::Deserialize;
 use std::sync::Arc;
@@ -19,6 +23,15 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(7800);
 const RUNS_WITHIN: Duration = Duration::from_secs(60);
 /// Half of what a call between nodes may carry.
 const PAGE_BYTES_MAX: usize = 4 << 20;
+
+const _: () = assert!(matches!(
+    FILE_LIMITS,
+    (
+        BackupFiles::COUNT_MAX,
+        BackupFiles::BYTES_MAX,
+        BackupFiles::PART_BYTES_MAX
+    )
+));
 
 /// Opening a repository takes tens of megabytes for a moment, and anyone who may read can cause it.
 static CALLS: Semaphore = Semaphore::const_new(4);
@@ -84,6 +97,14 @@ async fn reply(own: &Arc<OwnState>, call: RepositoryCall) -> Result<RepositoryRe
             let settings = Box::new(settings);
             return Ok(RepositoryReply::Opened { settings, is_new });
         }
+        RepositoryCall::Client {
+            name,
+            settings,
+            question,
+        } => {
+            let reply = serve_client(own, &name, &settings, question).await;
+            return reply.map_err(|it| it.to_string());
+        }
         RepositoryCall::List {
             name,
             settings,
@@ -120,6 +141,39 @@ async fn reply(own: &Arc<OwnState>, call: RepositoryCall) -> Result<RepositoryRe
     })
 }
 
+async fn serve_client(
+    own: &Arc<OwnState>,
+    name: &str,
+    settings: &RepositorySettings,
+    question: ClientQuestion,
+) -> Result<RepositoryReply, Error> {
+    let repository = opening::open(own, name, settings).await?;
+    Ok(match question {
+        ClientQuestion::Stage(it) => {
+            let id = repository
+                .stage(it.after.as_deref(), it.part.labels, it.part.files)
+                .await?;
+            RepositoryReply::Staged(StagedFiles { id })
+        }
+        ClientQuestion::Files(it) => {
+            let (files, has_more) = repository.files(&it.backup, it.part).await?;
+            let part = BackupFiles {
+                files,
+                ..BackupFiles::default()
+            };
+            RepositoryReply::Files(FilesPart { part, has_more })
+        }
+        ClientQuestion::Set(it) => {
+            let ours = writers::writer(&own.kvdb.catalog(), settings, it.writer.as_deref());
+            let found = repository.set_writer(&it.set).await?;
+            RepositoryReply::Set(BackupSet {
+                is_ours: found.as_ref().is_some_and(|it| it.token == ours.token),
+                writer: found.map(|it| it.description),
+            })
+        }
+    })
+}
+
 fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: bool) -> Backup {
     // One that a later version has written may not be understood.
     let saved = backup
@@ -152,6 +206,9 @@ fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: b
         cluster: backup.cluster_name,
         cluster_id: format!("{:016x}", backup.snapshot.cluster_id),
         set: backup.set,
+        sequence: backup.sequence,
+        labels: backup.labels,
+        files: backup.files,
         snapshot: backup.snapshot_name,
         volumes: volumes.collect(),
         read_bytes: backup.read_bytes,

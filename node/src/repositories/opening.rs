@@ -21,6 +21,9 @@ struct Secrets {
     keys: Option<S3Keys>,
     instance_credentials: bool,
     authority_pem: Option<String>,
+    server_side_encryption: Option<String>,
+    kms_key_id: Option<String>,
+    storage_class: Option<String>,
 }
 
 /// The folder of all repositories' caches. It may be deleted at any time.
@@ -87,6 +90,23 @@ pub async fn configure(
     secrets.password = given.password.unwrap_or(secrets.password);
     secrets.authority_pem =
         (given.authority_pem.or(secrets.authority_pem)).filter(|it| !it.is_empty());
+    // A key belongs to the kind of encryption that it was given with.
+    secrets.kms_key_id.take_if(|_| {
+        given
+            .server_side_encryption
+            .as_ref()
+            .is_some_and(|it| !it.starts_with("aws:kms"))
+    });
+    for (kept, given) in [
+        (
+            &mut secrets.server_side_encryption,
+            given.server_side_encryption,
+        ),
+        (&mut secrets.kms_key_id, given.kms_key_id),
+        (&mut secrets.storage_class, given.storage_class),
+    ] {
+        *kept = given.or(kept.take()).filter(|it| !it.is_empty());
+    }
     if has_credentials {
         (secrets.keys, secrets.instance_credentials) = (given.keys, given.instance_credentials);
     }
@@ -145,6 +165,9 @@ fn access(settings: &RepositorySettings, secrets: &Secrets) -> Access {
         endpoint: settings.endpoint.clone(),
         region: settings.region.clone(),
         authority_pem: secrets.authority_pem.clone(),
+        server_side_encryption: secrets.server_side_encryption.clone(),
+        kms_key_id: secrets.kms_key_id.clone(),
+        storage_class: secrets.storage_class.clone(),
         credentials: match secrets.keys.clone() {
             Some(keys) => Credentials::Keys {
                 id: keys.access_key_id.0,

@@ -110,6 +110,7 @@ async fn forget(
     };
     let query = BackupQuery {
         repository: Some(written.repository.clone()),
+        writer: None,
         reason,
     };
     let id = &series[place].id;

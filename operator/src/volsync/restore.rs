@@ -143,6 +143,7 @@ async fn fill(
         volumes: vec![RestoredVolume {
             name: name.to_owned(),
             from: None,
+            labels: None,
         }],
         reason,
         ..RestoreBackup::default()

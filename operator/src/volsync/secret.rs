@@ -57,8 +57,7 @@ pub fn read(values: &BTreeMap<String, String>) -> Result<(String, RepositoryAcce
             secret_access_key: Secret(required("AWS_SECRET_ACCESS_KEY")?.to_owned()),
             session_token: optional("AWS_SESSION_TOKEN").map(|it| Secret(it.to_owned())),
         }),
-        instance_credentials: false,
-        bytes_per_second_max: None,
+        ..RepositoryAccess::default()
     };
     Ok((server, access))
 }

@@ -4,6 +4,7 @@ use parking_lot::Mutex;
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
 use s3s_fs::FileSystem;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::RwLock;
 
@@ -22,6 +23,12 @@ pub struct Faults {
     pub skewed_clock: bool,
     /// Counts all requests.
     pub requests: u64,
+    /// Counts the bytes of downloads.
+    pub downloaded_bytes: u64,
+    /// Each combination of server-side encryption, KMS key and storage class that a new object had.
+    pub object_settings: BTreeSet<[String; 3]>,
+    /// Answers uploads with 503 SlowDown if their key contains this.
+    pub throttle_uploads_of: Option<&'static str>,
 }
 
 pub(crate) struct Service {
@@ -52,6 +59,19 @@ impl Service {
         let _turn = self.turn.write().await;
         self.admit(true)?;
         call.await
+    }
+
+    fn note_settings<T>(&self, request: &S3Request<T>) {
+        let names = [
+            "x-amz-server-side-encryption",
+            "x-amz-server-side-encryption-aws-kms-key-id",
+            "x-amz-storage-class",
+        ];
+        let values = names.map(|name| request.headers.get(name).and_then(|it| it.to_str().ok()));
+        self.faults
+            .lock()
+            .object_settings
+            .insert(values.map(|it| it.unwrap_or_default().to_owned()));
     }
 
     fn admit(&self, is_write: bool) -> S3Result<()> {
@@ -85,6 +105,13 @@ impl S3 for Service {
             request.input.body =
                 Some(s3s::Body::from(body.map_err(|_| s3_error!(IncompleteBody))?).into());
         }
+        self.note_settings(&request);
+        // `s3s-fs` refuses most classes.
+        request.input.storage_class = None;
+        let throttled = self.faults.lock().throttle_uploads_of;
+        if throttled.is_some_and(|it| request.input.key.contains(it)) {
+            return Err(s3_error!(SlowDown));
+        }
         self.write(self.files.put_object(request)).await
     }
 
@@ -98,7 +125,10 @@ impl S3 for Service {
     }
 
     async fn get_object(&self, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
-        self.read(self.files.get_object(request)).await
+        let answer = self.read(self.files.get_object(request)).await?;
+        self.faults.lock().downloaded_bytes +=
+            answer.output.content_length.unwrap_or(0).unsigned_abs();
+        Ok(answer)
     }
 
     async fn head_object(&self, request: S3Request<HeadObjectInput>) -> Answer<HeadObjectOutput> {
@@ -134,6 +164,7 @@ impl S3 for Service {
         &self,
         request: S3Request<CreateMultipartUploadInput>,
     ) -> Answer<CreateMultipartUploadOutput> {
+        self.note_settings(&request);
         self.write(self.files.create_multipart_upload(request))
             .await
     }

@@ -16,6 +16,12 @@ pub struct Access {
     pub region: Option<String>,
     /// The certificates of a private authority. They are trusted instead of the system's.
     pub authority_pem: Option<String>,
+    /// `AES256`, `aws:kms` or `aws:kms:dsse`.
+    pub server_side_encryption: Option<String>,
+    /// The key for the last two.
+    pub kms_key_id: Option<String>,
+    /// The S3 storage class of new objects.
+    pub storage_class: Option<String>,
     /// For the store.
     pub credentials: Credentials,
     /// For the repository's key.
@@ -55,10 +61,17 @@ impl Access {
             "the repository's password is empty",
         )?;
         if let Location::Folder(_) = location {
-            let settings = [&self.endpoint, &self.region, &self.authority_pem];
+            let settings = [
+                &self.endpoint,
+                &self.region,
+                &self.authority_pem,
+                &self.server_side_encryption,
+                &self.kms_key_id,
+                &self.storage_class,
+            ];
             return require(
                 settings.iter().all(|it| it.is_none()) && self.credentials == Credentials::None,
-                "a file:// repository takes no endpoint, region, authority or credentials",
+                "a file:// repository takes no endpoint, region, authority, server-side encryption, storage class or credentials",
             );
         }
         if let Some(endpoint) = &self.endpoint {
@@ -69,6 +82,7 @@ impl Access {
             "a region has only letters, digits and dashes, like eu-west-1",
         )?;
         self.authorities()?;
+        self.check_object_settings()?;
         match &self.credentials {
             Credentials::None => require(false, "an s3:// repository needs credentials"),
             Credentials::Instance => Ok(()),
@@ -85,6 +99,33 @@ impl Access {
                 )
             }
         }
+    }
+
+    fn check_object_settings(&self) -> Result<(), Error> {
+        let encryption = self.server_side_encryption.as_deref();
+        let uses_kms = matches!(encryption, Some("aws:kms" | "aws:kms:dsse"));
+        require(
+            uses_kms || matches!(encryption, None | Some("AES256")),
+            "server-side encryption is AES256, aws:kms or aws:kms:dsse",
+        )?;
+        require(
+            self.kms_key_id
+                .as_deref()
+                .is_none_or(|it| uses_kms && is_name(it, "-_:/.")),
+            "a KMS key is an ID, an alias or an ARN, and needs the server-side encryption aws:kms or aws:kms:dsse",
+        )?;
+        let Some(class) = &self.storage_class else {
+            return Ok(());
+        };
+        require(
+            is_name(class, "-_"),
+            "a storage class is a name like STANDARD_IA",
+        )?;
+        let upper = class.to_ascii_uppercase();
+        require(
+            upper != "GLACIER" && !upper.contains("ARCHIVE"),
+            "objects in an archive storage class can't be read at once, and every backup reads some. Use a class like STANDARD_IA or GLACIER_IR",
+        )
     }
 
     pub(crate) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, Error> {

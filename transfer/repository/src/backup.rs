@@ -2,6 +2,7 @@
 //! the set's head, write the snapshot.
 
 pub(crate) mod copier;
+mod files;
 pub(crate) mod notes;
 mod plan;
 pub(crate) mod request;
@@ -17,10 +18,12 @@ use crate::snapshot::{
     self, Backup, MANIFEST_BYTES_MAX, MANIFEST_NAME, MANIFEST_VERSION, Manifest, OWN_FOLDER,
     Stored, image_name,
 };
+use crate::staging::Staged;
 use crate::task::blocking;
 use crate::tree::writer::{Entry, TreePack};
 use crate::tree::{self, Tree};
 use copier::Copier;
+use files::{Files, LISTS_NAME};
 use isthmus_transfer::Image;
 use notes::{Counts, Notes};
 use plan::{Base, Plan};
@@ -53,7 +56,13 @@ impl Repository {
             repository: self.clone(),
             job,
         };
-        let lock = Lock::shared(self).await?;
+        let staged = request.staged.as_deref().map(Staged::parse).transpose()?;
+        let lock = Lock::shared(self).await;
+        // A collision does not wait for the other writer's prune.
+        if let (Err(Error::Locked { .. }), Some(set)) = (&lock, &request.set) {
+            self.check_writer(&set.name, &set.writer).await?;
+        }
+        let lock = lock?;
         let run = Run {
             repository: self,
             request: &request,
@@ -61,9 +70,13 @@ impl Repository {
             notes: &notes,
             meter,
         };
-        let outcome = Box::pin(run.run()).await;
+        let outcome = Box::pin(run.run(staged)).await;
         if outcome.is_ok() {
             notes.remove().await;
+        }
+        if staged.is_some() && matches!(outcome, Ok(_) | Err(Error::Collision { .. })) {
+            // A later sweep deletes the files if this one fails.
+            let _ = self.sweep_staged(&lock, staged).await;
         }
         lock.release(outcome).await
     }
@@ -78,7 +91,7 @@ struct Run<'a, I> {
 }
 
 impl<I: Image> Run<'_, I> {
-    async fn run(&self) -> Result<Backup, Error> {
+    async fn run(&self, staged: Option<Staged>) -> Result<Backup, Error> {
         let Self {
             repository,
             request,
@@ -105,6 +118,10 @@ impl<I: Image> Run<'_, I> {
             index: &index,
             meter,
         };
+        let files = match staged {
+            Some(staged) => files::store(&copier, &mut uploader, staged).await?,
+            None => Files::default(),
+        };
         for (number, plan) in plans.iter().enumerate() {
             let copied = copier
                 .copy_volume(&mut uploader, number, &request.volumes[number].image, plan)
@@ -115,10 +132,17 @@ impl<I: Image> Run<'_, I> {
             }
             copied?;
         }
-        let root = self.write_trees(&copier, &mut uploader, &plans).await?;
+        let root = self
+            .write_trees(&copier, &mut uploader, &plans, &files)
+            .await?;
         uploader.write_index().await?;
-        self.commit(&index, root, self.manifest(&plans, uploader.counts()))
-            .await
+        self.commit(
+            &index,
+            root,
+            &files,
+            self.manifest(&plans, &files, uploader.counts()),
+        )
+        .await
     }
 
     fn finished(&self, backups: &[Stored]) -> Option<Backup> {
@@ -189,10 +213,11 @@ impl<I: Image> Run<'_, I> {
         copier: &Copier<'_>,
         uploader: &mut Uploader<'_>,
         plans: &[Plan],
+        staged: &Files,
     ) -> Result<Id, Error> {
         // In a pack with volume data, these files would keep that data from being pruned.
         uploader.flush().await?;
-        let manifest = json!(self.manifest(plans, uploader.counts())).to_string();
+        let manifest = json!(self.manifest(plans, staged, uploader.counts())).to_string();
         let (mut files, mut own) = (self.request.files.clone(), BTreeMap::new());
         files.push((MANIFEST_NAME.into(), manifest.into()));
         for (name, data) in files {
@@ -203,7 +228,13 @@ impl<I: Image> Run<'_, I> {
             own.insert(name, Entry::File { bytes, content });
         }
         uploader.flush().await?;
-        let mut entries = BTreeMap::new();
+        own.extend(
+            staged
+                .lists_file
+                .clone()
+                .map(|it| (LISTS_NAME.to_owned(), it)),
+        );
+        let mut entries = staged.top.clone();
         for (volume, plan) in self.request.volumes.iter().zip(plans) {
             let entry = Entry::File {
                 bytes: plan.grid.bytes,
@@ -226,6 +257,7 @@ impl<I: Image> Run<'_, I> {
         &self,
         index: &Index,
         root: Id,
+        files: &Files,
         mut manifest: Manifest,
     ) -> Result<Backup, Error> {
         let Self {
@@ -241,11 +273,6 @@ impl<I: Image> Run<'_, I> {
         if index.is_outdated(repository).await? {
             return Err(Error::LockLost);
         }
-        let mut tags = vec!["isthmus".to_owned()];
-        if let Some(set) = &request.set {
-            repository.claim(&set.name, &set.writer).await?;
-            tags.push(format!("set={}", set.name));
-        }
         let mut paths = vec![format!("/{OWN_FOLDER}")];
         paths.extend(
             request
@@ -253,26 +280,58 @@ impl<I: Image> Run<'_, I> {
                 .iter()
                 .map(|it| format!("/{}", image_name(&it.description.name))),
         );
+        paths.extend(files.top.keys().map(|it| format!("/{it}")));
         paths.sort();
-        let file = repository.encode(&json!({
-            "time": request.time()?, "tree": root, "paths": paths, "hostname": request.cluster_name,
-            "username": "isthmus", "tags": tags, "isthmus": manifest,
-        }));
-        manifest.backup.id = Id::of(&file).to_string();
+        let time = request.time()?;
+        let mut encode = |sequence: u64| {
+            manifest.backup.sequence = sequence;
+            let mut tags = vec!["isthmus".to_owned()];
+            if let Some(set) = &request.set {
+                tags.extend([format!("set={}", set.name), format!("sequence={sequence}")]);
+            }
+            repository.encode(&json!({
+                "time": time, "tree": root, "paths": paths, "hostname": request.cluster_name,
+                "username": "isthmus", "tags": tags, "isthmus": manifest,
+            }))
+        };
+        let mut file = encode(0);
+        if let Some(set) = &request.set {
+            let numbered = |sequence| {
+                file = encode(sequence);
+                Some(Id::of(&file))
+            };
+            repository.claim(&set.name, &set.writer, numbered).await?;
+        }
+        let id = Id::of(&file);
         self.lock
-            .put(format!("{}/{}", snapshot::FOLDER, manifest.backup.id), file)
+            .put(format!("{}/{id}", snapshot::FOLDER), file)
             .await?;
+        if let Some(set) = &request.set {
+            // A takeover after this check finds the snapshot, and does not void it.
+            let is_writer = repository.check_writer(&set.name, &set.writer).await;
+            let void = repository.delete_void().await;
+            is_writer?;
+            if void?.contains(&id) {
+                // The set was taken over, and back. Another attempt claims a new head.
+                return Err(Error::LockLost);
+            }
+        }
+        manifest.backup.id = id.to_string();
         Ok(manifest.backup)
     }
 
-    fn manifest(&self, plans: &[Plan], counts: Counts) -> Manifest {
+    fn manifest(&self, plans: &[Plan], files: &Files, counts: Counts) -> Manifest {
         let request = self.request;
         Manifest {
             version: MANIFEST_VERSION,
             token: request.token.clone(),
             chunk_bytes: plans.iter().map(|it| it.grid.chunk_bytes).collect(),
+            file_lists: files.lists.clone(),
             backup: Backup {
                 id: String::new(),
+                sequence: 0,
+                labels: files.labels.clone(),
+                files: request.staged.as_ref().map(|_| files.count as u64),
                 time_ms: request.time_ms,
                 cluster_name: request.cluster_name.clone(),
                 snapshot: request.snapshot.clone(),

@@ -10,7 +10,7 @@ use crate::lock::Lock;
 use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::repository::Repository;
-use crate::snapshot::{self, OWN_FOLDER, Stored};
+use crate::snapshot::{self, Stored};
 use crate::task::blocking;
 use crate::tree::{self, Tree};
 use futures_util::StreamExt;
@@ -23,6 +23,7 @@ use std::sync::Arc;
 /// Bounds each list in a report.
 const FINDINGS_MAX: usize = 1000;
 const READS_MAX: usize = 3;
+const SOUND_TREES_MAX: usize = 500_000;
 
 /// What a check found. Its lists have at most 1,000 entries each.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -92,6 +93,8 @@ struct Run<'a> {
     index: Arc<Index>,
     /// By pack number and offset.
     bad_blobs: Arc<HashSet<(u32, u32)>>,
+    /// Folders whose files are all present. Backups share most of them.
+    sound_trees: HashSet<Id>,
     report: CheckReport,
 }
 
@@ -112,6 +115,7 @@ async fn check(
         meter,
         index: index.clone(),
         bad_blobs: Arc::default(),
+        sound_trees: HashSet::new(),
         report,
     };
     for (id, error) in &index.unreadable {
@@ -200,28 +204,42 @@ impl Run<'_> {
         if let Ok(_) | Err(Error::Unreadable { .. }) = &root {
             self.check_volumes(&stored, root.as_ref().ok()).await?;
         }
-        if let Some(folder) = root?.folder(OWN_FOLDER) {
-            let files = tree::reader::read(repository, &index, folder, self.meter)
-                .await?
-                .content;
-            if !self
-                .lost_ranges(
-                    Grid {
-                        bytes: files.len(),
-                        chunk_bytes: 1,
-                    },
-                    files,
-                )
-                .await?
-                .is_empty()
-            {
-                return Err(Error::unreadable(
-                    format!("a file in /{OWN_FOLDER}"),
-                    "its data is damaged or missing",
-                ));
+        self.check_files(&root?).await
+    }
+
+    /// Checks all files but the volumes.
+    async fn check_files(&mut self, root: &Tree) -> Result<(), Error> {
+        for content in root.files_without_suffix(&snapshot::image_name("")) {
+            self.check_content(content).await?;
+        }
+        let (mut walk, mut checked) = (tree::reader::Walk::default(), Vec::new());
+        walk.add(&root.subtrees)?;
+        while let Some(id) = walk.pop() {
+            if !self.sound_trees.contains(&id) {
+                let tree = tree::reader::read(self.repository, &self.index, id, self.meter).await?;
+                walk.add(&tree.subtrees)?;
+                self.check_content(tree.content).await?;
+                checked.push(id);
             }
         }
+        if self.sound_trees.len() < SOUND_TREES_MAX {
+            self.sound_trees.extend(checked);
+        }
         Ok(())
+    }
+
+    async fn check_content(&self, content: IdList) -> Result<(), Error> {
+        let grid = Grid {
+            bytes: content.len(),
+            chunk_bytes: 1,
+        };
+        match self.lost_ranges(grid, content).await?.is_empty() {
+            true => Ok(()),
+            false => Err(Error::unreadable(
+                "a file",
+                "its data is damaged or missing",
+            )),
+        }
     }
 
     async fn check_volumes(&mut self, stored: &Stored, root: Option<&Tree>) -> Result<(), Error> {

@@ -1,10 +1,17 @@
 //! One writer for each backup set: before it changes the set, the writer creates the set's next numbered head.
+//!
+//! A backup's head names its snapshot, which is written next. A takeover voids the snapshots that are named but still absent, and
+//! listings ignore void ones. So a set gains no backup of its old writer once a takeover has returned.
 
 use crate::error::Error;
 use crate::id::Id;
 use crate::repository::Repository;
 use serde::{Deserialize, Serialize};
 
+/// An object here has the name of a snapshot that came too late.
+pub(crate) const VOID: &str = "isthmus/void";
+/// The heads before its own that a takeover examines. Deletions and failed takeovers may have followed an unfinished backup's.
+const EXAMINED_HEADS: u64 = 16;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// A claim is repeated only if another one succeeded meanwhile.
 const CLAIMS_MAX: usize = 100;
@@ -31,12 +38,33 @@ pub struct Writer {
 struct Head {
     set: String,
     writer: Writer,
+    #[serde(default)]
+    snapshot: Option<Id>,
 }
 
 impl Repository {
     /// Makes `writer` the set's writer. The previous one gets [`Error::Collision`] from now on.
     pub async fn take_over(&self, set: &str, writer: &Writer) -> Result<(), Error> {
-        self.write_head(set, writer, true).await
+        let ours = self.write_head(set, writer, true, |_| None).await?;
+        let present = self.store.list_ids("snapshots").await?;
+        for number in ours.saturating_sub(EXAMINED_HEADS).max(1)..ours {
+            let head = match self
+                .load::<Head>(self.head_path(set, number), FILE_BYTES_MAX)
+                .await
+            {
+                Err(Error::Unreadable { .. }) => None,
+                head => head?,
+            };
+            let snapshot = head
+                .filter(|it| it.writer.token != writer.token)
+                .and_then(|it| it.snapshot);
+            if let Some(id) = snapshot.filter(|it| !present.contains(it)) {
+                self.store
+                    .put(&format!("{VOID}/{id}"), "void".into())
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
     /// The set's writer; none if the set was never written.
@@ -49,28 +77,36 @@ impl Repository {
         expect_writer(set, writer, self.set_writer(set).await?)
     }
 
-    /// Writes the next head, unless the set has another writer.
-    pub(crate) async fn claim(&self, set: &str, writer: &Writer) -> Result<(), Error> {
-        self.write_head(set, writer, false).await
+    /// Writes the next head, unless the set has another writer. `snapshot` gives the id of the snapshot for a head's number.
+    pub(crate) async fn claim(
+        &self,
+        set: &str,
+        writer: &Writer,
+        snapshot: impl FnMut(u64) -> Option<Id>,
+    ) -> Result<u64, Error> {
+        self.write_head(set, writer, false, snapshot).await
     }
 
-    async fn write_head(&self, set: &str, writer: &Writer, is_takeover: bool) -> Result<(), Error> {
-        let head = self.encode(&Head {
-            set: set.into(),
-            writer: writer.clone(),
-        });
+    async fn write_head(
+        &self,
+        set: &str,
+        writer: &Writer,
+        is_takeover: bool,
+        mut snapshot: impl FnMut(u64) -> Option<Id>,
+    ) -> Result<u64, Error> {
         let mut last = self.last_head(set).await?;
         for _ in 0..CLAIMS_MAX {
             if !is_takeover {
                 expect_writer(set, writer, self.head_writer(set, last).await?)?;
             }
             last = last.saturating_add(1);
-            if self
-                .store
-                .create(&self.head_path(set, last), head.clone())
-                .await?
-            {
-                return Ok(());
+            let head = self.encode(&Head {
+                set: set.into(),
+                writer: writer.clone(),
+                snapshot: snapshot(last),
+            });
+            if self.store.create(&self.head_path(set, last), head).await? {
+                return Ok(last);
             }
         }
         Err(Error::Throttled(format!(

@@ -8,7 +8,7 @@
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
 //! Reading order: `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
-//! `lock`, `heads`; the operations (`backup`, `restore`, `check`, `prune`).
+//! `lock`, `heads`, `staging`; the operations (`backup`, `restore`, `files`, `check`, `prune`).
 
 mod access;
 mod backup;
@@ -17,6 +17,7 @@ mod check;
 mod chunks;
 mod creation;
 mod error;
+mod files;
 mod heads;
 mod id;
 mod index;
@@ -29,6 +30,7 @@ mod repository;
 mod reserve;
 mod restore;
 mod snapshot;
+mod staging;
 mod store;
 mod task;
 mod tree;
@@ -44,3 +46,4 @@ pub use prune::PruneReport;
 pub use repository::{LockOwner, Repository};
 pub use restore::RestoreRequest;
 pub use snapshot::{Backup, Listing};
+pub use staging::FILE_LIMITS;

@@ -70,6 +70,7 @@ impl Run<'_> {
         if let Some((_, error)) = index.unreadable.first() {
             return Err(error.clone());
         }
+        self.repository.delete_void().await?;
         let used = self.used_packs(&index).await?;
         let (mut report, mut kept, mut doomed) = (
             PruneReport::default(),
@@ -110,6 +111,7 @@ impl Run<'_> {
             leftovers.extend(old.iter().map(|it| (format!("{folder}/{}", it.name), 0)));
         }
         self.delete(leftovers).await?;
+        self.repository.sweep_staged(self.lock, None).await?;
         Ok(report)
     }
 

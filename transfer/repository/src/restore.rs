@@ -1,7 +1,7 @@
 //! Restores a volume from a backup, in ascending order.
 
 mod batch;
-mod fetch;
+pub(crate) mod fetch;
 
 use crate::chunks::{BLOCK_BYTES, Grid, IdList, Zeroes, add_range};
 use crate::error::Error;

@@ -2,7 +2,7 @@
 
 use crate::chunks::{Grid, IdList};
 use crate::error::Error;
-use crate::heads::Writer;
+use crate::heads::{VOID, Writer};
 use crate::id::Id;
 use crate::index::Index;
 use crate::lock::Lock;
@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use isthmus_transfer::{SnapshotIdentity, VolumeDescription};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) const FOLDER: &str = "snapshots";
@@ -44,6 +44,15 @@ pub struct Backup {
     pub snapshot_name: String,
     /// None for a manual backup.
     pub set: Option<String>,
+    /// The number of the set's head that it claimed. Zero without a set.
+    #[serde(default)]
+    pub sequence: u64,
+    /// Staged with its files.
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
+    /// The number of its staged files; none if it was made without.
+    #[serde(default)]
+    pub files: Option<u64>,
     /// Each is the file `/NAME.img`.
     pub volumes: Vec<VolumeDescription>,
     /// As given in the request. They seldom change, so the backups of a listing share them.
@@ -96,6 +105,9 @@ pub(crate) struct Manifest {
     pub token: String,
     /// For each volume.
     pub chunk_bytes: Vec<u64>,
+    /// For each part of the staged files, the blob that lists them.
+    #[serde(default)]
+    pub file_lists: Vec<Id>,
     pub backup: Backup,
 }
 
@@ -103,6 +115,7 @@ pub(crate) struct Manifest {
 pub(crate) struct SnapshotFile {
     pub tree: Id,
     pub paths: Option<Vec<String>>,
+    pub tags: Option<Vec<String>>,
     /// The manifest. restic drops this field when it rewrites a snapshot, so the tree has a copy.
     pub isthmus: Option<Value>,
 }
@@ -131,13 +144,22 @@ impl Repository {
     ///
     /// If one belongs to a set with another writer, nothing is deleted.
     pub async fn forget(&self, ids: &[String], writer: &Writer) -> Result<(), Error> {
+        self.forget_as(ids, Some(writer)).await
+    }
+
+    /// Deletes backups as `restic forget` does, whichever writers their sets have.
+    pub async fn forget_unclaimed(&self, ids: &[String]) -> Result<(), Error> {
+        self.forget_as(ids, None).await
+    }
+
+    async fn forget_as(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
         if let Some(id) = ids.iter().find(|id| Id::parse(id).is_none()) {
             return Err(Error::UnknownBackup(id.clone()));
         }
         self.with_reserve(|| self.try_forget(ids, writer)).await
     }
 
-    async fn try_forget(&self, ids: &[String], writer: &Writer) -> Result<(), Error> {
+    async fn try_forget(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
         let lock = Lock::shared(self).await?;
         let outcome = async {
             let mut doomed = self.list().await?.backups;
@@ -153,8 +175,10 @@ impl Repository {
                 )));
             }
             let sets: BTreeSet<String> = doomed.iter().filter_map(|it| it.set.clone()).collect();
-            for set in &sets {
-                self.claim(set, writer).await?;
+            if let Some(writer) = writer {
+                for set in &sets {
+                    self.claim(set, writer, |_| None).await?;
+                }
             }
             for backup in &doomed {
                 self.store
@@ -164,6 +188,19 @@ impl Repository {
             Ok(())
         };
         lock.release(outcome.await).await
+    }
+
+    /// Deletes the snapshots that a takeover has voided. Returns all void ids.
+    pub(crate) async fn delete_void(&self) -> Result<Vec<Id>, Error> {
+        let void = self.store.list_ids(VOID).await?;
+        if !void.is_empty() {
+            for id in self.store.list_ids(FOLDER).await? {
+                if void.contains(&id) {
+                    self.store.delete(&format!("{FOLDER}/{id}")).await?;
+                }
+            }
+        }
+        Ok(void)
     }
 
     pub(crate) async fn find_stored(&self, id_prefix: &str) -> Result<Stored, Error> {
@@ -192,7 +229,8 @@ impl Repository {
             Ok(ids)
         });
         let mut ids = ids.await?;
-        ids.retain(|id| id.hex().starts_with(id_prefix.as_bytes()));
+        let void = self.store.list_ids(VOID).await?;
+        ids.retain(|id| id.hex().starts_with(id_prefix.as_bytes()) && !void.contains(id));
         let (mut backups, mut skipped, index) =
             (Vec::new(), Listing::default(), tokio::sync::OnceCell::new());
         let mut schedules = Vec::new();
@@ -317,6 +355,13 @@ impl SnapshotFile {
             return Err(unreadable(&"a volume has impossible sizes"));
         }
         manifest.backup.id = id.to_string();
+        // The manifest's copy in the tree is written before the head is claimed.
+        if manifest.backup.sequence == 0 {
+            let mut tags = self.tags.iter().flatten();
+            manifest.backup.sequence = tags
+                .find_map(|it| it.strip_prefix("sequence=")?.parse().ok())
+                .unwrap_or(0);
+        }
         Ok(Some(Stored {
             tree: self.tree,
             manifest,

@@ -62,7 +62,14 @@ pub fn restore(
         return restorer.all(&choice);
     };
     let from = from.volume.clone();
-    let mut begun = restorer.begin(choice, vec![RestoredVolume { name, from }])?;
+    let mut begun = restorer.begin(
+        choice,
+        vec![RestoredVolume {
+            name,
+            from,
+            labels: None,
+        }],
+    )?;
     let text = restorer.finish(&mut begun)?;
     output::print(&begun, |_| text)
 }
@@ -77,6 +84,7 @@ impl Restorer<'_> {
             backup,
             volumes,
             in_place: self.from.in_place,
+            discard_previous: false,
             force: self.manner.force,
             accept_damage: self.from.accept_damage,
             bytes_per_second_max: self.from.limit,
@@ -203,24 +211,35 @@ impl Restorer<'_> {
         let existing = self.client.call(&endpoints::list_volumes())?.items;
         let existing = BTreeSet::from_iter(existing.into_iter().map(|it| it.name));
         let (mut chosen, mut newest) = (Chosen::new(), Vec::new());
+        let without_files = Vec::from_iter(backups.iter().filter(|it| it.files.is_none()).cloned());
         let (mut taken, mut ineligible) = (Vec::new(), Vec::new());
         for name in names.into_iter().cloned() {
             let Some(backup) = choice.by_time(backups, &[&name]) else {
                 ineligible.push(name);
                 continue;
             };
-            newest.push(backup);
+            // A backup with files has no schedules, and must not hide an older one that has them.
+            newest.push(
+                choice
+                    .by_time(&without_files, &[&name])
+                    .and_then(|it| backups.iter().find(|other| other.id == it.id))
+                    .unwrap_or(backup),
+            );
             match existing.contains(&name) && !self.from.in_place {
                 true => taken.push(name),
                 false => chosen
                     .entry(backup.id.as_str())
                     .or_default()
-                    .push(RestoredVolume { name, from: None }),
+                    .push(RestoredVolume {
+                        name,
+                        from: None,
+                        labels: None,
+                    }),
             }
         }
         let nothing = ApiError::new("nothing was restored");
         let mut clusters = BTreeSet::new();
-        newest.sort_by_key(|it| std::cmp::Reverse(it.time_ms));
+        newest.sort_by_key(|it| (it.files.is_some(), std::cmp::Reverse(it.time_ms)));
         newest.retain(|it| clusters.insert(it.cluster_id.as_str()));
         if newest.is_empty() {
             let why = format!("no backup in repository {} is eligible", self.repository);
@@ -295,7 +314,7 @@ impl Restorer<'_> {
     fn backup(&self, id: &str) -> Result<Backup, Failure> {
         let query = BackupQuery {
             repository: Some(self.repository.to_owned()),
-            reason: String::new(),
+            ..BackupQuery::default()
         };
         self.client.call(&endpoints::get_backup(id, &query))
     }

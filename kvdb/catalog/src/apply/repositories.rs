@@ -58,7 +58,21 @@ impl Catalog {
                 name,
                 snapshot,
                 bytes_per_second_max,
-            } => self.back_up_snapshot(name, snapshot, *bytes_per_second_max, cause),
+            } => self.back_up_snapshot(name, snapshot, None, *bytes_per_second_max, cause),
+            RepositoryCommand::BackUpFiles {
+                name,
+                files,
+                snapshot,
+                bytes_per_second_max,
+            } => {
+                files.check()?;
+                match snapshot {
+                    Some(it) => {
+                        self.back_up_snapshot(name, it, Some(files), *bytes_per_second_max, cause)
+                    }
+                    None => self.back_up_files(name, files, cause),
+                }
+            }
             RepositoryCommand::Begin { name, task } => self.begin_task(name, task, cause),
             RepositoryCommand::Finish { job, fence, result } => {
                 self.finish_task((*job, *fence), result, cause)

@@ -1,6 +1,6 @@
 //! Commands about repositories and their jobs. All need level 3.
 
-use crate::record::{BackupPoint, JobId, RepositorySettings};
+use crate::record::{BackupPoint, ClientFiles, JobId, RepositorySettings};
 use isthmus_engine::VolumeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +76,17 @@ pub enum RepositoryCommand {
     DropBases {
         /// Which.
         volumes: BTreeSet<VolumeId>,
+    },
+    /// Begins a backup of staged files, unless the same one is running.
+    BackUpFiles {
+        /// To which repository.
+        name: String,
+        /// The files.
+        files: ClientFiles,
+        /// The name of a held snapshot whose volumes it includes.
+        snapshot: Option<String>,
+        /// The job's rate limit.
+        bytes_per_second_max: Option<u64>,
     },
 }
 

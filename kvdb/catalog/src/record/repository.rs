@@ -106,11 +106,15 @@ pub enum RepositoryTask {
     Forget {
         /// Its id.
         backup: String,
+        /// The client that must be the writer of the backup's set.
+        writer: Option<String>,
     },
     /// Makes this cluster the writer of a backup set.
     TakeOver {
-        /// The name of the set's schedule.
+        /// The set's name.
         set: String,
+        /// The client that writes it; none for a schedule's set.
+        writer: Option<String>,
     },
 }
 
@@ -129,6 +133,31 @@ pub struct BackupTask {
     pub bytes_per_second_max: Option<u64>,
     /// The backup's id, once it is written.
     pub backup: Option<String>,
+    /// A client's files. With them, it may have no volumes and no snapshot.
+    pub files: Option<ClientFiles>,
+}
+
+/// Refers to files that a client has staged in the repository. Their content never enters the catalog.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientFiles {
+    /// Their id there.
+    pub id: String,
+    /// The backup set's name, and the client that writes it.
+    pub set: Option<(String, String)>,
+}
+
+impl BackupTask {
+    /// Whether a worker can begin.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.snapshot.is_some() || self.volumes.is_empty()
+    }
+
+    /// The name of its set and of that set's writer, if that is a client.
+    #[must_use]
+    pub fn client_set(&self) -> Option<&(String, String)> {
+        self.files.as_ref()?.set.as_ref()
+    }
 }
 
 impl RepositoryRecord {

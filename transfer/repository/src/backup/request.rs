@@ -26,12 +26,14 @@ pub struct BackupRequest<I> {
     pub snapshot_name: String,
     /// None for a manual backup.
     pub set: Option<Set>,
-    /// From 1 to 256.
+    /// Up to 256; at least one unless there are staged files.
     pub volumes: Vec<BackupVolume<I>>,
     /// Kept in the manifest.
     pub schedules: serde_json::Value,
     /// Stored under `/.isthmus/`.
     pub files: Vec<(String, Bytes)>,
+    /// The id of a client's staged files. They are stored under `/`.
+    pub staged: Option<String>,
 }
 
 /// One volume of a backup.
@@ -59,7 +61,7 @@ impl<I: Image> BackupRequest<I> {
     pub(super) fn check(&self) -> Result<(), Error> {
         require(!self.token.is_empty(), "a backup needs a token")?;
         require(
-            (1..=VOLUMES_MAX).contains(&self.volumes.len()),
+            (usize::from(self.staged.is_none())..=VOLUMES_MAX).contains(&self.volumes.len()),
             "a backup has from 1 to 256 volumes",
         )?;
         let volumes = self.volumes.iter().map(|it| it.description.name.as_str());
@@ -97,8 +99,14 @@ impl<I: Image> BackupRequest<I> {
             self.token,
             self.cluster_name
         ]);
+        // Staged files add their labels, and an id for each part.
+        let spare_bytes = if self.staged.is_some() {
+            320 << 10
+        } else {
+            64 << 10
+        };
         require(
-            json.to_string().len() < MANIFEST_BYTES_MAX - (64 << 10),
+            json.to_string().len() < MANIFEST_BYTES_MAX - spare_bytes,
             "the labels and schedules are too large for a backup",
         )?;
         self.time().map(drop)

@@ -16,7 +16,7 @@ const REQUEST_BYTES_MAX: u64 = 8 << 20;
 const REQUESTS_MAX: usize = 4;
 
 #[derive(Default)]
-pub(super) struct Fetched {
+pub(crate) struct Fetched {
     /// Lacks the blobs that have no good copy.
     pub blobs: HashMap<Id, Bytes>,
     /// The packs in which a copy was bad or missing.
@@ -24,7 +24,7 @@ pub(super) struct Fetched {
 }
 
 /// Fetches blobs of at most `bytes_max` each.
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     repository: &Repository,
     index: &Index,
     mut ids: Vec<Id>,

@@ -9,7 +9,10 @@ use futures_util::StreamExt;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::path::Path;
-use object_store::{ClientOptions, GetOptions, ObjectStore, ObjectStoreExt, PutMode, RetryConfig};
+use object_store::{
+    Attribute, Attributes, ClientOptions, GetOptions, ObjectStore, ObjectStoreExt, PutMode,
+    PutOptions, RetryConfig,
+};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
@@ -19,6 +22,8 @@ pub(super) struct Bucket {
     client: AmazonS3,
     name: String,
     prefix: String,
+    /// Sent with each new object.
+    attributes: Attributes,
 }
 
 #[derive(Debug)]
@@ -82,6 +87,19 @@ impl Bucket {
                 }
             }
         }
+        for (key, value) in [
+            ("aws_server_side_encryption", &access.server_side_encryption),
+            ("aws_sse_kms_key_id", &access.kms_key_id),
+        ] {
+            if let Some(value) = value {
+                let key = key
+                    .parse()
+                    .map_err(|error: object_store::Error| Error::Invalid(cause(&error)))?;
+                builder = builder.with_config(key, value);
+            }
+        }
+        let class = access.storage_class.clone();
+        let attributes = Attributes::from_iter(class.map(|it| (Attribute::StorageClass, it)));
         let client = builder
             .build()
             .map_err(|error| Error::Invalid(cause(&error)))?;
@@ -89,6 +107,7 @@ impl Bucket {
             client,
             name,
             prefix,
+            attributes,
         })
     }
 
@@ -134,13 +153,13 @@ impl Bucket {
         } else {
             PutMode::Overwrite
         };
+        let options = PutOptions {
+            mode,
+            attributes: self.attributes.clone(),
+            ..PutOptions::default()
+        };
         let (limit, location) = (time_for(data.len() as u64), self.path(path)?);
-        match within(
-            limit,
-            self.client.put_opts(&location, data.into(), mode.into()),
-        )
-        .await?
-        {
+        match within(limit, self.client.put_opts(&location, data.into(), options)).await? {
             Ok(_) => Ok(true),
             Err(error) => match status_and_code(&error) {
                 Some((304 | 412, _)) if if_absent => Ok(false),
@@ -167,9 +186,13 @@ impl Bucket {
         }
         let (limit, location) = (time_for(PART_BYTES), self.path(path)?);
         let explain = |error| self.explain(&error);
-        let mut upload = within(limit, self.client.put_multipart(&location))
-            .await?
-            .map_err(explain)?;
+        let mut upload = within(
+            limit,
+            self.client
+                .put_multipart_opts(&location, self.attributes.clone().into()),
+        )
+        .await?
+        .map_err(explain)?;
         let sent = async {
             for offset in (0..bytes).step_by(PART_BYTES as usize) {
                 let part = read(offset).await?;
@@ -231,6 +254,11 @@ impl Bucket {
         match (status, code.as_str()) {
             (_, "NoSuchBucket") => Error::NoBucket(self.name.clone()),
             (_, "ExpiredToken" | "TokenRefreshRequired") => Error::ExpiredKeys,
+            (400, "InvalidStorageClass" | "InvalidEncryptionAlgorithmError" | "KMS") => {
+                Error::Invalid(format!(
+                    "the store answered {answer}. Check the storage class, the server-side encryption and its key"
+                ))
+            }
             (_, "RequestTimeTooSkewed") => Error::ClockSkew,
             (300..=399, _) | (_, "AuthorizationHeaderMalformed") => {
                 Error::Invalid(WRONG_REGION.into())

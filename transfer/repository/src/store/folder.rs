@@ -20,8 +20,18 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// Creates the last component of the root, and restic's folders.
+    /// Creates the last component of the root, and restic's folders. On a mounted share, it creates the root's parents too.
     pub fn prepare(&self) -> Result<(), Error> {
+        let missing = Vec::from_iter(self.root.ancestors().take_while(|it| !it.exists()));
+        let existing = missing
+            .last()
+            .and_then(|it| it.parent()?.canonicalize().ok());
+        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+        if existing.is_some_and(|it| is_on_share(&mounts, &it)) {
+            for folder in missing.iter().rev() {
+                make_folder(folder).map_err(|error| self.explain(error))?;
+            }
+        }
         make_folder(&self.root).map_err(|error| match (error.kind(), self.root.parent()) {
             (ErrorKind::NotFound, Some(parent)) => Error::Invalid(format!(
                 "the folder {} does not exist. Check that the share is mounted, or create the folder",
@@ -163,6 +173,19 @@ impl Folder {
     }
 }
 
+/// Whether the mount table has the folder on a network file system. Elsewhere, a missing parent suggests an unmounted share.
+fn is_on_share(mounts: &str, folder: &Path) -> bool {
+    let above = mounts.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(1);
+        let (point, kind) = (fields.next()?.replace("\\040", " "), fields.next()?);
+        folder.starts_with(&point).then_some((point.len(), kind))
+    });
+    matches!(
+        above.max_by_key(|it| it.0),
+        Some((_, "nfs" | "nfs4" | "cifs" | "smb3" | "ceph"))
+    )
+}
+
 fn make_folder(folder: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o770).create(folder) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
@@ -188,6 +211,15 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_mounted_network_file_system_is_a_share() {
+        let mounts =
+            "a / ext4 rw\nb /mnt/nas autofs rw\nc:/ /mnt/nas nfs4 rw\nd /mnt/nas/local xfs rw";
+        let found = ["/mnt/nas/a", "/mnt/nas2", "/mnt/nas/local/a"]
+            .map(|it| is_on_share(mounts, Path::new(it)));
+        assert_eq!(found, [true, false, false]);
+    }
 
     #[test]
     fn full_and_read_only_disks_are_explained() {

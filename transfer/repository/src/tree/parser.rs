@@ -40,6 +40,11 @@ impl Tree {
         })
     }
 
+    pub fn files_without_suffix(&self, suffix: &str) -> Vec<IdList> {
+        let nodes = self.nodes.iter().filter(|it| !it.name.ends_with(suffix));
+        nodes.filter_map(|it| self.file(&it.name)).collect()
+    }
+
     pub fn folder(&self, name: &str) -> Option<Id> {
         self.nodes.iter().find(|it| it.name == name)?.subtree
     }

@@ -3,14 +3,16 @@
 use crate::chunks::IdList;
 use crate::error::Error;
 use crate::id::{Hasher, Id};
+use crate::index::Index;
 use crate::pack::{self, Blob, COMPRESSION_LEVEL, Kind, Pack};
 use crate::repository::Repository;
 use isthmus_repository_key::{OVERHEAD_BYTES, random};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek, Write};
 
+#[derive(Clone)]
 pub(crate) enum Entry {
     File { bytes: u64, content: IdList },
     Folder(Id),
@@ -21,6 +23,7 @@ pub(crate) struct TreePack {
     file: File,
     hasher: Hasher,
     blobs: Vec<Blob>,
+    ids: HashSet<Id>,
 }
 
 /// Hashes and counts what passes.
@@ -38,6 +41,7 @@ impl TreePack {
             file,
             hasher: Hasher::new(),
             blobs: Vec::new(),
+            ids: HashSet::new(),
         })
     }
 
@@ -74,7 +78,33 @@ impl TreePack {
             uncompressed_length: narrow(json.bytes)?,
         };
         self.blobs.push(blob);
+        self.ids.insert(blob.id);
         Ok(blob.id)
+    }
+
+    /// The same, unless this pack or a sound one in the index has the tree.
+    pub fn add_unless_stored(
+        &mut self,
+        entries: &BTreeMap<String, Entry>,
+        time: &str,
+        index: &Index,
+    ) -> Result<Id, Error> {
+        let mut json = Tally {
+            inner: io::sink(),
+            hasher: Hasher::new(),
+            bytes: 0,
+        };
+        write_json(&mut json, entries, time).map_err(Error::cache)?;
+        let id = json.hasher.finish();
+        match self.ids.contains(&id)
+            || index
+                .places(id, Kind::Tree)?
+                .iter()
+                .any(|it| it.pack.is_sound)
+        {
+            true => Ok(id),
+            false => self.add(entries, time),
+        }
     }
 
     pub fn finish(mut self) -> Result<(Pack, File), Error> {

@@ -11,8 +11,8 @@ use crate::apply::snapshots::Taker;
 use crate::apply::{Outcome, cut};
 use crate::command::Cause;
 use crate::record::{
-    BackupPoint, BackupTask, Catalog, Hold, JobId, JobOutcome, RepositoryJob, RepositoryRecord,
-    RepositoryTask, RunState, SnapshotRecord, SnapshotState, VolumeBackups,
+    BackupPoint, BackupTask, Catalog, ClientFiles, Hold, JobId, JobOutcome, RepositoryJob,
+    RepositoryRecord, RepositoryTask, RunState, SnapshotRecord, SnapshotState, VolumeBackups,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -75,6 +75,7 @@ impl Catalog {
             schedule: run.map(|(schedule, _)| schedule.to_owned()),
             bytes_per_second_max,
             backup: None,
+            files: None,
         };
         Ok(self.begin_backup_job(name, task, cause))
     }
@@ -84,6 +85,7 @@ impl Catalog {
         &mut self,
         name: &str,
         snapshot: &str,
+        files: Option<&ClientFiles>,
         bytes_per_second_max: Option<u64>,
         cause: &Cause,
     ) -> Result<Outcome, Refusal> {
@@ -91,7 +93,10 @@ impl Catalog {
         let found = self.snapshots.named(snapshot);
         let (id, record) = found.ok_or_else(|| Refusal::UnknownSnapshot(cut(snapshot)))?;
         let is_same = |job: &RepositoryJob| {
-            job.repository == name && job.backup().is_some_and(|it| it.snapshot == Some(id))
+            job.repository == name
+                && job
+                    .backup()
+                    .is_some_and(|it| it.snapshot == Some(id) && it.files.as_ref() == files)
         };
         let running =
             (self.jobs.running()).find(|(_, it)| it.repository_job().is_some_and(is_same));
@@ -119,16 +124,48 @@ impl Catalog {
             schedule: None,
             bytes_per_second_max,
             backup: None,
+            files: files.cloned(),
         };
         let (job, what) = self.begin_backup_job(name, task, cause);
         Ok(Outcome::Audited(Answer::Job(job), what))
     }
 
+    /// Begins a backup without volumes.
+    pub(in crate::apply) fn back_up_files(
+        &mut self,
+        name: &str,
+        files: &ClientFiles,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        self.repository(name)?;
+        let task = BackupTask {
+            volumes: Vec::new(),
+            snapshot_name: String::new(),
+            snapshot: None,
+            schedule: None,
+            bytes_per_second_max: None,
+            backup: None,
+            files: Some(files.clone()),
+        };
+        if let Some((job, ..)) = self
+            .jobs
+            .in_repository(name)
+            .find(|it| it.2.backup() == Some(&task))
+        {
+            return Ok(Outcome::Unchanged(Answer::Job(job)));
+        }
+        self.check_room_for_job()?;
+        let (job, what) = self.begin_backup_job(name, task, cause);
+        Ok(Outcome::Audited(Answer::Job(job), what))
+    }
+
     fn begin_backup_job(&mut self, name: &str, task: BackupTask, cause: &Cause) -> (JobId, String) {
-        let title = format!(
-            "back up {} to repository {name}",
-            self.volumes_in_words(&task.volumes)
-        );
+        let content = match (&task.files, &task.volumes[..]) {
+            (_, []) => "files".to_owned(),
+            (Some(_), volumes) => format!("files and {}", self.volumes_in_words(volumes)),
+            (None, volumes) => self.volumes_in_words(volumes),
+        };
+        let title = format!("back up {content} to repository {name}");
         self.begin_repository_job(name, RepositoryTask::Backup(task), title, cause)
     }
 
@@ -143,7 +180,7 @@ impl Catalog {
         if is_forced {
             return failed("a generation was forced".to_owned());
         }
-        let task = job.backup()?;
+        let task = job.backup().filter(|it| !it.volumes.is_empty())?;
         let name = &task.snapshot_name;
         let Some((snapshot, record)) = self.snapshots.named(name) else {
             return failed(format!("its snapshot {name} was deleted"));
@@ -248,7 +285,8 @@ impl Catalog {
         };
         match &task.schedule {
             Some(schedule) => self.end_named_run(schedule, &task.snapshot_name, state),
-            None if matches!(end.outcome, JobOutcome::Failed(_)) => {
+            // A client reports its own failures, and a backup by hand would not replace its backup.
+            None if matches!(end.outcome, JobOutcome::Failed(_)) && task.files.is_none() => {
                 self.edit_backups(&job.repository, &task.volumes, |it| it.failed = Some(id));
             }
             None => {}

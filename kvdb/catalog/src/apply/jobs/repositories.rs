@@ -10,14 +10,18 @@ use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
 use crate::command::{Cause, TaskResult};
 use crate::record::{
-    Catalog, Intake, IntakeSource, JobId, JobKind, JobOutcome, JobStage, RepositoryCheck,
-    RepositoryJob, RepositoryTask,
+    Catalog, ClientFiles, Intake, IntakeSource, JobId, JobKind, JobOutcome, JobStage,
+    RepositoryCheck, RepositoryJob, RepositoryTask,
 };
 
 /// Keep rules cause a prune at most this often, because it reads the metadata of all backups.
 const PRUNE_EVERY_MS: u64 = 24 * 3_600_000;
 /// The length of a backup's id: SHA-256 in hex.
 const BACKUP_ID_BYTES: usize = 64;
+/// Holds a Kubernetes namespace, a slash and an object's name.
+const SET_BYTES_MAX: usize = 320;
+const WRITER_BYTES_MAX: usize = 128;
+const STAGED_ID_BYTES_MAX: usize = 128;
 
 impl Catalog {
     /// A running restore that reads the backup with this id.
@@ -42,7 +46,8 @@ impl Catalog {
                 read_per_mille: 0..=1000,
             } => format!("check repository {name}"),
             RepositoryTask::Prune => format!("prune repository {name}"),
-            RepositoryTask::Forget { backup } if backup.len() == BACKUP_ID_BYTES => {
+            RepositoryTask::Forget { backup, writer } if backup.len() == BACKUP_ID_BYTES => {
+                writer.as_deref().map_or(Ok(()), check_writer)?;
                 if let Some(job) = self.restore_from(backup) {
                     return Err(Refusal::Invalid(format!(
                         "job {job} is restoring from backup {backup:.8}: wait for it, or run domain-ctl cancel job {job}"
@@ -50,8 +55,8 @@ impl Catalog {
                 }
                 format!("delete backup {backup:.8} from repository {name}")
             }
-            RepositoryTask::TakeOver { set } => {
-                check_name("schedule", set)?;
+            RepositoryTask::TakeOver { set, writer } => {
+                check_set(set, writer.as_deref())?;
                 format!("take over backup set {set} in repository {name}")
             }
             _ => return Err(Refusal::Invalid("this is no valid task".to_owned())),
@@ -103,7 +108,7 @@ impl Catalog {
             .values()
             .filter_map(|(_, left)| left.as_ref());
         let mut ids = points.map(|it| &it.id).chain(&result.backup);
-        let is_ready = job.backup().map(|it| it.snapshot.is_some());
+        let is_ready = job.backup().map(|it| it.is_ready());
         if ids.any(|it| it.len() != BACKUP_ID_BYTES)
             || is_ready != result.backup.as_ref().map(|_| true)
         {
@@ -122,7 +127,7 @@ impl Catalog {
                 damage: result.failure.as_deref().map(cut),
             });
         }
-        if let RepositoryTask::TakeOver { set } = &job.task
+        if let RepositoryTask::TakeOver { set, .. } = &job.task
             && let Some(schedule) = self.schedules.get_mut(set)
         {
             schedule.has_adopted_set |= schedule.plan.repository() == Some(name);
@@ -180,5 +185,49 @@ impl Catalog {
             job.note = cut(why);
         });
         Ok(Outcome::done(true))
+    }
+}
+
+impl ClientFiles {
+    pub(in crate::apply) fn check(&self) -> Result<(), Refusal> {
+        if !(1..=STAGED_ID_BYTES_MAX).contains(&self.id.len()) {
+            return Err(Refusal::Invalid(
+                "this is no ID of staged files: give the one that their last part returned"
+                    .to_owned(),
+            ));
+        }
+        self.set
+            .as_ref()
+            .map_or(Ok(()), |(set, writer)| check_set(set, Some(writer)))
+    }
+}
+
+/// The slash keeps clients' sets apart from those of schedules.
+fn check_set(set: &str, writer: Option<&str>) -> Result<(), Refusal> {
+    let is_name = |it: &str| {
+        !it.is_empty()
+            && it
+                .bytes()
+                .all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
+    };
+    match (set.split_once('/'), writer) {
+        (None, None) => check_name("schedule", set),
+        (Some((namespace, name)), Some(writer))
+            if is_name(namespace) && is_name(name) && set.len() <= SET_BYTES_MAX =>
+        {
+            check_writer(writer)
+        }
+        _ => Err(Refusal::Invalid(format!(
+            "a client's backup set needs a writer, and a name like NAMESPACE/NAME of at most {SET_BYTES_MAX} letters, digits and . _ -"
+        ))),
+    }
+}
+
+fn check_writer(writer: &str) -> Result<(), Refusal> {
+    match (1..=WRITER_BYTES_MAX).contains(&writer.len()) && !writer.contains(char::is_control) {
+        true => Ok(()),
+        false => Err(Refusal::Invalid(format!(
+            "a backup set's writer has 1 to {WRITER_BYTES_MAX} bytes, without control characters"
+        ))),
     }
 }
