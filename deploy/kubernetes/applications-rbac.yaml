@@ -186,6 +186,22 @@ rules:
   - apiGroups: [rabbitmq.com]
     resources: [rabbitmqclusters]
     verbs: [get, list, create, update, delete]
+  # HyperShift: copied, paused and unpaused.
+  - apiGroups: [hypershift.openshift.io]
+    resources: [hostedclusters, hostedcontrolplanes, nodepools]
+    verbs: [get, list, create, update, delete]
+  # Cluster API: copied. Clusters are also paused and unpaused.
+  - apiGroups: [cluster.x-k8s.io]
+    resources: [clusters, machines, machinedeployments, machinehealthchecks, machinesets]
+    verbs: [get, list, create, update, delete]
+  # Cluster API's providers: copied.
+  - apiGroups: [infrastructure.cluster.x-k8s.io]
+    resources: [awsclusters, awsmachines, awsmachinetemplates, azureclusters, azuremachines, azuremachinetemplates, azureclusteridentities, kubevirtclusters, kubevirtmachines, kubevirtmachinetemplates]
+    verbs: [get, list, create, update, delete]
+  # The same.
+  - apiGroups: [capi-provider.agent-install.openshift.io]
+    resources: [agentclusters, agentmachines, agentmachinetemplates]
+    verbs: [get, list, create, update, delete]
   # A migration names the objects that it leaves out, whatever their kind. This right also reveals their contents.
   - apiGroups: ["*"]
     resources: ["*"]

@@ -199,6 +199,12 @@ pub enum Deactivate {
         after_help = "Example:\n  domain-ctl deactivate migrations -n blue"
     )]
     Migrations(applications::Migrated),
+    /// Pause a HyperShift cluster, and stop its control plane in this Kubernetes cluster
+    #[command(
+        name = "hostedcluster",
+        after_help = "Example:\n  domain-ctl deactivate hostedcluster shop -n clusters\nTo undo it, run `activate migrations` in both of its namespaces."
+    )]
+    HostedCluster(applications::Hosted),
 }
 
 /// What to report.

@@ -117,7 +117,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             what: Activate::Migrations(_),
         }
         | Command::Deactivate {
-            what: Deactivate::Migrations(_),
+            what: Deactivate::Migrations(_) | Deactivate::HostedCluster(_),
         }
         | Command::Create {
             what: Create::Applications(_),

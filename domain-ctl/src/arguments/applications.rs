@@ -159,6 +159,19 @@ pub enum Delete {
         #[command(flatten)]
         _kubernetes: KubernetesOptions,
     },
+    /// Kubernetes: the old copy of a moved HyperShift cluster; its machines and volumes stay
+    #[command(name = "hostedcluster")]
+    #[command(
+        after_help = "Examples:\n  domain-ctl delete hostedcluster shop -n clusters --context source --dry-run\n  domain-ctl delete hostedcluster shop -n clusters --context source --yes"
+    )]
+    HostedCluster {
+        /// Which.
+        #[command(flatten)]
+        hosted: Hosted,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// Kubernetes: migration schedules; the applications stay
     #[command(name = "migrationschedules", visible_alias = "migrationschedule")]
     #[command(after_help = "Example:\n  domain-ctl delete migrationschedules blueschedule -n blue")]
@@ -209,6 +222,18 @@ pub struct Migrated {
     /// In all namespaces
     #[arg(short, long, short_alias = 'A')]
     pub all_namespaces: bool,
+    #[command(flatten)]
+    _kubernetes: KubernetesOptions,
+}
+
+/// A hosted cluster to change.
+#[derive(Debug, Args)]
+pub struct Hosted {
+    /// The HostedCluster's name; -n gives its namespace
+    pub name: String,
+    /// List the changes, without making them
+    #[arg(long)]
+    pub dry_run: bool,
     #[command(flatten)]
     _kubernetes: KubernetesOptions,
 }

@@ -7,6 +7,7 @@
 mod actions;
 mod activation;
 mod changes;
+mod control_planes;
 mod domains;
 mod listing;
 mod migrations;
@@ -68,6 +69,9 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
             what: Delete::Applications(what),
         } => match what {
             grammar::Delete::SchedulePolicy { names, .. } => policies::delete(place, names).await,
+            grammar::Delete::HostedCluster { hosted, yes } => {
+                control_planes::delete(place, hosted, *yes).await
+            }
             grammar::Delete::MigrationSchedules(chosen) => schedules::delete(place, chosen).await,
             grammar::Delete::Migrations(chosen) => migrations::delete(place, chosen).await,
         },
@@ -80,6 +84,7 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
             } => domains::activate(place, domain.as_deref(), *all, change).await,
         },
         Command::Deactivate { what } => match what {
+            Deactivate::HostedCluster(hosted) => control_planes::deactivate(place, hosted).await,
             Deactivate::Migrations(migrated) => activation::set(place, migrated, false).await,
             Deactivate::ClusterDomain {
                 domain,

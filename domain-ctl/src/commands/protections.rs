@@ -9,7 +9,7 @@ mod roles;
 mod text;
 mod verification;
 
-pub use roles::{confirm, fail_over, relocate, reverse};
+pub use roles::{agree, confirm, fail_over, relocate, reverse};
 pub use verification::verify;
 
 use super::listing::Kind;

@@ -4,7 +4,7 @@ use crate::inventory::Inventory;
 use crate::kinds::{CLAIM, Origin, VOLUME};
 use crate::object::{Object, items, text};
 use crate::selection::{Selection, is_skipped};
-use crate::workload;
+use crate::{hypershift, workload};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -188,6 +188,9 @@ fn is_left_to_owner(
     inventory: &Inventory,
     selection: &Selection,
 ) -> bool {
+    if hypershift::is_neighbour(object, selection) {
+        return true;
+    }
     let mut owners = object.owners().iter();
     if workload::is_revision(object) {
         // A Deployment hands its annotations down, so only one that it lacks was meant for the ReplicaSet.
@@ -205,7 +208,9 @@ fn is_left_to_owner(
     owners.any(|owner| {
         owner["kind"] == "Pod"
             || object.kind.origin == Origin::Found
-            || (is_made_again && taken.contains(text(&owner["uid"])))
+            || (is_made_again
+                && !hypershift::is_owner(owner)
+                && taken.contains(text(&owner["uid"])))
     })
 }
 

@@ -211,6 +211,17 @@ impl Kind {
             .collect()
     }
 
+    pub fn admission_policy_and_binding() -> [Arc<Kind>; 2] {
+        [
+            ("ValidatingAdmissionPolicy", "validatingadmissionpolicies"),
+            (
+                "ValidatingAdmissionPolicyBinding",
+                "validatingadmissionpolicybindings",
+            ),
+        ]
+        .map(|(name, plural)| Arc::new(Kind::built_in((ADMISSION, "v1", name, plural), false)))
+    }
+
     pub fn claim() -> Arc<Kind> {
         Arc::new(Kind::built_in(NAMESPACED[0], true))
     }

@@ -9,8 +9,11 @@
 pub mod claims;
 mod cloudnativepg;
 mod collect;
+pub mod control_planes;
 pub mod copy;
 pub mod cron;
+mod finalizers;
+mod hypershift;
 mod inventory;
 mod kinds;
 mod machines;

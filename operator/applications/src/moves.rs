@@ -1,8 +1,8 @@
 //! The namespaces that a failover or a failback moves, judged by the destination. The operator and `--dry-run` share this planner.
 
-use crate::claims;
 use crate::scale::{self, Scope, Wish};
 use crate::selection::Selection;
+use crate::{claims, hypershift};
 use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
@@ -62,6 +62,17 @@ pub async fn failover(
             return refuse(
                 "no migration of this schedule has succeeded, so there is nothing to start; see `domain-ctl get migrations` at the source",
             );
+        }
+    }
+    for step in stopped.iter().filter(|it| it.is_hosted_cluster()) {
+        let own = hypershift::control_plane_namespace(&step.object.namespace, &step.object.name);
+        if !namespaces.contains(&own) && !running.contains(&own) {
+            return refuse(&format!(
+                "{} would start with an empty control plane, because namespace {own} does not move with it; \
+                 move both, or annotate it with {}=true in both clusters",
+                step.object,
+                marks::SKIP
+            ));
         }
     }
     let mut tools = BTreeSet::new();

@@ -7,7 +7,7 @@ use crate::inventory::{self, Inventory};
 use crate::kinds::{Kind, Origin};
 use crate::object::{Object, ObjectName};
 use crate::selection::Selection;
-use crate::{cloudnativepg, collect, machines, store, workload};
+use crate::{cloudnativepg, collect, hypershift, machines, store, workload};
 use isthmus_resources::marks::{ACTIVATED, STOPPED_BY};
 use isthmus_resources::{Cluster, Error};
 use serde::Serialize;
@@ -93,9 +93,12 @@ pub async fn plan(
 }
 
 /// CronJobs stop first and start last. Custom kinds stop before the others, which may be their controllers, and start after them.
+/// A HostedCluster stops before the other custom kinds, which its controller would otherwise unpause.
 pub fn put_in_order(steps: &mut [Step]) {
     steps.sort_by_key(|step| {
-        let place = 2 * i8::from(step.is_cron_job()) + i8::from(step.is_custom());
+        let place = 3 * i8::from(step.is_cron_job())
+            + i8::from(step.is_custom())
+            + i8::from(step.is_hosted_cluster());
         if step.wish.starts() { place } else { -place }
     });
 }
@@ -158,6 +161,14 @@ impl Step {
     #[must_use]
     pub fn is_cron_job(&self) -> bool {
         self.kind.id == "CronJob"
+    }
+
+    pub(crate) fn is_hosted_cluster(&self) -> bool {
+        self.kind.id == hypershift::HOSTED_CLUSTER
+    }
+
+    pub(crate) fn is_node_pool(&self) -> bool {
+        self.kind.id == hypershift::NODE_POOL
     }
 
     /// A step of the same workload, for another wish.

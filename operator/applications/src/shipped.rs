@@ -2,7 +2,7 @@
 //!
 //! Each kind is namespaced. It needs a rule in `deploy/kubernetes/applications-rbac.yaml`, and a row in
 //! `docs/custom-kinds.md`. A stop field must end the pods and keep the claims: one that only pauses reconciliation, or
-//! that removes members from a database, does not qualify.
+//! that removes members from a database, does not qualify. The exception is in `hypershift.rs`.
 
 /// Path, type and value, as in an ApplicationRegistration.
 pub(crate) type Stop = (&'static str, &'static str, &'static str);
@@ -52,4 +52,27 @@ pub(crate) const SHIPPED: &[Row] = &[
     ("dragonflydb.io", "v1alpha1", "Dragonfly", &[("spec.replicas", "int", "")]),
     // RabbitMQ's cluster operator, which scales to zero since 2.16.
     ("rabbitmq.com", "v1beta1", "RabbitmqCluster", &[("spec.replicas", "int", "")]),
+    // HyperShift.
+    ("hypershift.openshift.io", "v1beta1", "HostedCluster", &[("spec.pausedUntil", "string", "true")]),
+    ("hypershift.openshift.io", "v1beta1", "HostedControlPlane", &[("spec.pausedUntil", "string", "true")]),
+    ("hypershift.openshift.io", "v1beta1", "NodePool", &[("spec.pausedUntil", "string", "true")]),
+    // Cluster API and its providers. Pausing a Cluster pauses all its objects.
+    ("cluster.x-k8s.io", "v1beta2", "Cluster", &[("spec.paused", "bool", "true")]),
+    ("cluster.x-k8s.io", "v1beta2", "Machine", &[]),
+    ("cluster.x-k8s.io", "v1beta2", "MachineDeployment", &[]),
+    ("cluster.x-k8s.io", "v1beta2", "MachineHealthCheck", &[]),
+    ("cluster.x-k8s.io", "v1beta2", "MachineSet", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta2", "AWSCluster", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta2", "AWSMachine", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta2", "AWSMachineTemplate", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta1", "AzureCluster", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta1", "AzureMachine", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta1", "AzureMachineTemplate", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1beta1", "AzureClusterIdentity", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1alpha1", "KubevirtCluster", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1alpha1", "KubevirtMachine", &[]),
+    ("infrastructure.cluster.x-k8s.io", "v1alpha1", "KubevirtMachineTemplate", &[]),
+    ("capi-provider.agent-install.openshift.io", "v1beta1", "AgentCluster", &[]),
+    ("capi-provider.agent-install.openshift.io", "v1beta1", "AgentMachine", &[]),
+    ("capi-provider.agent-install.openshift.io", "v1beta1", "AgentMachineTemplate", &[]),
 ];

@@ -5,7 +5,7 @@ use crate::inventory::Inventory;
 use crate::kinds::Kind;
 use crate::object::{Object, text};
 use crate::selection::Selection;
-use crate::{collect, scale, workload};
+use crate::{collect, hypershift, scale, workload};
 use isthmus_resources::{Cluster, Error};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,10 +74,11 @@ async fn stopped_by(
     )
     .await?;
     let mut stopped = collect::objects(&workloads, selection);
-    // Suspending a CronJob does not end its Jobs.
+    // Suspending a CronJob does not end its Jobs, and pausing a hosted cluster ends no pod.
     stopped.retain(|it| {
         it.id() != "CronJob" && !workload::is_revision(it) && !workload::switches(it).is_empty()
     });
+    stopped.retain(|it| !hypershift::has_kind(&it.kind));
     let owners = Owners {
         by_uid: (workloads.all().chain(others.all()))
             .map(|it| (it.uid(), it))

@@ -7,6 +7,7 @@
 
 mod checks;
 mod commands;
+mod control_planes;
 mod failover;
 mod killed;
 mod regions;

@@ -235,7 +235,7 @@ fn preview(heading: &str, plan: &RoleChange, consequence: Option<&str>) -> Strin
 }
 
 /// Shows the preview, and fails if an answer is needed and is not yes.
-fn agree(preview: &str, question: &str, must_ask: bool) -> Result<(), Failure> {
+pub fn agree(preview: &str, question: &str, must_ask: bool) -> Result<(), Failure> {
     if !must_ask {
         output::tell(preview);
         return Ok(());

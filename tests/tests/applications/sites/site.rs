@@ -20,6 +20,8 @@ const LOG_LINES: usize = 60;
 
 pub struct Site {
     pub access: Access,
+    /// The namespace of its pairs, schedules and actions.
+    pub namespace: &'static str,
     kubelet: Option<Kubelet>,
     operator: Option<Child>,
     log: NamedTempFile,
@@ -51,6 +53,7 @@ impl Site {
         cluster.apply(include_str!("kubevirt.yaml")).unwrap();
         Site {
             access: storage.access(node),
+            namespace: "blue",
             kubelet: None,
             operator: None,
             log: NamedTempFile::new().unwrap(),
@@ -106,7 +109,7 @@ impl Site {
         fs::read_to_string(&self.log).unwrap()
     }
 
-    /// Runs `domain-ctl` as the cluster's administrator, in namespace blue.
+    /// Runs `domain-ctl` as the cluster's administrator, by default in its namespace.
     pub fn domain_ctl(&self, words: &str) -> Said {
         let output = tool::command(
             None,
@@ -116,7 +119,11 @@ impl Site {
         .env("ISTHMUS_API", self.access.urls())
         .env("KUBECONFIG", self.cluster.kubeconfig())
         .args(words.split_whitespace())
-        .args(["-n", "blue"])
+        .args(
+            ["-n", self.namespace]
+                .iter()
+                .filter(|_| !words.contains(" -n ")),
+        )
         .output()
         .unwrap();
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
@@ -153,10 +160,10 @@ impl Site {
         self.until("ClusterPair", name, "/status/schedulerStatus", "Ready");
     }
 
-    /// An object in namespace blue, or outside of namespaces. Null if there is none.
+    /// An object in its namespace, or outside of namespaces. Null if there is none.
     #[track_caller]
     pub fn get(&self, kind: &str, name: &str) -> Value {
-        match self.cluster.get(kind, "blue", name) {
+        match self.cluster.get(kind, self.namespace, name) {
             Err(refusal) if refusal.code == 404 => Value::Null,
             found => found.unwrap(),
         }
@@ -164,7 +171,9 @@ impl Site {
 
     #[track_caller]
     pub fn patch(&self, kind: &str, name: &str, patch: &Value) {
-        self.cluster.patch(kind, "blue", name, patch).unwrap();
+        self.cluster
+            .patch(kind, self.namespace, name, patch)
+            .unwrap();
     }
 
     /// Waits until a field of an object, named by a JSON pointer, has this value. The object.
