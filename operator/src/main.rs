@@ -2,22 +2,29 @@
 //!
 //! One operator runs in each of the two clusters (decision 49). It keeps no state of its own, so it can be killed at any time.
 //!
-//! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`] and [`volsync`].
+//! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`], [`backups`] and [`volsync`].
 //! They share [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
 //! [`far`] is what they need for a pair with two storage clusters.
 
 mod actions;
+mod backups;
 mod domains;
 mod events;
 mod far;
 mod hook;
+mod jobs;
 mod leftovers;
+mod metrics;
 mod migrations;
+mod names;
 mod options;
 mod pairs;
+mod quiescing;
+mod repositories;
 mod schedules;
 mod server;
 mod site;
+mod snapshots;
 mod storage;
 mod volsync;
 mod workers;

@@ -34,6 +34,12 @@ pub struct Options {
     /// A program that postFailover hooks may run; repeat for more
     #[arg(long, value_name = "PROGRAM")]
     pub allow_hook: Vec<String>,
+    /// An S3 server that BackupLocations may name, as in `https://s3.example.com`; repeat for more [default: any]
+    #[arg(long, value_name = "URL")]
+    pub allow_backup_server: Vec<String>,
+    /// An NFS export that BackupLocations may name, and where all storage nodes have mounted it; repeat for more
+    #[arg(long, value_name = "SERVER:/EXPORT=/FOLDER", value_parser = share)]
+    pub nfs_share: Vec<Share>,
     /// How long a failover waits for a silent source before it fences it; a failback waits six times as long
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub source_timeout: Duration,
@@ -52,9 +58,32 @@ pub struct Options {
     /// How often pairs and schedules are checked
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub check_interval: Duration,
-    /// Answer GET /healthz at this address, such as 127.0.0.1:9446
-    #[arg(long, value_name = "ADDRESS")]
+    /// Answer GET /healthz and /metrics at this address, such as 127.0.0.1:9446
+    // The Helm chart's extraArgs can only repeat it.
+    #[arg(long, value_name = "ADDRESS", overrides_with = "health_listen")]
     pub health_listen: Option<SocketAddr>,
+}
+
+/// An NFS export that the storage nodes have mounted.
+#[derive(Clone, Debug)]
+pub struct Share {
+    /// The file server.
+    pub server: String,
+    /// The exported path, without its first slash.
+    pub export: PathBuf,
+    /// The mount point.
+    pub folder: PathBuf,
+}
+
+fn share(text: &str) -> Result<Share, &'static str> {
+    let form = "write it as files.example.com:/exports/backups=/mnt/backups";
+    let (source, folder) = text.split_once("=/").ok_or(form)?;
+    let (server, export) = source.split_once(":/").ok_or(form)?;
+    Ok(Share {
+        server: server.to_owned(),
+        export: export.into(),
+        folder: format!("/{folder}").into(),
+    })
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {

@@ -4,7 +4,7 @@
 //! have moved there, renews the destination's [`copy`], and starts the run that is due.
 
 mod copy;
-mod runs;
+pub mod runs;
 
 use crate::events::{self, Severity};
 use crate::far::{points, standby};
@@ -144,10 +144,16 @@ pub async fn policy(
     site: &Site,
     schedule: &MigrationSchedule,
 ) -> Result<(Policy, Vec<Pace>), Error> {
-    let name = schedule.policy_name();
-    let namespaced = site
-        .cluster
-        .within::<NamespacedSchedulePolicy>(&namespace_of(schedule));
+    policy_named(site, &namespace_of(schedule), schedule.policy_name()).await
+}
+
+/// The namespace's policy of this name, or else the cluster's.
+pub async fn policy_named(
+    site: &Site,
+    namespace: &str,
+    name: &str,
+) -> Result<(Policy, Vec<Pace>), Error> {
+    let namespaced = site.cluster.within::<NamespacedSchedulePolicy>(namespace);
     let policy = match namespaced.get_opt(name).await? {
         Some(found) => found.policy,
         None => site.cluster.all::<SchedulePolicy>().get(name).await?.policy,

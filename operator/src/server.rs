@@ -42,13 +42,16 @@ async fn serve(options: Options) -> anyhow::Result<()> {
         options,
         place: watch::Sender::new(None),
         handover: Mutex::new(()),
+        locations: Mutex::default(),
     });
     let _health = match site.options.health_listen {
         Some(address) => {
             let listener = TcpListener::bind(address).await;
             let listener = listener
                 .with_context(|| format!("can't listen on {address}; change --health-listen"))?;
-            let routes = axum::Router::new().route("/healthz", axum::routing::get(async || "ok\n"));
+            let routes = axum::Router::new()
+                .route("/healthz", axum::routing::get(async || "ok\n"))
+                .merge(crate::metrics::routes(site.cluster.clone()));
             Some(Task::spawn(async {
                 drop(axum::serve(listener, routes).await)
             }))
@@ -84,6 +87,7 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
     tokio::join!(
         domains::keep(&site),
         restore_webhooks(&site),
+        crate::backups::controllers::keep(own()),
         crate::volsync::controllers::keep(own()),
         keep(cluster.all(), |update| domains::update(own(), update)),
         keep(cluster.all(), |pair| pairs::keep(own(), pair)),
@@ -120,6 +124,7 @@ async fn prepare(cluster: &Cluster) -> Result<(), Error> {
     };
     let mut missing = isthmus_resources::definitions();
     missing.retain(|wanted| !served.iter().any(|it| it.name == wanted.spec.names.plural));
+    let (optional, mut is_waiting) = (isthmus_resources::backup_definitions(), false);
     for definition in &missing {
         match cluster
             .all()
@@ -127,16 +132,18 @@ async fn prepare(cluster: &Cluster) -> Result<(), Error> {
             .await
             .map_err(Error::from)
         {
+            // An upgraded operator may have older rights. The backup controllers report that.
+            Err(error) if !error.is_passing() && optional.contains(definition) => {}
             Err(error) if error.code() != Some(409) => {
                 return Err(Error::Refused(format!(
                     "the definition {} is missing ({error}); run `isthmus-operator crds | kubectl apply -f -`",
                     definition.name_any()
                 )));
             }
-            _ => {}
+            _ => is_waiting = true,
         }
     }
-    if !missing.is_empty() {
+    if is_waiting {
         return Err(Error::Passing(
             "the new definitions are not served yet".to_owned(),
         ));

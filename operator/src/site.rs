@@ -1,10 +1,12 @@
 //! What all controllers share: this site's Kubernetes cluster, the storage, and the options.
 
 use crate::options::Options;
+use crate::repositories::Opened;
 use crate::storage::Storage;
 use isthmus_applications::Selection;
 use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
+use std::collections::BTreeMap;
 use tokio::sync::{Mutex, watch};
 
 /// This site.
@@ -22,6 +24,8 @@ pub struct Site {
     pub place: watch::Sender<Option<Place>>,
     /// Held while a failover's leftovers are stopped here, and while a failback ends that failover.
     pub handover: Mutex<()>,
+    /// The BackupLocations in use, by namespace and name. It only saves opening their repositories again.
+    pub locations: Mutex<BTreeMap<(String, String), Opened>>,
 }
 
 /// Where a Kubernetes cluster is.

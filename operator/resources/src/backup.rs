@@ -7,6 +7,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// An annotation: the schedule that created the backup.
+pub const SCHEDULE_NAME: &str = "stork.libopenstorage.org/applicationBackupScheduleName";
+/// An annotation: Interval, Daily, Weekly or Monthly.
+pub const POLICY_TYPE: &str = "stork.libopenstorage.org/applicationBackupSchedulePolicyType";
+/// An annotation: the ID of the stored backup that this object mirrors. Such an object never runs.
+pub const MIRROR_OF: &str = "isthmus.dev/mirror-of";
+
 kind! {
     /// Backs up the objects and volumes of some namespaces, once.
     ApplicationBackup {
@@ -54,6 +61,24 @@ pub struct BackupSpec {
     pub backup_type: String,
     /// Ignored.
     pub options: BTreeMap<String, String>,
+    /// Only All is supported, which includes virtual machines.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub backup_object_type: String,
+    /// Not supported.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub platform_credential: String,
+    /// Not supported.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rancher_projects: BTreeMap<String, String>,
+    /// Not supported: only Isthmus volumes are backed up.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub csi_snapshot_class_map: BTreeMap<String, String>,
+    /// Ignored: there are no automatic rules.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skip_auto_exec_rules: Option<bool>,
+    /// Ignored: volume data always goes to the location.
+    #[serde(rename = "directKDMP", skip_serializing_if = "Option::is_none")]
+    pub direct_kdmp: Option<bool>,
 }
 
 /// Selects a hub's objects. Objects with the label cluster.open-cluster-management.io/backup are always selected.

@@ -7,6 +7,7 @@
 
 pub mod action;
 pub mod backup;
+pub mod backup_schedule;
 pub mod cluster;
 pub mod domains;
 mod error;
@@ -24,6 +25,7 @@ pub mod times;
 
 pub use action::Action;
 pub use backup::ApplicationBackup;
+pub use backup_schedule::ApplicationBackupSchedule;
 pub use cluster::Cluster;
 pub use domains::{ClusterDomainUpdate, ClusterDomainsStatus};
 pub use error::Error;
@@ -41,7 +43,8 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 /// The definitions of all kinds.
 #[must_use]
 pub fn definitions() -> Vec<CustomResourceDefinition> {
-    vec![
+    let mut all = backup_definitions();
+    all.extend([
         kind::definition::<ClusterPair>(),
         kind::definition::<SchedulePolicy>(),
         kind::definition::<NamespacedSchedulePolicy>(),
@@ -52,5 +55,17 @@ pub fn definitions() -> Vec<CustomResourceDefinition> {
         kind::definition::<ClusterDomainUpdate>(),
         kind::definition::<ApplicationRegistration>(),
         kind::definition::<Rule>(),
+    ]);
+    all
+}
+
+/// The definitions for application backups. The operator does its other work without them.
+#[must_use]
+pub fn backup_definitions() -> Vec<CustomResourceDefinition> {
+    vec![
+        kind::definition::<BackupLocation>(),
+        kind::definition::<ApplicationBackup>(),
+        kind::definition::<ApplicationBackupSchedule>(),
+        kind::definition::<ApplicationRestore>(),
     ]
 }

@@ -52,9 +52,9 @@ pub struct Location {
     #[serde(skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "any_object")]
     pub google_config: Map<String, Value>,
-    /// A Secret in this namespace. Its keys replace the fields of the same names.
+    /// A Secret in this namespace. Its keys replace the fields of the same names; ca.crt holds a private authority.
     pub secret_config: String,
-    /// Creates an ApplicationBackup for each backup that another cluster has written.
+    /// Creates an ApplicationBackup for each stored backup of this namespace that has none.
     pub sync: bool,
 }
 
@@ -112,6 +112,10 @@ pub struct LocationStatus {
     /// The repository's name in the storage cluster.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub repository: String,
+    /// When the space of deleted backups will be freed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub prune_timestamp: Option<jiff::Timestamp>,
 }
 
 /// The result of checking a location.

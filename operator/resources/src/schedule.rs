@@ -163,11 +163,11 @@ impl fmt::Display for Point {
     }
 }
 
-/// One migration of a schedule.
+/// One migration or backup of a schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Run {
-    /// The Migration's name.
+    /// The name of its object.
     pub name: String,
     /// When it started.
     #[schemars(with = "Option<String>")]

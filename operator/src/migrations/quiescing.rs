@@ -1,20 +1,13 @@
 //! A migration's rules, around its check of the volumes or the cut of their point.
 
 use super::save;
-use crate::events::{self, Severity};
+use crate::quiescing::{Quiesced, resume_after_restart};
 use crate::site::{Site, namespace_of};
 use isthmus_applications::Selection;
 use isthmus_applications::rules::{Names, Rules};
 use isthmus_resources::migration::MigrationStage as Stage;
 use isthmus_resources::{Error, Migration, MigrationSchedule, marks};
 use std::sync::Arc;
-use tokio::sync::oneshot;
-
-/// A migration whose `preExecRule` has run. Dropping it, as a deleted migration does, still runs the `postExecRule`.
-struct Quiesced {
-    resume: oneshot::Sender<()>,
-    resumed: tokio::task::JoinHandle<Result<(), Error>>,
-}
 
 pub fn has_rules(migration: &Migration) -> bool {
     !migration.spec.pre_exec_rule.is_empty() || !migration.spec.post_exec_rule.is_empty()
@@ -32,7 +25,7 @@ pub async fn around<T>(
     }
     let quiesced = begin(site, migration, selection).await?;
     let done = work.await;
-    quiesced.end(site, migration).await?;
+    end(quiesced, site, migration).await?;
     done
 }
 
@@ -42,48 +35,20 @@ async fn begin(
     migration: &mut Migration,
     selection: &Selection,
 ) -> Result<Quiesced, Error> {
-    let mut rules = read(site, migration, selection).await?;
+    let rules = read(site, migration, selection).await?;
     check_not_suspended(site, migration).await?;
     migration.status.stage = Stage::PreExecRule;
     save(site, migration).await?;
-    let (site, migration) = (Arc::clone(site), migration.clone());
-    let (report, reported) = oneshot::channel();
-    let (resume, may_resume) = oneshot::channel();
-    let resumed = tokio::spawn(async move {
-        drop(report.send(rules.quiesce().await));
-        drop(may_resume.await);
-        let resumed = rules.resume().await;
-        let failure = resumed.as_ref().err().map(ToString::to_string);
-        for line in rules.warnings.iter().chain(&failure) {
-            events::record(&site.cluster, &migration, Severity::Warning, "Rule", line).await;
-        }
-        resumed
-    });
-    let quiesced = Quiesced { resume, resumed };
-    match reported.await.expect("the task reports") {
-        Ok(()) => Ok(quiesced),
-        Err(error) => {
-            // An event has its failure.
-            drop(quiesced.resume().await);
-            Err(error)
-        }
-    }
+    Quiesced::begin(site, migration, rules).await
 }
 
-impl Quiesced {
-    /// Runs the `postExecRule`.
-    async fn end(self, site: &Site, migration: &mut Migration) -> Result<(), Error> {
-        migration.status.stage = Stage::PostExecRule;
-        // The application must not stay locked while the API server is slow.
-        let (resumed, saved) = tokio::join!(self.resume(), save(site, migration));
-        migration.status.stage = Stage::Volumes;
-        resumed.and(saved)
-    }
-
-    async fn resume(self) -> Result<(), Error> {
-        drop(self.resume);
-        self.resumed.await.expect("the task does not panic")
-    }
+/// Runs the `postExecRule`.
+async fn end(quiesced: Quiesced, site: &Site, migration: &mut Migration) -> Result<(), Error> {
+    migration.status.stage = Stage::PostExecRule;
+    // The application must not stay locked while the API server is slow.
+    let (resumed, saved) = tokio::join!(quiesced.resume(), save(site, migration));
+    migration.status.stage = Stage::Volumes;
+    resumed.and(saved)
 }
 
 /// Runs the `postExecRule` if an earlier operator stopped between the rules. A lock may count, as MongoDB's does, so each
@@ -98,13 +63,9 @@ pub async fn recover(site: &Site, migration: &mut Migration) -> Result<(), Error
     spec.pre_exec_rule.clear();
     let selection = Selection::resolve(&site.cluster, &spec, &site.options.driver_name).await?;
     site.check_namespaces(&namespace_of(migration), &selection.namespaces)?;
-    let mut rules = read(site, migration, &selection).await?;
+    let rules = read(site, migration, &selection).await?;
     migration.status.stage = Stage::Initial;
-    // It may have run already, and then an unlock can fail.
-    if let Err(error) = rules.resume().await {
-        let line = format!("after a restart of the operator: {error}");
-        events::record(&site.cluster, migration, Severity::Warning, "Rule", &line).await;
-    }
+    resume_after_restart(site, migration, rules).await;
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use isthmus_resources::{Error, Migration, MigrationSchedule, marks, times};
 use jiff::tz::TimeZone;
 use kube::api::{DeleteParams, PostParams};
 use kube::{Resource, ResourceExt};
+use std::collections::BTreeMap;
 
 /// Whether a run has not ended.
 pub fn is_busy(schedule: &MigrationSchedule) -> bool {
@@ -30,47 +31,43 @@ pub async fn start_due(
     schedule: &MigrationSchedule,
     paces: &[Pace],
 ) -> Result<(), Error> {
-    let (name, now, zone) = (schedule.name_any(), times::now(), TimeZone::system());
+    let name = schedule.name_any();
     let api = site
         .cluster
         .within::<MigrationSchedule>(&namespace_of(schedule));
     edit_status(&api, &name, |schedule| {
-        if schedule.spec.suspend || is_busy(schedule) {
-            return;
+        if !schedule.spec.suspend {
+            add_due(&name, &mut schedule.status.items, paces);
         }
-        let last = |pace: &Pace| {
-            schedule
-                .status
-                .items
-                .get(pace.rhythm.key())?
-                .last()?
-                .creation_timestamp
-        };
-        // The rarest first: a short interval is always due, and would use up the others' hour.
-        let Some(pace) = paces
-            .iter()
-            .rfind(|pace| pace.rhythm.is_due(last(pace), now, &zone))
-        else {
-            return;
-        };
-        let key = pace.rhythm.key();
-        schedule
-            .status
-            .items
-            .entry(key.to_owned())
-            .or_default()
-            .push(Run {
-                name: times::name(
-                    &name,
-                    &format!("{}-{}", key.to_lowercase(), times::stamp(now)),
-                ),
-                creation_timestamp: Some(now),
-                finish_timestamp: None,
-                status: MigrationState::Pending,
-            });
     })
     .await?;
     Ok(())
+}
+
+/// Adds the run that is due to the runs of the schedule with this name, unless one is under way.
+pub fn add_due(name: &str, items: &mut BTreeMap<String, Vec<Run>>, paces: &[Pace]) {
+    let (now, zone) = (times::now(), TimeZone::system());
+    if items.values().flatten().any(|run| !run.status.is_over()) {
+        return;
+    }
+    let last = |pace: &Pace| items.get(pace.rhythm.key())?.last()?.creation_timestamp;
+    // The rarest first: a short interval is always due, and would use up the others' hour.
+    let Some(pace) = paces
+        .iter()
+        .rfind(|pace| pace.rhythm.is_due(last(pace), now, &zone))
+    else {
+        return;
+    };
+    let key = pace.rhythm.key();
+    items.entry(key.to_owned()).or_default().push(Run {
+        name: times::name(
+            name,
+            &format!("{}-{}", key.to_lowercase(), times::stamp(now)),
+        ),
+        creation_timestamp: Some(now),
+        finish_timestamp: None,
+        status: MigrationState::Pending,
+    });
 }
 
 /// Brings the unfinished runs up to date, and returns the newest version of the schedule.
@@ -163,7 +160,7 @@ pub async fn prune(
 }
 
 /// The finished runs before the newest `retain`, except the last successful one.
-fn surplus(runs: &[Run], retain: usize) -> impl Iterator<Item = &str> {
+pub fn surplus(runs: &[Run], retain: usize) -> impl Iterator<Item = &str> {
     let last_success = runs
         .iter()
         .rfind(|run| run.status == MigrationState::Successful);

@@ -5,6 +5,7 @@ use super::repository::{self, Reference};
 use super::retention::Retention;
 use super::step::{Halt, Run, Step, Synced};
 use super::{jobs, names, snapshots, tenancy};
+use crate::jobs::described;
 use isthmus_api::{Backup, BackupQuery, CreateBackup, JobState, PruneRepository, endpoints};
 use isthmus_resources::Error;
 use jiff::tz::TimeZone;
@@ -37,7 +38,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
         }
         let volume = tenancy::volume(step).await?;
         snapshots::take(step, &snapshot, &volume).await?;
-        snapshots::hold(step, &snapshot, HOLD_TAG).await?;
+        snapshots::hold(&step.site.storage, &snapshot, HOLD_TAG, step.reason()).await?;
         let wanted = CreateBackup {
             repository,
             snapshot: Some(snapshot),
@@ -49,7 +50,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
             .storage
             .call(endpoints::create_backup(&wanted))
             .await?;
-        return Err(Halt::Waiting(jobs::described(&begun.job)));
+        return Err(Halt::Waiting(described(&begun.job)));
     };
 
     // A store that refuses deletions must not stop further backups, so these only warn.
@@ -99,7 +100,7 @@ async fn forget(
     let reason = format!("{reason}: keep rules");
     let job = jobs::ended(step, &reason).await?;
     if let Some(failed) = job.as_ref().filter(|it| it.state != JobState::Succeeded) {
-        return Ok(Some(jobs::described(failed)));
+        return Ok(Some(described(failed)));
     }
     // Another cluster with a wrong clock may have written a newer one, from which the rules must not count.
     let older = series.iter().take_while(|it| it.time_ms <= written.time_ms);
@@ -120,7 +121,7 @@ async fn forget(
         .call(endpoints::delete_backup(id, &query))
         .await
     {
-        Ok(begun) => Err(Halt::Waiting(jobs::described(&begun.job))),
+        Ok(begun) => Err(Halt::Waiting(described(&begun.job))),
         Err(Error::Refused(why)) => {
             let listed = repository::backups(step, &written.repository).await?;
             match listed.iter().any(|it| it.id == *id) {
@@ -150,11 +151,11 @@ async fn prune(
             step.note(LAST_PRUNED, step.now);
             Ok(None)
         }
-        Some(failed) => Ok(Some(jobs::described(&failed))),
+        Some(failed) => Ok(Some(described(&failed))),
         None => {
             let request = endpoints::prune_repository(repository, &PruneRepository { reason });
             match step.site.storage.call(request).await {
-                Ok(begun) => Err(Halt::Waiting(jobs::described(&begun.job))),
+                Ok(begun) => Err(Halt::Waiting(described(&begun.job))),
                 Err(Error::Refused(why)) => Ok(Some(why)),
                 Err(error) => Err(error.into()),
             }

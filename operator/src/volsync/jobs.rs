@@ -1,16 +1,15 @@
 //! An object's jobs in the storage cluster. They are found by their reasons.
 
 use super::step::{Halt, Step};
-use isthmus_api::{CancelJob, Job, JobState, endpoints};
-use isthmus_resources::Error;
+use crate::jobs::{cancel, described, find};
+use isthmus_api::{Job, JobState, endpoints};
 
 /// The last job whose failure the status has shown.
 const FAILED_JOB: &str = "syncFailedJob";
 
 /// The last job with this reason, if there is one. Halts while that job runs.
 pub async fn ended(step: &Step<'_>, reason: &str) -> Result<Option<Job>, Halt> {
-    let jobs = step.site.storage.confirmed(endpoints::list_jobs()).await?;
-    match jobs.items.into_iter().rfind(|it| it.why == reason) {
+    match find(&step.site.storage, reason).await? {
         Some(job) if job.blocked_since_ms.is_some() && job.ended_ms.is_none() => {
             Err(Halt::refused(described(&job)))
         }
@@ -38,24 +37,6 @@ pub async fn cancel_all(step: &Step<'_>) -> Result<(), Halt> {
     let Some(job) = jobs.into_iter().find(is_running) else {
         return Ok(());
     };
-    match storage
-        .call(endpoints::cancel_job(&job.id, &CancelJob { reason }))
-        .await
-    {
-        // It has ended by itself.
-        Ok(_) | Err(Error::Refused(_)) => Err(Halt::Waiting(described(&job))),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// A job's state, for a message.
-pub fn described(job: &Job) -> String {
-    let detail = match job.reason.is_empty() {
-        true => &job.stage,
-        false => &job.reason,
-    };
-    format!(
-        "job {} ({}) is {:?}: {detail}",
-        job.id, job.title, job.state
-    )
+    cancel(storage, &job, reason).await?;
+    Err(Halt::Waiting(described(&job)))
 }

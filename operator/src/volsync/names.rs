@@ -1,5 +1,6 @@
 //! Names in the storage cluster. Each holds a hash of its owner, so that no choice of names reaches another namespace's things.
 
+pub use crate::names::hash;
 use jiff::Timestamp;
 
 /// The beginning of them all.
@@ -49,14 +50,4 @@ pub fn content(uid: &str, image: &str, handle: &str) -> String {
 /// `YYYYMMDDhhmmss`, in UTC.
 pub fn stamp(time: Timestamp) -> String {
     time.strftime("%Y%m%d%H%M%S").to_string()
-}
-
-/// The hash of a list of texts, in hex.
-pub fn hash(parts: &[&str]) -> String {
-    let mut hasher = blake3::Hasher::new();
-    for part in parts {
-        hasher.update(&(part.len() as u64).to_le_bytes());
-        hasher.update(part.as_bytes());
-    }
-    hasher.finalize().to_hex().to_string()
 }

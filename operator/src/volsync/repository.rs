@@ -7,13 +7,13 @@ use super::object::{Destination, Source, time_of_ms};
 use super::parameters::Parameters;
 use super::step::{Halt, Step};
 use super::{names, secret, tenancy};
+use crate::repositories::{self, secret_values};
 use isthmus_api::{
-    Backup, BackupsQuery, ChangeRepository, CreateRepository, ReasonQuery, Repository,
-    RepositoryAccess, endpoints,
+    Backup, ChangeRepository, CreateRepository, Repository, RepositoryAccess, endpoints,
 };
 use isthmus_resources::{Error, cluster};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use std::collections::{BTreeMap, BTreeSet};
+use k8s_openapi::api::core::v1::ConfigMap;
+use std::collections::BTreeSet;
 
 /// The storage cluster's limit.
 const REPOSITORIES_MAX: usize = 16;
@@ -89,16 +89,7 @@ pub async fn open(step: &mut Step<'_>, reference: &Reference) -> Result<String, 
 
 /// Its backups, oldest first.
 pub async fn backups(step: &Step<'_>, name: &str) -> Result<Vec<Backup>, Error> {
-    let query = BackupsQuery {
-        repository: Some(name.to_owned()),
-        volume: None,
-    };
-    Ok(step
-        .site
-        .storage
-        .call(endpoints::list_backups(&query))
-        .await?
-        .items)
+    repositories::backups(&step.site.storage, name).await
 }
 
 /// Removes those of the namespace's repositories that no other object uses.
@@ -134,7 +125,7 @@ async fn settings(
     step: &mut Step<'_>,
     reference: &Reference,
 ) -> Result<(String, RepositoryAccess), Error> {
-    let values = secret_values(step, &reference.secret).await?;
+    let values = secret_values(&step.site.cluster, &step.namespace, &reference.secret).await?;
     let secrets = secret::SECRET_KEYS.map(|it| values.get(it).cloned());
     step.secrets.extend(secrets.into_iter().flatten());
     let (server, mut access) =
@@ -142,7 +133,9 @@ async fn settings(
     tenancy::check_server(step, &server).await?;
     if let Some((holder, key)) = &reference.authority {
         let mut values = match holder {
-            Holder::Secret(name) => secret_values(step, name).await?,
+            Holder::Secret(name) => {
+                secret_values(&step.site.cluster, &step.namespace, name).await?
+            }
             Holder::ConfigMap(name) => {
                 tenancy::check_name("customCAConfigMapName", name)?;
                 let maps = step.site.cluster.within::<ConfigMap>(&step.namespace);
@@ -158,19 +151,6 @@ async fn settings(
     }
     let url = access.url.as_deref().unwrap_or_default();
     Ok((names::repository(&step.namespace, &server, url), access))
-}
-
-async fn secret_values(step: &Step<'_>, name: &str) -> Result<BTreeMap<String, String>, Error> {
-    tenancy::check_name("a parameter that names a Secret", name)?;
-    let secret = step
-        .site
-        .cluster
-        .within::<Secret>(&step.namespace)
-        .get(name)
-        .await?;
-    let values = secret.data.into_iter().flatten();
-    let texts = values.filter_map(|(key, value)| Some((key, String::from_utf8(value.0).ok()?)));
-    Ok(texts.collect())
 }
 
 /// VolSync's users have a repository for each claim, which is more than the storage holds. The least recently used entry gives way;
@@ -202,13 +182,9 @@ async fn make_room(step: &Step<'_>, mut all: Vec<Repository>) -> Result<(), Halt
 
 /// False if the storage refuses, as it does while a job uses the repository.
 async fn remove_if_idle(step: &Step<'_>, name: &str) -> Result<bool, Error> {
-    let request = endpoints::delete_repository(name, &ReasonQuery::new(&step.reason()));
-    match step.site.storage.call(request).await {
-        Ok(_) => {
-            step.shared.opened.lock().await.remove(name);
-            Ok(true)
-        }
-        Err(Error::Refused(_)) => Ok(false),
-        Err(error) => Err(error),
+    let is_removed = repositories::remove_if_idle(&step.site.storage, name, &step.reason()).await?;
+    if is_removed {
+        step.shared.opened.lock().await.remove(name);
     }
+    Ok(is_removed)
 }

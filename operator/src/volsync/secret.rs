@@ -2,6 +2,7 @@
 //!
 //! No message quotes a value of the Secret.
 
+use crate::repositories::{s3_access, s3_location};
 use isthmus_api::{RepositoryAccess, S3Keys, Secret};
 use isthmus_resources::Error;
 use std::collections::BTreeMap;
@@ -24,32 +25,13 @@ pub fn read(values: &BTreeMap<String, String>) -> Result<(String, RepositoryAcce
     };
     let required =
         |key: &str| optional(key).ok_or_else(|| Error::Refused(format!("it has no {key}")));
-    let (server, path) = location(required("RESTIC_REPOSITORY")?).ok_or_else(|| {
+    let (server, path) = s3_location(required("RESTIC_REPOSITORY")?).ok_or_else(|| {
         Error::Refused(
             "RESTIC_REPOSITORY must look like s3:https://HOST/BUCKET/PATH; other stores are not supported".to_owned(),
         )
     })?;
     required("RESTIC_PASSWORD")?;
-    let amazon_region = (server.strip_prefix("https://s3."))
-        .and_then(|it| it.strip_suffix(".amazonaws.com"))
-        .filter(|it| !it.contains('.'));
-    let is_amazon = amazon_region.is_some() || server == "https://s3.amazonaws.com";
     let access = RepositoryAccess {
-        url: Some(format!("s3://{path}")),
-        // An empty text clears an earlier setting.
-        endpoint: Some(if is_amazon {
-            String::new()
-        } else {
-            server.clone()
-        }),
-        region: Some(
-            // The region chooses Amazon's server, so that of the allowed one counts.
-            amazon_region
-                .or(optional("AWS_DEFAULT_REGION"))
-                .unwrap_or_default()
-                .to_owned(),
-        ),
-        authority_pem: Some(String::new()),
         // restic does not trim a password from its environment.
         password: values.get("RESTIC_PASSWORD").cloned().map(Secret),
         keys: Some(S3Keys {
@@ -57,24 +39,9 @@ pub fn read(values: &BTreeMap<String, String>) -> Result<(String, RepositoryAcce
             secret_access_key: Secret(required("AWS_SECRET_ACCESS_KEY")?.to_owned()),
             session_token: optional("AWS_SESSION_TOKEN").map(|it| Secret(it.to_owned())),
         }),
-        ..RepositoryAccess::default()
+        ..s3_access(&server, &path, optional("AWS_DEFAULT_REGION"))
     };
     Ok((server, access))
-}
-
-/// The server, and `BUCKET[/PREFIX]`.
-fn location(text: &str) -> Option<(String, String)> {
-    let rest = text.strip_prefix("s3:")?;
-    let (scheme, rest) = match rest.split_once("://") {
-        Some((scheme @ ("http" | "https"), rest)) => (scheme, rest),
-        Some(_) => return None,
-        None => ("https", rest.strip_prefix("//").unwrap_or(rest)),
-    };
-    let (host, path) = rest.split_once('/')?;
-    let is_host = |it: char| it.is_ascii_alphanumeric() || "-._:[]".contains(it);
-    let path = Vec::from_iter(path.split('/').filter(|it| !it.is_empty())).join("/");
-    (!host.is_empty() && host.chars().all(is_host) && !path.is_empty() && !path.contains('@'))
-        .then(|| (format!("{scheme}://{}", host.to_ascii_lowercase()), path))
 }
 
 #[cfg(test)]

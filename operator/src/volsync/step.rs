@@ -11,9 +11,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// Hiding a shorter text would garble messages, and so give it away.
-const SECRET_BYTES_MIN: usize = 4;
-
 /// What all objects share.
 #[derive(Debug)]
 pub struct Shared {
@@ -120,8 +117,6 @@ impl Step<'_> {
 
     /// The text without secrets. An S3 server may quote a key in its error.
     pub fn redacted(&self, text: &str) -> String {
-        let secrets = self.secrets.iter().map(|it| it.trim());
-        let secrets = secrets.filter(|it| it.len() >= SECRET_BYTES_MIN);
-        secrets.fold(text.to_owned(), |text, it| text.replace(it, "(secret)"))
+        crate::repositories::redacted(text, &self.secrets)
     }
 }

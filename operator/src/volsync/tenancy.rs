@@ -1,6 +1,7 @@
 //! The limits of a namespace's user: that namespace's claims, and the peers and S3 servers that its annotations allow.
 
 use super::step::Step;
+pub use crate::names::check_name;
 use isthmus_resources::Error;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
@@ -59,20 +60,6 @@ pub async fn volume(step: &Step<'_>) -> Result<String, Error> {
     let csi = volume.csi.filter(|it| it.driver == *driver);
     csi.map(|it| it.volume_handle)
         .ok_or_else(|| refused(&format!("is not a volume of {driver}")))
-}
-
-/// Refuses a text that is no object's name, before it becomes part of a request's path.
-pub fn check_name(field: &str, name: &str) -> Result<(), Error> {
-    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit();
-    let is_name = name.starts_with(is_plain)
-        && name.len() <= 253
-        && name.chars().all(|it| is_plain(it) || "-.".contains(it));
-    match is_name {
-        true => Ok(()),
-        false => Err(Error::Refused(format!(
-            "{field} must be the name of an object"
-        ))),
-    }
 }
 
 async fn check(step: &Step<'_>, annotation: &str, wanted: &str) -> Result<(), Error> {

@@ -1,0 +1,168 @@
+//! The application backups in a repository. Their labels describe them, and are a stored format.
+
+use super::{names, sets};
+use crate::site::{Site, namespace_of};
+use crate::{jobs, repositories};
+use isthmus_api::{Backup, BackupQuery, endpoints};
+use isthmus_resources::backup::Outcome;
+use isthmus_resources::cluster::edit_status;
+use isthmus_resources::kind::Kind;
+use isthmus_resources::{ApplicationBackup, BackupLocation, Error, times};
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+use std::collections::BTreeMap;
+
+/// A backup's labels have 16 KiB.
+const NAMESPACES_LISTED_MAX: usize = 100;
+/// A prune reads the metadata of all backups, so it frees a day's deletions at once.
+const PRUNE_AFTER: SignedDuration = SignedDuration::from_hours(24);
+
+/// An application backup in a repository.
+#[derive(Clone, Debug)]
+pub struct Stored {
+    /// The storage's description of it.
+    pub backup: Backup,
+    /// The name of the ApplicationBackup that wrote it.
+    pub name: String,
+    /// That object's namespace.
+    pub namespace: String,
+    /// That object's UID.
+    pub uid: String,
+    /// Its schedule's name; empty if it was taken by hand.
+    pub schedule: String,
+    /// Interval, Daily, Weekly or Monthly; empty if it was taken by hand.
+    pub policy_type: String,
+    /// Whether it lacks objects or volumes.
+    pub is_partial: bool,
+    /// The namespaces in it, or the first 100.
+    pub namespaces: Vec<String>,
+    /// The number of objects in it.
+    pub objects: i64,
+    /// When its ApplicationBackup began.
+    pub triggered: Timestamp,
+}
+
+impl Stored {
+    fn read(backup: Backup) -> Option<Stored> {
+        let label = |key: &str| backup.labels.get(key).cloned();
+        let set = backup.set.as_deref().and_then(|it| it.split_once('/'));
+        Some(Stored {
+            name: label("application-backup")?,
+            namespace: label("namespace")?,
+            uid: label("uid")?,
+            schedule: set.unwrap_or_default().1.to_owned(),
+            policy_type: label("policy-type")?,
+            is_partial: label("partial")? != "false",
+            namespaces: label("namespaces")?
+                .split_terminator(',')
+                .map(str::to_owned)
+                .collect(),
+            objects: label("objects")?.parse().ok()?,
+            triggered: label("triggered")?.parse().ok()?,
+            backup,
+        })
+    }
+
+    /// Whether this object wrote it.
+    pub fn is_from(&self, backup: &ApplicationBackup) -> bool {
+        backup.metadata.uid.as_ref() == Some(&self.uid)
+    }
+
+    /// The status of its ApplicationBackup.
+    pub const fn outcome(&self) -> Outcome {
+        match self.is_partial {
+            true => Outcome::PartialSuccess,
+            false => Outcome::Successful,
+        }
+    }
+}
+
+/// The labels of a new backup.
+pub(super) fn labels(
+    backup: &ApplicationBackup,
+    policy_type: &str,
+    namespaces: &[String],
+    is_partial: bool,
+) -> BTreeMap<String, String> {
+    let listed = &namespaces[..namespaces.len().min(NAMESPACES_LISTED_MAX)];
+    let triggered = backup.status.trigger_timestamp.unwrap_or_default();
+    let labels = [
+        ("application-backup", backup.name_any()),
+        ("namespace", namespace_of(backup)),
+        ("uid", backup.uid().unwrap_or_default()),
+        ("policy-type", policy_type.to_owned()),
+        ("partial", is_partial.to_string()),
+        ("namespaces", listed.join(",")),
+        ("objects", backup.status.resource_count.to_string()),
+        ("triggered", triggered.to_string()),
+    ];
+    labels.map(|(key, value)| (key.to_owned(), value)).into()
+}
+
+/// A repository's application backups, oldest first. Those of one set are in the order of their writing, whatever the clocks said.
+pub async fn list(site: &Site, repository: &str) -> Result<Vec<Stored>, Error> {
+    let all = repositories::backups(&site.storage, repository).await?;
+    Ok(in_order(all).into_iter().filter_map(Stored::read).collect())
+}
+
+fn in_order(mut by_time: Vec<Backup>) -> Vec<Backup> {
+    let places = Vec::from_iter(by_time.iter().map(|it| it.set.clone()));
+    by_time.sort_by_key(|it| it.sequence);
+    let mut sets: BTreeMap<_, Vec<Backup>> = BTreeMap::new();
+    for backup in by_time.into_iter().rev() {
+        sets.entry(backup.set.clone()).or_default().push(backup);
+    }
+    places
+        .iter()
+        .filter_map(|set| sets.get_mut(set)?.pop())
+        .collect()
+}
+
+/// Deletes a backup for an object, and plans a prune of that object's location. The storage refuses if its set has another writer.
+pub(super) async fn delete(
+    site: &Site,
+    object: &impl Kind,
+    location: &str,
+    stored: &Stored,
+) -> Result<(), Error> {
+    let locations = site.cluster.within::<BackupLocation>(&namespace_of(object));
+    edit_status(&locations, location, |it| {
+        it.status
+            .prune_timestamp
+            .get_or_insert(times::now() + PRUNE_AFTER);
+    })
+    .await?;
+    let query = BackupQuery {
+        repository: Some(stored.backup.repository.clone()),
+        writer: Some(sets::writer(site).await?),
+        reason: format!("{}: deletion", names::reason(object)),
+    };
+    let begun = site
+        .storage
+        .call(endpoints::delete_backup(&stored.backup.id, &query))
+        .await?;
+    jobs::finish(&site.storage, begun.job).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_clock_does_not_reorder_a_set() {
+        let by_time = [
+            ("a", Some("s"), 7),
+            ("b", None, 0),
+            ("c", Some("s"), 3),
+            ("d", None, 0),
+        ];
+        let by_time = by_time.map(|(id, set, sequence)| Backup {
+            id: id.to_owned(),
+            set: set.map(str::to_owned),
+            sequence,
+            ..Backup::default()
+        });
+        let ids = String::from_iter(in_order(by_time.into()).into_iter().map(|it| it.id));
+        assert_eq!(ids, "cbad");
+    }
+}
