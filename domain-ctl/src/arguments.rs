@@ -168,6 +168,12 @@ pub enum Activate {
         after_help = "Example:\n  domain-ctl activate migrations -n blue\nThis does not stop the source. Deactivate its cluster domain first, or use `perform failover`, which does both."
     )]
     Migrations(applications::Migrated),
+    /// Activate a standby: take its backups over, restore the newest one, and start the workloads
+    #[command(name = "applicationrestore", aliases = ["applicationrestores", "apprestore", "apprestores"])]
+    #[command(
+        after_help = "Example:\n  domain-ctl activate applicationrestore standby -n blue --wait\nThis stops the old cluster's backups, but not its workloads."
+    )]
+    ApplicationRestore(applications::backups::Awaited),
 }
 
 /// What to deactivate.

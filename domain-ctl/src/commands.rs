@@ -114,7 +114,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             None => unreachable!("it went to Kubernetes"),
         },
         Command::Activate {
-            what: Activate::Migrations(_),
+            what: Activate::Migrations(_) | Activate::ApplicationRestore(_),
         }
         | Command::Deactivate {
             what: Deactivate::Migrations(_) | Deactivate::HostedCluster(_),

@@ -1,5 +1,6 @@
 //! storkctl's commands for applications on Kubernetes.
 
+pub mod backups;
 mod creation;
 
 pub use creation::{Create, NewMigration, NewPair, NewPolicy, NewSchedule};
@@ -102,6 +103,9 @@ pub enum Get {
         after_help = "Example:\n  domain-ctl get failback -n blue"
     )]
     Failback(Objects),
+    /// Application backups.
+    #[command(flatten)]
+    Backups(backups::Get),
 }
 
 /// Objects to show.
@@ -180,6 +184,9 @@ pub enum Delete {
     #[command(visible_alias = "migration")]
     #[command(after_help = "Example:\n  domain-ctl delete migrations once -n blue")]
     Migrations(Chosen),
+    /// Application backups.
+    #[command(flatten)]
+    Backups(backups::Delete),
 }
 
 /// What to suspend.
@@ -197,6 +204,15 @@ pub enum Suspend {
         after_help = "Example:\n  domain-ctl suspend migrationschedules blueschedule -n blue"
     )]
     MigrationSchedules(Chosen),
+    /// Schedules of application backups
+    #[command(
+        name = "applicationbackupschedules",
+        visible_alias = "applicationbackupschedule"
+    )]
+    #[command(
+        after_help = "Example:\n  domain-ctl suspend applicationbackupschedule nightly -n blue"
+    )]
+    BackupSchedules(backups::ChosenSchedules),
 }
 
 /// What to resume.
@@ -214,6 +230,22 @@ pub enum Resume {
         after_help = "Example:\n  domain-ctl resume migrationschedules -c remotecluster -n blue"
     )]
     MigrationSchedules(Chosen),
+    /// Schedules of application backups
+    #[command(
+        name = "applicationbackupschedules",
+        visible_alias = "applicationbackupschedule"
+    )]
+    #[command(
+        after_help = "Example:\n  domain-ctl resume applicationbackupschedule nightly -n blue"
+    )]
+    BackupSchedules {
+        /// Which.
+        #[command(flatten)]
+        chosen: backups::ChosenSchedules,
+        /// End a BackupCollision: this cluster writes and expires the schedule's backups from now on, and the other one stops
+        #[arg(long)]
+        take_over: bool,
+    },
 }
 
 /// Where migrated applications are started or stopped.

@@ -2,10 +2,11 @@
 //!
 //! Reading order: [`place`] (which cluster, and its refusals), [`names`], [`changes`] (watching), [`listing`] and [`tables`] (`get`);
 //! then one file a kind: [`pairs`], [`policies`], [`migrations`], [`schedules`], [`activation`], [`actions`] with [`movement`] and
-//! [`plan`] (`--dry-run`), [`domains`].
+//! [`plan`] (`--dry-run`), [`domains`], [`backups`].
 
 mod actions;
 mod activation;
+mod backups;
 mod changes;
 mod control_planes;
 mod domains;
@@ -63,6 +64,7 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
             grammar::Create::ClusterPair(new) => pairs::create(arguments, place, new).await,
             grammar::Create::SchedulePolicy(new) => policies::create(place, new).await,
             grammar::Create::MigrationSchedules(new) => schedules::create(place, new).await,
+            grammar::Create::Backups(what) => backups::create(place, what).await,
             grammar::Create::Migrations(new) => migrations::create(place, new).await,
         },
         Command::Delete {
@@ -73,9 +75,11 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
                 control_planes::delete(place, hosted, *yes).await
             }
             grammar::Delete::MigrationSchedules(chosen) => schedules::delete(place, chosen).await,
+            grammar::Delete::Backups(what) => backups::delete(place, what).await,
             grammar::Delete::Migrations(chosen) => migrations::delete(place, chosen).await,
         },
         Command::Activate { what } => match what {
+            Activate::ApplicationRestore(it) => backups::restores::activate(place, it).await,
             Activate::Migrations(migrated) => activation::set(place, migrated, true).await,
             Activate::ClusterDomain {
                 domain,
@@ -124,6 +128,12 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
             grammar::Command::Resume {
                 what: Resume::MigrationSchedules(chosen),
             } => schedules::set_suspended(place, chosen, false).await,
+            grammar::Command::Suspend {
+                what: Suspend::BackupSchedules(chosen),
+            } => backups::taking::set_suspended(place, chosen, true, false).await,
+            grammar::Command::Resume {
+                what: Resume::BackupSchedules { chosen, take_over },
+            } => backups::taking::set_suspended(place, chosen, false, *take_over).await,
             grammar::Command::Suspend { .. } | grammar::Command::Resume { .. } => {
                 unreachable!("it goes to the admin API")
             }
@@ -135,6 +145,7 @@ async fn dispatch(arguments: &Arguments, command: &Command, place: &Place) -> Re
 async fn get(place: &Place, what: &grammar::Get) -> Result<(), Failure> {
     let uses = |wanted: &Option<String>, pair: &str| wanted.as_ref().is_none_or(|it| it == pair);
     match what {
+        grammar::Get::Backups(what) => backups::get(place, what).await,
         grammar::Get::ClusterPair(objects) => {
             listing::show(place, objects.into(), |_: &ClusterPair| true).await
         }

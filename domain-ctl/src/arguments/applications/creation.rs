@@ -33,6 +33,9 @@ pub enum Create {
         after_help = "Example:\n  domain-ctl create migrations once -n blue -c remotecluster --namespaces blue --startApplications=false --wait"
     )]
     Migrations(NewMigration),
+    /// Application backups.
+    #[command(flatten)]
+    Backups(super::backups::Create),
 }
 
 /// A pair between two clusters.
@@ -220,7 +223,7 @@ pub struct NewSchedule {
     _kubernetes: KubernetesOptions,
 }
 
-fn label(text: &str) -> Result<(String, String), String> {
+pub(super) fn label(text: &str) -> Result<(String, String), String> {
     let parts = text.split_once('=').filter(|(key, _)| !key.is_empty());
     let (key, value) = parts.ok_or_else(|| format!("'{text}' must be written as KEY=VALUE"))?;
     Ok((key.to_owned(), value.to_owned()))

@@ -93,12 +93,13 @@ pub async fn show<K: Shown>(
     for mut object in objects {
         if let Some(row) = row_of(&object)? {
             object.metadata.managed_fields = None;
+            K::hide_secrets(&mut object);
             items.push(object);
             rows.push(row);
         }
     }
     if scope.wanted.watch {
-        return follow(api, &headers, &rows, &row_of).await;
+        return follow::<K>(api, &headers, &rows, &row_of).await;
     }
     let list = json!({"apiVersion": "v1", "kind": "List", "metadata": {}, "items": items});
     output::print(&list, |_| match rows.is_empty() {
@@ -108,7 +109,7 @@ pub async fn show<K: Shown>(
 }
 
 /// Shows each object, and again when it changes, until nobody reads any more. The columns begin wide enough for `first`.
-async fn follow(
+async fn follow<K: Shown>(
     api: Api<DynamicObject>,
     headers: &[&str],
     first: &[Row],
@@ -139,6 +140,7 @@ async fn follow(
                 });
                 if is_new {
                     object.metadata.managed_fields = None;
+                    K::hide_secrets(&mut object);
                     columns.fit(&row);
                     output::print_one(&object, || columns.line(&row))?;
                 }

@@ -6,7 +6,9 @@ use crate::arguments::applications::NewPolicy;
 use crate::failure::Failure;
 use isthmus_resources::kind::Kind;
 use isthmus_resources::policy::{Daily, Interval, Monthly, Policy, Weekly};
-use isthmus_resources::{MigrationSchedule, NamespacedSchedulePolicy, SchedulePolicy, cluster};
+use isthmus_resources::{
+    ApplicationBackupSchedule, MigrationSchedule, NamespacedSchedulePolicy, SchedulePolicy, cluster,
+};
 use kube::ResourceExt;
 use kube::api::{DeleteParams, PostParams};
 use std::collections::BTreeMap;
@@ -131,21 +133,41 @@ pub async fn delete(place: &Place, wanted: &[String]) -> Result<(), Failure> {
     let cluster = place.open().await?;
     let policies = cluster.all::<SchedulePolicy>();
     let schedules = cluster::list(&cluster.all::<MigrationSchedule>()).await?;
+    let backups = match cluster::list(&cluster.all::<ApplicationBackupSchedule>()).await {
+        // The definitions or the user's rights may be those of an earlier version.
+        Err(error) if matches!(error.code(), Some(403 | 404)) => Vec::new(),
+        listed => listed?,
+    };
     for name in wanted {
         policies.get(name).await?;
-        let mut users = Vec::new();
-        for schedule in schedules.iter().filter(|it| it.policy_name() == name) {
-            let namespace = schedule.namespace().unwrap_or_default();
-            let own = cluster.within::<NamespacedSchedulePolicy>(&namespace);
-            if found(own.get(name).await)?.is_none() {
-                users.push(format!("{namespace}/{}", schedule.name_any()));
+        let migrating = schedules.iter().filter(|it| it.policy_name() == name);
+        let backing_up = backups
+            .iter()
+            .filter(|it| it.spec.schedule_policy_name == *name);
+        for (title, schedules) in [
+            (
+                "Migration",
+                Vec::from_iter(migrating.map(|it| (it.namespace(), it.name_any()))),
+            ),
+            (
+                "Application Backup",
+                Vec::from_iter(backing_up.map(|it| (it.namespace(), it.name_any()))),
+            ),
+        ] {
+            let mut users = Vec::new();
+            for (namespace, schedule) in schedules {
+                let namespace = namespace.unwrap_or_default();
+                let own = cluster.within::<NamespacedSchedulePolicy>(&namespace);
+                if found(own.get(name).await)?.is_none() {
+                    users.push(format!("{namespace}/{schedule}"));
+                }
             }
-        }
-        if !users.is_empty() {
-            return Err(refused(format!(
-                "cannot delete the schedule policy {name}.\nThe resource is linked to -> Migration Schedules : {}",
-                users.join(" , ")
-            )));
+            if !users.is_empty() {
+                return Err(refused(format!(
+                    "cannot delete the schedule policy {name}.\nThe resource is linked to -> {title} Schedules : {}",
+                    users.join(" , ")
+                )));
+            }
         }
         policies.delete(name, &DeleteParams::default()).await?;
         tell(&format!("Schedule policy {name} deleted successfully"));

@@ -157,7 +157,7 @@ async fn check_pairs_and_namespaces(
 }
 
 /// Makes sure that a policy exists. The default one is made if it is missing.
-async fn need_policy(cluster: &Cluster, namespace: &str, name: &str) -> Result<(), Failure> {
+pub async fn need_policy(cluster: &Cluster, namespace: &str, name: &str) -> Result<(), Failure> {
     names::check(name)?;
     if found(
         cluster
@@ -185,7 +185,7 @@ async fn need_policy(cluster: &Cluster, namespace: &str, name: &str) -> Result<(
 }
 
 /// The kinds that kubectl would understand by these words, such as `Deployment` by `deploy`.
-async fn kinds(cluster: &Cluster, words: &[String]) -> Result<Vec<String>, Failure> {
+pub async fn kinds(cluster: &Cluster, words: &[String]) -> Result<Vec<String>, Failure> {
     if words.is_empty() {
         return Ok(Vec::new());
     }

@@ -19,6 +19,9 @@ pub trait Shown: Kind {
 
     /// A cell for each of them.
     fn cells(&self) -> Vec<String>;
+
+    /// Prepares an object of this kind for `-o json` and `-o yaml`.
+    fn hide_secrets(_: &mut kube::api::DynamicObject) {}
 }
 
 impl Shown for ClusterPair {
@@ -221,7 +224,8 @@ impl Shown for ClusterDomainUpdate {
     }
 }
 
-fn created(object: &impl Kind) -> Option<Timestamp> {
+/// When it was created.
+pub fn created(object: &impl Kind) -> Option<Timestamp> {
     object.meta().creation_timestamp.as_ref().map(|time| time.0)
 }
 
@@ -233,7 +237,8 @@ pub fn time(time: Option<Timestamp>) -> String {
         .unwrap_or_default()
 }
 
-fn between(begin: Option<Timestamp>, end: Option<Timestamp>) -> String {
+/// The duration, if both times are known.
+pub fn between(begin: Option<Timestamp>, end: Option<Timestamp>) -> String {
     let both = begin.zip(end);
     both.map(|(begin, end)| times::duration(end.duration_since(begin)))
         .unwrap_or_default()
