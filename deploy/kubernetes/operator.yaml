@@ -14,6 +14,8 @@ spec:
   template:
     metadata:
       labels: {app: isthmus-operator}
+      # To scrape /metrics from another machine, also set --health-listen=0.0.0.0:9446. The page needs no login.
+      # annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9446"}
     spec:
       serviceAccountName: isthmus-operator
       priorityClassName: system-cluster-critical
@@ -41,6 +43,9 @@ spec:
             - --log-format=json
             # - --domain=site-a
             # - --allow-hook=/hooks/move-dns
+            # For docs/application-backups.md:
+            # - --allow-backup-server=https://s3.example.com
+            # - --nfs-share=files.example.com:/exports/backups=/mnt/backups
           env:
             - {name: TZ, value: UTC}
             - {name: ISTHMUS_API, value: "http://127.0.0.1:9440"}

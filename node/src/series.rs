@@ -201,5 +201,18 @@ pub fn document() -> String {
     }
     let kinds = event_kinds().join("`, `");
     let _ = writeln!(text, "\nThe kinds of `{}`: `{kinds}`.", EVENTS.name);
-    text
+    text + OPERATOR_SECTION
 }
+
+const OPERATOR_SECTION: &str = "
+## The operator
+
+`isthmus-operator` serves these gauges at `/metrics` on its `--health-listen`. The label `object` is `NAMESPACE/NAME`.
+Their alerts are in `deploy/prometheus/operator-alerts.yml`.
+
+* `isthmus_operator_backup_location_available`: 1 while a BackupLocation's backups can be listed.
+* `isthmus_operator_backup_schedule_phase`: always 1, with an ApplicationBackupSchedule's phase as the label `phase`.
+* `isthmus_operator_backup_schedule_age_seconds`: the age of its newest complete backup.
+* `isthmus_operator_standby_errors`: 1 while a standby is `EnabledWithErrors`.
+* `isthmus_operator_standby_backup_age_seconds`: the age of a standby's backup, or its own age while it has none.
+";

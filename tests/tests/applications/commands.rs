@@ -1,6 +1,7 @@
 //! storkctl's commands in `domain-ctl`, compared with storkctl's tables and texts. No operator runs: the tests write the statuses.
 
 mod activation;
+mod backups;
 mod creation;
 mod pairing;
 mod performing;

@@ -5,6 +5,7 @@
     reason = "a test may fail loudly in its helpers, too"
 )]
 
+mod backups;
 mod checks;
 mod commands;
 mod control_planes;

@@ -2,4 +2,4 @@
 
 mod peer;
 mod restic;
-mod site;
+pub mod site;

@@ -23,6 +23,8 @@ const SYSTEM: &str = "isthmus-system";
 pub struct Site<'a> {
     pub storage: &'a Cluster,
     pub kubernetes: Kubernetes,
+    /// Further flags for the next start of the operator.
+    pub flags: Vec<String>,
     operator: Option<Child>,
     log: NamedTempFile,
 }
@@ -56,6 +58,7 @@ impl<'a> Site<'a> {
         let mut site = Site {
             storage,
             kubernetes,
+            flags: Vec::new(),
             operator: None,
             log,
         };
@@ -296,7 +299,7 @@ impl<'a> Site<'a> {
         }
     }
 
-    fn start_operator(&mut self) {
+    pub fn start_operator(&mut self) {
         let api = format!("http://{}", self.storage.addresses(Node::A1).api());
         let operator = Command::new(binaries::isthmus_operator())
             .args([
@@ -308,6 +311,7 @@ impl<'a> Site<'a> {
                 "--kubeconfig",
             ])
             .arg(self.kubernetes.kubeconfig_for(SYSTEM, "isthmus-operator"))
+            .args(&self.flags)
             .env("TZ", "UTC")
             .stdin(Stdio::null())
             .stderr(File::options().append(true).open(&self.log).unwrap())
@@ -315,7 +319,7 @@ impl<'a> Site<'a> {
         self.operator = Some(operator.unwrap());
     }
 
-    fn kill_operator(&mut self) {
+    pub fn kill_operator(&mut self) {
         if let Some(mut operator) = self.operator.take() {
             let _ = operator.kill();
             let _ = operator.wait();
