@@ -2,6 +2,1173 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: backuplocations.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: BackupLocation
+    plural: backuplocations
+    singular: backuplocation
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .location.type
+      name: Type
+      type: string
+    - jsonPath: .location.path
+      name: Path
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: A bucket or a shared folder for application backups.
+        properties:
+          cluster:
+            description: "Ignored: stork's credentials for cloud disks."
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          location:
+            description: Where it is, and how to open it.
+            properties:
+              azureConfig:
+                description: Not supported.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              encryptionKey:
+                description: The password, if both others are empty.
+                type: string
+              encryptionV2Key:
+                description: The password, if repositoryPassword is empty.
+                type: string
+              googleConfig:
+                description: Not supported.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              nfsConfig:
+                description: The share.
+                properties:
+                  mountOptions:
+                    description: Ignored.
+                    type: string
+                  nfsIOTimeoutInSecs:
+                    description: Ignored.
+                    type: string
+                  serverAddr:
+                    description: The file server.
+                    type: string
+                  subPath:
+                    description: The exported path.
+                    type: string
+                type: object
+              path:
+                description: BUCKET or BUCKET/PREFIX; for nfs, a folder in the share.
+                type: string
+              repositoryPassword:
+                description: The password that the backups are encrypted with.
+                type: string
+              s3Config:
+                description: The S3 server and its credentials.
+                properties:
+                  accessKeyID:
+                    description: The access key's ID.
+                    type: string
+                  disableSSL:
+                    default: false
+                    description: Uses HTTP instead of HTTPS.
+                    type: boolean
+                  endpoint:
+                    description: A host with an optional port, or a URL. If empty, Amazon's.
+                    type: string
+                  region:
+                    description: If empty, us-east-1.
+                    type: string
+                  secretAccessKey:
+                    description: The secret access key.
+                    type: string
+                  sse:
+                    description: "Server-side encryption: AES256 or aws:kms."
+                    type: string
+                  sseKMSKeyID:
+                    description: "Isthmus only: the key for aws:kms."
+                    type: string
+                  storageClass:
+                    description: The S3 storage class, such as STANDARD_IA.
+                    type: string
+                  useIam:
+                    default: false
+                    description: Uses the storage nodes' instance credentials. Only in the admin namespace.
+                    type: boolean
+                type: object
+              secretConfig:
+                description: >-
+                  A Secret in this namespace. Its keys replace the fields of the same names;
+                  ca.crt holds a private authority.
+                type: string
+              sync:
+                default: false
+                description: >-
+                  Creates an ApplicationBackup for each stored backup of this namespace that has
+                  none.
+                type: boolean
+              type:
+                description: s3 or nfs.
+                type: string
+            type: object
+          status:
+            description: "Isthmus only: whether it can be opened."
+            properties:
+              phase:
+                description: The result of the last check.
+                enum:
+                - ""
+                - Available
+                - Unavailable
+                type: string
+              pruneTimestamp:
+                description: When the space of deleted backups will be freed.
+                nullable: true
+                type: string
+              reason:
+                description: Why it is unavailable, and what to do.
+                type: string
+              repository:
+                description: The repository's name in the storage cluster.
+                type: string
+            type: object
+        title: BackupLocation
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: applicationbackups.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ApplicationBackup
+    plural: applicationbackups
+    singular: applicationbackup
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.stage
+      name: Stage
+      type: string
+    - jsonPath: .status.status
+      name: Status
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Backs up the objects and volumes of some namespaces, once.
+        properties:
+          spec:
+            description: What to back up.
+            properties:
+              backupLocation:
+                description: A BackupLocation in this namespace.
+                type: string
+              backupObjectType:
+                description: Only All is supported, which includes virtual machines.
+                type: string
+              backupType:
+                description: "Ignored: every backup is incremental, and complete by itself."
+                type: string
+              clusterResources:
+                description: "Isthmus only, in the admin namespace: also objects from the whole cluster."
+                nullable: true
+                properties:
+                  activation:
+                    description: >-
+                      A standby holds these back until it is activated, besides the built-in kinds
+                      and the label value cluster-activation.
+                    items:
+                      description: >-
+                        An object matches if it meets every field that is set. A name may begin or end
+                        with *.
+                      properties:
+                        groups:
+                          description: API groups; core is the group without a name.
+                          items:
+                            type: string
+                          type: array
+                        kinds:
+                          description: Kinds or their plurals, in any case.
+                          items:
+                            type: string
+                          type: array
+                        labelSelector:
+                          description: A label selector, as kubectl takes it.
+                          type: string
+                        names:
+                          description: The objects' names.
+                          items:
+                            type: string
+                          type: array
+                        namespaces:
+                          description: Namespaces.
+                          items:
+                            type: string
+                          type: array
+                      type: object
+                    type: array
+                  exclude:
+                    description: Exceptions to include.
+                    items:
+                      description: >-
+                        An object matches if it meets every field that is set. A name may begin or end
+                        with *.
+                      properties:
+                        groups:
+                          description: API groups; core is the group without a name.
+                          items:
+                            type: string
+                          type: array
+                        kinds:
+                          description: Kinds or their plurals, in any case.
+                          items:
+                            type: string
+                          type: array
+                        labelSelector:
+                          description: A label selector, as kubectl takes it.
+                          type: string
+                        names:
+                          description: The objects' names.
+                          items:
+                            type: string
+                          type: array
+                        namespaces:
+                          description: Namespaces.
+                          items:
+                            type: string
+                          type: array
+                      type: object
+                    type: array
+                  include:
+                    description: Objects that match any of these are selected.
+                    items:
+                      description: >-
+                        An object matches if it meets every field that is set. A name may begin or end
+                        with *.
+                      properties:
+                        groups:
+                          description: API groups; core is the group without a name.
+                          items:
+                            type: string
+                          type: array
+                        kinds:
+                          description: Kinds or their plurals, in any case.
+                          items:
+                            type: string
+                          type: array
+                        labelSelector:
+                          description: A label selector, as kubectl takes it.
+                          type: string
+                        names:
+                          description: The objects' names.
+                          items:
+                            type: string
+                          type: array
+                        namespaces:
+                          description: Namespaces.
+                          items:
+                            type: string
+                          type: array
+                      type: object
+                    type: array
+                type: object
+              csiSnapshotClassMap:
+                additionalProperties:
+                  type: string
+                description: "Not supported: only Isthmus volumes are backed up."
+                type: object
+              directKDMP:
+                description: "Ignored: volume data always goes to the location."
+                nullable: true
+                type: boolean
+              includeResources:
+                description: Only these objects.
+                items:
+                  description: Names an object.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    version:
+                      description: Its API version.
+                      type: string
+                  type: object
+                type: array
+              namespaceSelector:
+                description: Also the namespaces that match this label selector.
+                type: string
+              namespaces:
+                description: >-
+                  The namespaces to back up, or * for all but Kubernetes' own. Outside the admin
+                  namespace, only this one.
+                items:
+                  type: string
+                type: array
+              options:
+                additionalProperties:
+                  type: string
+                description: Ignored.
+                type: object
+              platformCredential:
+                description: Not supported.
+                type: string
+              postExecRule:
+                description: >-
+                  A Rule in this namespace that runs afterwards, also if the preExecRule has
+                  failed.
+                type: string
+              preExecRule:
+                description: A Rule in this namespace that runs before the snapshot.
+                type: string
+              rancherProjects:
+                additionalProperties:
+                  type: string
+                description: Not supported.
+                type: object
+              reclaimPolicy:
+                description: Whether deleting this object deletes the backup. If empty, Delete.
+                enum:
+                - ""
+                - Delete
+                - Retain
+                type: string
+              resourceTypes:
+                description: Only objects of these kinds.
+                items:
+                  type: string
+                type: array
+              selectors:
+                additionalProperties:
+                  type: string
+                description: Of those namespaces, only objects with all of these labels.
+                type: object
+              skipAutoExecRules:
+                description: "Ignored: there are no automatic rules."
+                nullable: true
+                type: boolean
+              skipServiceUpdate:
+                default: false
+                description: Restores Services with their addresses.
+                type: boolean
+            type: object
+          status:
+            description: How far it is.
+            properties:
+              backupPath:
+                description: The ID of its restic snapshot.
+                type: string
+              finishTimestamp:
+                description: When it ended.
+                nullable: true
+                type: string
+              largeResourceEnabled:
+                default: false
+                description: Whether there are too many objects to list.
+                type: boolean
+              leftOut:
+                description: "Isthmus only: the objects that it lacks."
+                items:
+                  description: An object that was not copied.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name, or * for all objects of its kind.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    reason:
+                      description: Why, and how to have it copied.
+                      type: string
+                  type: object
+                type: array
+              reason:
+                description: The outcome in words.
+                type: string
+              resourceCount:
+                description: The number of its objects.
+                format: int64
+                type: integer
+              resources:
+                description: Its objects; only some if largeResourceEnabled is true.
+                items:
+                  description: The outcome for one object.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    reason:
+                      description: The outcome in words.
+                      type: string
+                    status:
+                      description: The outcome.
+                      enum:
+                      - ""
+                      - Pending
+                      - InProgress
+                      - Enabled
+                      - EnabledWithErrors
+                      - Failed
+                      - PartialSuccess
+                      - Retained
+                      - Purged
+                      - Successful
+                      type: string
+                    version:
+                      description: Its API version.
+                      type: string
+                  type: object
+                type: array
+              stage:
+                description: The step that it is at.
+                enum:
+                - ""
+                - PreExecRule
+                - PostExecRule
+                - Volumes
+                - Applications
+                - Final
+                type: string
+              status:
+                description: The outcome so far.
+                enum:
+                - ""
+                - Pending
+                - InProgress
+                - Enabled
+                - EnabledWithErrors
+                - Failed
+                - PartialSuccess
+                - Retained
+                - Purged
+                - Successful
+                type: string
+              totalSize:
+                description: The size of its volumes in bytes.
+                format: int64
+                type: integer
+              triggerTimestamp:
+                description: When it began.
+                nullable: true
+                type: string
+              volumes:
+                description: Its volumes.
+                items:
+                  description: One volume of a backup.
+                  properties:
+                    namespace:
+                      description: The claim's namespace.
+                      type: string
+                    persistentVolumeClaim:
+                      description: Its claim.
+                      type: string
+                    reason:
+                      description: The outcome in words.
+                      type: string
+                    status:
+                      description: The outcome.
+                      enum:
+                      - ""
+                      - Pending
+                      - InProgress
+                      - Enabled
+                      - EnabledWithErrors
+                      - Failed
+                      - PartialSuccess
+                      - Retained
+                      - Purged
+                      - Successful
+                      type: string
+                    totalSize:
+                      description: Its size in bytes.
+                      format: int64
+                      type: integer
+                    volume:
+                      description: Its PersistentVolume.
+                      type: string
+                  type: object
+                type: array
+            type: object
+        title: ApplicationBackup
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: applicationbackupschedules.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ApplicationBackupSchedule
+    plural: applicationbackupschedules
+    singular: applicationbackupschedule
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.schedulePolicyName
+      name: PolicyName
+      type: string
+    - jsonPath: .spec.template.spec.backupLocation
+      name: BackupLocation
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Backs up an application at set times, and deletes its old backups.
+        properties:
+          spec:
+            description: What to back up, and when.
+            properties:
+              backupType:
+                description: Ignored.
+                type: string
+              reclaimPolicy:
+                description: Whether deleting the schedule deletes its ApplicationBackups. If empty, Retain.
+                enum:
+                - ""
+                - Delete
+                - Retain
+                type: string
+              schedulePolicyName:
+                description: A NamespacedSchedulePolicy or a SchedulePolicy.
+                type: string
+              suspend:
+                default: false
+                description: Starts and deletes no more backups.
+                type: boolean
+              template:
+                description: The template of each backup.
+                properties:
+                  spec:
+                    description: What to back up.
+                    properties:
+                      backupLocation:
+                        description: A BackupLocation in this namespace.
+                        type: string
+                      backupObjectType:
+                        description: Only All is supported, which includes virtual machines.
+                        type: string
+                      backupType:
+                        description: "Ignored: every backup is incremental, and complete by itself."
+                        type: string
+                      clusterResources:
+                        description: "Isthmus only, in the admin namespace: also objects from the whole cluster."
+                        nullable: true
+                        properties:
+                          activation:
+                            description: >-
+                              A standby holds these back until it is activated, besides the built-in kinds
+                              and the label value cluster-activation.
+                            items:
+                              description: >-
+                                An object matches if it meets every field that is set. A name may begin or end
+                                with *.
+                              properties:
+                                groups:
+                                  description: API groups; core is the group without a name.
+                                  items:
+                                    type: string
+                                  type: array
+                                kinds:
+                                  description: Kinds or their plurals, in any case.
+                                  items:
+                                    type: string
+                                  type: array
+                                labelSelector:
+                                  description: A label selector, as kubectl takes it.
+                                  type: string
+                                names:
+                                  description: The objects' names.
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaces:
+                                  description: Namespaces.
+                                  items:
+                                    type: string
+                                  type: array
+                              type: object
+                            type: array
+                          exclude:
+                            description: Exceptions to include.
+                            items:
+                              description: >-
+                                An object matches if it meets every field that is set. A name may begin or end
+                                with *.
+                              properties:
+                                groups:
+                                  description: API groups; core is the group without a name.
+                                  items:
+                                    type: string
+                                  type: array
+                                kinds:
+                                  description: Kinds or their plurals, in any case.
+                                  items:
+                                    type: string
+                                  type: array
+                                labelSelector:
+                                  description: A label selector, as kubectl takes it.
+                                  type: string
+                                names:
+                                  description: The objects' names.
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaces:
+                                  description: Namespaces.
+                                  items:
+                                    type: string
+                                  type: array
+                              type: object
+                            type: array
+                          include:
+                            description: Objects that match any of these are selected.
+                            items:
+                              description: >-
+                                An object matches if it meets every field that is set. A name may begin or end
+                                with *.
+                              properties:
+                                groups:
+                                  description: API groups; core is the group without a name.
+                                  items:
+                                    type: string
+                                  type: array
+                                kinds:
+                                  description: Kinds or their plurals, in any case.
+                                  items:
+                                    type: string
+                                  type: array
+                                labelSelector:
+                                  description: A label selector, as kubectl takes it.
+                                  type: string
+                                names:
+                                  description: The objects' names.
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaces:
+                                  description: Namespaces.
+                                  items:
+                                    type: string
+                                  type: array
+                              type: object
+                            type: array
+                        type: object
+                      csiSnapshotClassMap:
+                        additionalProperties:
+                          type: string
+                        description: "Not supported: only Isthmus volumes are backed up."
+                        type: object
+                      directKDMP:
+                        description: "Ignored: volume data always goes to the location."
+                        nullable: true
+                        type: boolean
+                      includeResources:
+                        description: Only these objects.
+                        items:
+                          description: Names an object.
+                          properties:
+                            group:
+                              description: Its API group, or "core".
+                              type: string
+                            kind:
+                              description: Its kind.
+                              type: string
+                            name:
+                              description: Its name.
+                              type: string
+                            namespace:
+                              description: Empty if it is cluster-scoped.
+                              type: string
+                            version:
+                              description: Its API version.
+                              type: string
+                          type: object
+                        type: array
+                      namespaceSelector:
+                        description: Also the namespaces that match this label selector.
+                        type: string
+                      namespaces:
+                        description: >-
+                          The namespaces to back up, or * for all but Kubernetes' own. Outside the admin
+                          namespace, only this one.
+                        items:
+                          type: string
+                        type: array
+                      options:
+                        additionalProperties:
+                          type: string
+                        description: Ignored.
+                        type: object
+                      platformCredential:
+                        description: Not supported.
+                        type: string
+                      postExecRule:
+                        description: >-
+                          A Rule in this namespace that runs afterwards, also if the preExecRule has
+                          failed.
+                        type: string
+                      preExecRule:
+                        description: A Rule in this namespace that runs before the snapshot.
+                        type: string
+                      rancherProjects:
+                        additionalProperties:
+                          type: string
+                        description: Not supported.
+                        type: object
+                      reclaimPolicy:
+                        description: Whether deleting this object deletes the backup. If empty, Delete.
+                        enum:
+                        - ""
+                        - Delete
+                        - Retain
+                        type: string
+                      resourceTypes:
+                        description: Only objects of these kinds.
+                        items:
+                          type: string
+                        type: array
+                      selectors:
+                        additionalProperties:
+                          type: string
+                        description: Of those namespaces, only objects with all of these labels.
+                        type: object
+                      skipAutoExecRules:
+                        description: "Ignored: there are no automatic rules."
+                        nullable: true
+                        type: boolean
+                      skipServiceUpdate:
+                        default: false
+                        description: Restores Services with their addresses.
+                        type: boolean
+                    type: object
+                type: object
+            type: object
+          status:
+            description: Its health, and the runs that are kept.
+            properties:
+              items:
+                additionalProperties:
+                  items:
+                    description: One migration or backup of a schedule.
+                    properties:
+                      creationTimestamp:
+                        description: When it started.
+                        nullable: true
+                        type: string
+                      finishTimestamp:
+                        description: When it ended.
+                        nullable: true
+                        type: string
+                      name:
+                        description: The name of its object.
+                        type: string
+                      status:
+                        description: The outcome so far.
+                        enum:
+                        - ""
+                        - Pending
+                        - InProgress
+                        - Failed
+                        - PartialSuccess
+                        - Successful
+                        - Purged
+                        type: string
+                    type: object
+                  type: array
+                description: Oldest first, under Interval, Daily, Weekly and Monthly.
+                type: object
+              phase:
+                description: "Isthmus only: its health."
+                enum:
+                - ""
+                - Enabled
+                - Paused
+                - Late
+                - Failed
+                - FailedValidation
+                - BackupCollision
+                type: string
+              reason:
+                description: "Isthmus only: what is wrong, and what to do."
+                type: string
+              takeover:
+                description: "Isthmus only: the answer to the last annotation isthmus.dev/take-over."
+                nullable: true
+                properties:
+                  request:
+                    description: The annotation's text after the UID and a slash.
+                    type: string
+                  succeeded:
+                    default: false
+                    description: Whether this cluster became the writer.
+                    type: boolean
+                type: object
+            type: object
+        title: ApplicationBackupSchedule
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: applicationrestores.stork.libopenstorage.org
+spec:
+  group: stork.libopenstorage.org
+  names:
+    kind: ApplicationRestore
+    plural: applicationrestores
+    singular: applicationrestore
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.stage
+      name: Stage
+      type: string
+    - jsonPath: .status.status
+      name: Status
+      type: string
+    - jsonPath: .status.backupName
+      name: Backup
+      type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Restores an application backup, once or as a standby.
+        properties:
+          spec:
+            description: What to restore.
+            properties:
+              activate:
+                default: false
+                description: "Isthmus only: takes the backup set over, restores the activation data and starts the workloads."
+                type: boolean
+              backupLocation:
+                description: A BackupLocation in this namespace.
+                type: string
+              backupName:
+                description: "The ApplicationBackup's name. Isthmus only: also latest, or the ID of its restic snapshot."
+                type: string
+              backupSchedule:
+                description: "Isthmus only, for latest: the ApplicationBackupSchedule whose backups count. Needed if there are several."
+                type: string
+              cleanupBeforeRestore:
+                description: What to do with restored objects that the backup lacks.
+                enum:
+                - None
+                - CleanupRestored
+                nullable: true
+                type: string
+              dryRun:
+                default: false
+                description: "Isthmus only: changes nothing, and lists in the status what would happen."
+                type: boolean
+              includeOptionalResourceTypes:
+                description: "Kinds that are restored only on request: Job."
+                items:
+                  type: string
+                type: array
+              includeResources:
+                description: Only these objects, named as in the backup.
+                items:
+                  description: Names an object.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    version:
+                      description: Its API version.
+                      type: string
+                  type: object
+                type: array
+              namespaceMapping:
+                additionalProperties:
+                  type: string
+                description: >-
+                  Restores only these namespaces, each under the given name. If empty, all under
+                  their own names.
+                type: object
+              postFailover:
+                description: "Isthmus only: what to call once the workloads have started, to move users' traffic."
+                nullable: true
+                properties:
+                  command:
+                    description: >-
+                      A program and its arguments, in which {site} becomes the site's name. The
+                      operator needs --allow-hook PROGRAM.
+                    items:
+                      type: string
+                    type: array
+                  url:
+                    description: >-
+                      Gets a POST with the site's name in a JSON body. {site} in the URL becomes that
+                      name, too.
+                    type: string
+                type: object
+              replacePolicy:
+                description: Delete replaces objects and claims that exist. If empty, Retain.
+                enum:
+                - ""
+                - Delete
+                - Retain
+                type: string
+              restoreSyncInterval:
+                description: "Isthmus only: how often a standby looks for a new backup, such as 5m. If empty, the operator's --check-interval."
+                type: string
+              storageClassMapping:
+                additionalProperties:
+                  type: string
+                description: The storage classes to use instead of those in the backup.
+                type: object
+              syncRestoreWithNewBackups:
+                default: false
+                description: "Isthmus only: makes this a standby, which follows each new backup with stopped workloads."
+                type: boolean
+            type: object
+          status:
+            description: How far it is.
+            properties:
+              applied:
+                default: false
+                description: "Isthmus only: the objects are written, and only the start of the workloads is left."
+                type: boolean
+              backupName:
+                description: "Isthmus only: the name of the backup that it restores, or has restored last."
+                type: string
+              backupPath:
+                description: "Isthmus only: the ID of that backup's restic snapshot."
+                type: string
+              backupSchedule:
+                description: "Isthmus only: the schedule that wrote that backup."
+                type: string
+              backupTimestamp:
+                description: "Isthmus only: the time of the last backup that it has restored."
+                nullable: true
+                type: string
+              committed:
+                default: false
+                description: "Isthmus only: the backup is chosen for good, and the workloads will be started."
+                type: boolean
+              finishTimestamp:
+                description: When it ended.
+                nullable: true
+                type: string
+              largeResourceEnabled:
+                default: false
+                description: Whether there are too many objects to list.
+                type: boolean
+              reason:
+                description: The outcome in words.
+                type: string
+              resourceCount:
+                description: The number of objects.
+                format: int64
+                type: integer
+              resources:
+                description: >-
+                  The outcome for each object, failures first; only some if largeResourceEnabled
+                  is true.
+                items:
+                  description: The outcome for one object.
+                  properties:
+                    group:
+                      description: Its API group, or "core".
+                      type: string
+                    kind:
+                      description: Its kind.
+                      type: string
+                    name:
+                      description: Its name.
+                      type: string
+                    namespace:
+                      description: Empty if it is cluster-scoped.
+                      type: string
+                    reason:
+                      description: The outcome in words.
+                      type: string
+                    status:
+                      description: The outcome.
+                      enum:
+                      - ""
+                      - Pending
+                      - InProgress
+                      - Enabled
+                      - EnabledWithErrors
+                      - Failed
+                      - PartialSuccess
+                      - Retained
+                      - Purged
+                      - Successful
+                      type: string
+                    version:
+                      description: Its API version.
+                      type: string
+                  type: object
+                type: array
+              restoredresourceCount:
+                description: The number of those that were restored.
+                format: int64
+                type: integer
+              stage:
+                description: The step that it is at. A standby reaches Final only by its activation.
+                enum:
+                - ""
+                - PreExecRule
+                - PostExecRule
+                - Volumes
+                - Applications
+                - Final
+                type: string
+              status:
+                description: The outcome so far.
+                enum:
+                - ""
+                - Pending
+                - InProgress
+                - Enabled
+                - EnabledWithErrors
+                - Failed
+                - PartialSuccess
+                - Retained
+                - Purged
+                - Successful
+                type: string
+              totalSize:
+                description: The size of its volumes in bytes.
+                format: int64
+                type: integer
+              volumes:
+                description: The outcome for each volume.
+                items:
+                  description: One volume of a restore.
+                  properties:
+                    persistentVolumeClaim:
+                      description: Its claim.
+                      type: string
+                    reason:
+                      description: The outcome in words.
+                      type: string
+                    restoreVolume:
+                      description: The new PersistentVolume, and its volume in the storage cluster.
+                      type: string
+                    sourceNamespace:
+                      description: The claim's namespace in the backup.
+                      type: string
+                    sourceVolume:
+                      description: Its name in the backup.
+                      type: string
+                    status:
+                      description: The outcome.
+                      enum:
+                      - ""
+                      - Pending
+                      - InProgress
+                      - Enabled
+                      - EnabledWithErrors
+                      - Failed
+                      - PartialSuccess
+                      - Retained
+                      - Purged
+                      - Successful
+                      type: string
+                    totalSize:
+                      description: Its size in bytes.
+                      format: int64
+                      type: integer
+                  type: object
+                type: array
+              volumesFrom:
+                description: "Isthmus only: the ID of the backup whose content all volumes have."
+                type: string
+            type: object
+        title: ApplicationRestore
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: clusterpairs.stork.libopenstorage.org
 spec:
   group: stork.libopenstorage.org
@@ -560,7 +1727,7 @@ spec:
               items:
                 additionalProperties:
                   items:
-                    description: One migration of a schedule.
+                    description: One migration or backup of a schedule.
                     properties:
                       creationTimestamp:
                         description: When it started.
@@ -571,7 +1738,7 @@ spec:
                         nullable: true
                         type: string
                       name:
-                        description: The Migration's name.
+                        description: The name of its object.
                         type: string
                       status:
                         description: The outcome so far.
