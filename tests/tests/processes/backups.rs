@@ -1,6 +1,7 @@
-//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], with [`keeping`] rules, in many [`rounds`], and after a [`total_loss`].
+//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], with [`keeping`] rules, with a client's [`files`], in many [`rounds`], and after a [`total_loss`].
 
 mod faults;
+mod files;
 mod keeping;
 mod rounds;
 pub mod store;

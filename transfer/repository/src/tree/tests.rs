@@ -23,6 +23,8 @@ async fn a_large_tree_is_written_in_parts_and_read_in_pieces() {
             session_token: None,
         },
         password: "password".into(),
+        server_side_encryption: Some("AES256".into()),
+        storage_class: Some("STANDARD".into()),
         ..Access::default()
     };
     let (repository, _) = Repository::create(&access, &folder.path().join("cache"))
@@ -49,6 +51,10 @@ async fn a_large_tree_is_written_in_parts_and_read_in_pieces() {
         .await
         .unwrap();
     assert!(Id::of(&std::fs::read(folder.path().join("bucket").join(path)).unwrap()) == pack.id);
+    assert_eq!(
+        server.faults().object_settings,
+        [["AES256", "", "STANDARD"].map(String::from)].into()
+    );
     let (lock, meter) = (Lock::shared(&repository).await.unwrap(), Meter::default());
     index::file::write(&repository, &lock, vec![pack])
         .await

@@ -8,6 +8,7 @@
 mod backups;
 mod damage;
 mod disk;
+mod files;
 mod interruptions;
 mod locks;
 mod opening;

@@ -68,6 +68,20 @@ fn malformed_settings_are_refused_without_repeating_secrets() {
         authority_pem: Some("hunter2".into()),
         ..good.clone()
     });
+    bad.extend([
+        Access {
+            storage_class: Some("GLACIER".into()),
+            ..good.clone()
+        },
+        Access {
+            server_side_encryption: Some("sse-c".into()),
+            ..good.clone()
+        },
+        Access {
+            kms_key_id: Some("without-kms".into()),
+            ..good.clone()
+        },
+    ]);
     for (number, access) in bad.iter().enumerate() {
         assert!(
             matches!(access.check(), Err(Error::Invalid(text)) if !text.contains("hunter2")),

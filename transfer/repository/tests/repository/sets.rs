@@ -99,3 +99,62 @@ async fn of_racing_writers_one_wins() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_snapshot_that_arrives_after_a_takeover_is_void() {
+    let site = Site::bucket();
+    let (repository, disk) = (site.create().await, Disk::full(64 * KIB, 1));
+    let first = nightly(&repository, "east", &disk, 1).await.unwrap();
+    site.set_faults(test_s3::Faults {
+        throttle_uploads_of: Some("snapshots/"),
+        ..Default::default()
+    });
+    let (late, ()) = tokio::join!(nightly(&repository, "east", &disk, 2), async {
+        until(|| site.files("isthmus/heads").len() == 2).await;
+        repository
+            .take_over("nightly", &writer("west"))
+            .await
+            .unwrap();
+        site.set_faults(Default::default());
+    });
+    assert!(matches!(late, Err(Error::Collision { .. })), "{late:?}");
+    assert_eq!(site.files("snapshots").len(), 1);
+    assert_eq!(repository.list().await.unwrap().backups, [first]);
+}
+
+#[tokio::test]
+async fn the_late_snapshot_of_a_dead_writer_is_never_listed() {
+    let site = Site::folder();
+    let (repository, disk) = (site.create().await, Disk::full(64 * KIB, 1));
+    nightly(&repository, "east", &disk, 9).await.unwrap();
+    let (snapshot, in_flight) = (
+        site.files("snapshots").remove(0),
+        site.folder.path().join("late"),
+    );
+    std::fs::rename(&snapshot, &in_flight).unwrap();
+    // An unreadable lock counts as an exclusive one.
+    let lock = site.root.join("locks").join("0".repeat(64));
+    std::fs::write(&lock, "lock").unwrap();
+    repository
+        .take_over("nightly", &writer("west"))
+        .await
+        .unwrap();
+    assert!(matches!(
+        nightly(&repository, "east", &disk, 10).await,
+        Err(Error::Collision { .. })
+    ));
+    std::fs::remove_file(lock).unwrap();
+    std::fs::rename(&in_flight, &snapshot).unwrap();
+    assert_eq!(repository.list().await.unwrap().backups, []);
+
+    assert_eq!(
+        nightly(&repository, "west", &disk, 1)
+            .await
+            .unwrap()
+            .sequence,
+        3
+    );
+    assert!(!snapshot.exists());
+    site.restic("tag --add kept");
+    assert_eq!(repository.list().await.unwrap().backups[0].sequence, 3);
+}
