@@ -2,7 +2,7 @@
 //!
 //! One operator runs in each of the two clusters (decision 49). It keeps no state of its own, so it can be killed at any time.
 //!
-//! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`], [`backups`] and [`volsync`].
+//! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`], [`backups`], [`restores`] and [`volsync`].
 //! They share [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
 //! [`far`] is what they need for a pair with two storage clusters.
 
@@ -21,6 +21,7 @@ mod options;
 mod pairs;
 mod quiescing;
 mod repositories;
+mod restores;
 mod schedules;
 mod server;
 mod site;

@@ -88,6 +88,10 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
         domains::keep(&site),
         restore_webhooks(&site),
         crate::backups::controllers::keep(own()),
+        keep(cluster.all(), |restore| crate::restores::worker::run(
+            own(),
+            restore
+        )),
         crate::volsync::controllers::keep(own()),
         keep(cluster.all(), |update| domains::update(own(), update)),
         keep(cluster.all(), |pair| pairs::keep(own(), pair)),

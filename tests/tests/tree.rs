@@ -96,7 +96,10 @@ const ARROWS: [(&str, &[&str]); 32] = [
     ),
     ("isthmus-manual", &[]),
     ("isthmus-resources", &[]),
-    ("isthmus-applications", &["isthmus-resources"]),
+    (
+        "isthmus-applications",
+        &["isthmus-notation", "isthmus-resources"],
+    ),
     (
         "isthmus-operator",
         &[

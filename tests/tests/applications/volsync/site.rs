@@ -39,6 +39,7 @@ impl<'a> Site<'a> {
             "operator-rbac",
             "applications-rbac",
             "volsync-rbac",
+            "backups-rbac",
         ] {
             let path = binaries::workspace().join(format!("deploy/kubernetes/{file}.yaml"));
             let text = fs::read_to_string(path).unwrap();
