@@ -32,6 +32,9 @@ pub fn storage_options() -> Options {
 pub fn start(storage: &Storage, node: Node) -> Site {
     let mut site = Site::new(storage, node);
     site.namespace = "kube-system";
+    let rights = tests::binaries::workspace().join("deploy/kubernetes/backups-rbac.yaml");
+    let rights = fs::read_to_string(rights).unwrap();
+    site.cluster.apply(&rights).unwrap();
     for (group, version, kind) in KINDS {
         let plural = format!("{}s", kind.to_lowercase());
         let name = format!("{plural}.{group}");
