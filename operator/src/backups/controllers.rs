@@ -3,20 +3,24 @@
 use super::{schedule, sweeper, upkeep, worker};
 use crate::site::Site;
 use crate::workers::{self, Complaint};
-use isthmus_resources::{BackupLocation, cluster};
+use isthmus_resources::{BackupLocation, Error};
+use kube::api::WatchParams;
 use std::sync::Arc;
 
 /// Never returns.
 pub async fn keep(site: Arc<Site>) {
     let (kubernetes, mut complaint) = (&site.cluster, Complaint::default());
     let subject = "application backups need this version's definitions and RBAC manifests";
-    while complaint
-        .note(
-            subject,
-            cluster::list(&kubernetes.all::<BackupLocation>()).await,
-        )
-        .is_none()
-    {
+    let (locations, wanted) = (kubernetes.all::<BackupLocation>(), WatchParams::default());
+    loop {
+        // Older rights allow a list, but no watch.
+        let watched = locations.watch(&wanted, "0").await.map(drop);
+        if complaint
+            .note(subject, watched.map_err(Error::from))
+            .is_some()
+        {
+            break;
+        }
         tokio::time::sleep(site.options.check_interval).await;
     }
     let own = || Arc::clone(&site);

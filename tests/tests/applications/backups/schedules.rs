@@ -64,7 +64,7 @@ impl Rig<'_> {
 }
 
 #[test]
-fn a_second_cluster_collides_before_it_writes_and_expires_the_set_after_a_takeover() {
+fn long_a_second_cluster_collides_before_it_writes_and_expires_the_set_after_a_takeover() {
     let stores = Stores::start();
     let (old, new) = (Rig::start(&stores), Rig::start(&stores));
     old.create_schedule(1);

@@ -37,6 +37,7 @@ impl Site {
             "operator-rbac",
             "pair-rbac",
             "applications-rbac",
+            "backups-rbac",
         ] {
             let text = fs::read_to_string(
                 binaries::workspace().join(format!("deploy/kubernetes/{file}.yaml")),
