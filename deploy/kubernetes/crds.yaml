@@ -1111,6 +1111,10 @@ spec:
                 - Purged
                 - Successful
                 type: string
+              tookOver:
+                default: false
+                description: "Isthmus only: it has taken the backup set over, or has tried to."
+                type: boolean
               totalSize:
                 description: The size of its volumes in bytes.
                 format: int64

@@ -199,6 +199,15 @@ pub(crate) async fn restorable(cluster: &Cluster) -> Result<Vec<Arc<Kind>>, Erro
     Ok(kinds)
 }
 
+/// The API groups that list no kind, because their own server is down.
+pub(crate) async fn silent_groups(cluster: &Cluster) -> Result<BTreeSet<String>, Error> {
+    let silent = discover(cluster)
+        .await?
+        .into_iter()
+        .filter(|it| it.2.is_empty());
+    Ok(silent.map(|it| it.0).collect())
+}
+
 /// The first version of each kind.
 pub(crate) fn preferred(kinds: &[Arc<Kind>]) -> Vec<&Arc<Kind>> {
     let mut seen = BTreeSet::new();

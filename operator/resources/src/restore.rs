@@ -109,6 +109,8 @@ pub struct RestoreStatus {
     /// Isthmus only: the time of the last backup that it has restored.
     #[schemars(with = "Option<String>")]
     pub backup_timestamp: Option<Timestamp>,
+    /// Isthmus only: it has taken the backup set over, or has tried to.
+    pub took_over: bool,
     /// Isthmus only: the backup is chosen for good, and the workloads will be started.
     pub committed: bool,
     /// Isthmus only: the objects are written, and only the start of the workloads is left.

@@ -90,8 +90,11 @@ pub fn check_domain(site: &Site) -> Result<(), Obstacle> {
 pub async fn check_restores(site: &Site, namespace: &str, schedule: &str) -> Result<(), Obstacle> {
     for restore in list(&site.cluster.within::<ApplicationRestore>(namespace)).await? {
         let (name, spec, status) = (restore.name_any(), restore.spec, restore.status);
-        if spec.dry_run || (status.backup_schedule != schedule && spec.backup_schedule != schedule)
-        {
+        // A copy in other namespaces leaves the application alone.
+        let is_copy = spec.namespace_mapping.iter().any(|(old, new)| old != new);
+        let follows =
+            status.backup_schedule == schedule || (spec.backup_schedule == schedule && !is_copy);
+        if spec.dry_run || !follows {
             continue;
         }
         if status.stage != MigrationStage::Final {
@@ -100,7 +103,9 @@ pub async fn check_restores(site: &Site, namespace: &str, schedule: &str) -> Res
             );
             return Err(Obstacle::Phase(SchedulePhase::Paused, reason));
         }
-        if spec.activate && status.committed && status.status != Outcome::Successful {
+        if (status.took_over || (spec.activate && status.committed))
+            && status.status != Outcome::Successful
+        {
             let reason = format!(
                 "ApplicationRestore {name} ended with {}, so the application may be incomplete; check it, and delete that restore to resume the backups",
                 word(status.status)

@@ -2,8 +2,8 @@
 
 use super::record::{Halt, Record};
 use super::{choice, report, takeover, volumes};
-use crate::backups::location;
 use crate::backups::stored::Stored;
+use crate::backups::{location, sets};
 use crate::events::some_of;
 use crate::hook::{self, Moved};
 use crate::jobs::{self, described};
@@ -18,7 +18,9 @@ use isthmus_resources::backup::Outcome;
 use isthmus_resources::migration::MigrationStage as Stage;
 use serde_json::json;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
+
+const STOPS_ORIGINALS: &str = "and a standby would stop its applications; create the standby in another cluster, or map it to other namespaces";
 
 /// State that only saves work. A restarted operator does without it.
 #[derive(Default)]
@@ -63,11 +65,7 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
     let mut shortfalls = report::shortfalls(&record.restore.status, &archive);
     let summary = report::summary(&record.restore.status);
     let (text, outcomes) = if spec.dry_run {
-        let set = stored
-            .backup
-            .set
-            .as_ref()
-            .filter(|_| takes_over(record, &plan));
+        let set = set_of(record, &stored).filter(|_| takes_over(record, &plan));
         let takeover = set
             .map(|it| format!(", and take backup set {it} over"))
             .unwrap_or_default();
@@ -78,8 +76,15 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
     } else if request.is_passive {
         volumes::sweep(record, &plan.volumes).await?;
         memory.synced = state;
+        let live = match plan.live.is_empty() {
+            true => String::new(),
+            false => format!(
+                "; these exist here already, and stay active: {}",
+                some_of(&plan.live)
+            ),
+        };
         (
-            format!("standing by with {summary}"),
+            format!("standing by with {summary}{live}"),
             [Outcome::Enabled, Outcome::EnabledWithErrors],
         )
     } else {
@@ -102,6 +107,18 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
 async fn ended_jobs(record: &Record<'_>, memory: &mut Memory) -> Result<Vec<Job>, Halt> {
     let jobs = record.jobs().await?;
     if let Some(job) = jobs.iter().find(|it| it.ended_ms.is_none()) {
+        let since = job
+            .blocked_since_ms
+            .map(|it| SystemTime::UNIX_EPOCH + Duration::from_millis(it));
+        if since.and_then(|it| it.elapsed().ok()) > Some(record.site.options.sync_timeout) {
+            jobs::cancel(
+                &record.site.storage,
+                job,
+                record.reason("blocked for longer than --sync-timeout"),
+            )
+            .await?;
+            return Err(Error::Refused(described(job)).into());
+        }
         return Err(
             match job.blocked_since_ms.is_some() && record.is_standby() {
                 true => Error::Passing(described(job)).into(),
@@ -141,11 +158,11 @@ async fn load(
 }
 
 fn owner(record: &Record<'_>, stored: &Stored, archive: &Archive) -> Owner {
-    let source = stored
-        .backup
-        .set
-        .as_ref()
-        .map_or_else(|| json!(archive.namespaces()), |it| json!(it));
+    let source = match set_of(record, stored) {
+        Some(set) => json!(set),
+        None if record.is_standby() => json!(record.restore.metadata.name),
+        None => json!(archive.namespaces()),
+    };
     let series = json!([
         stored.backup.repository,
         source,
@@ -155,6 +172,24 @@ fn owner(record: &Record<'_>, stored: &Stored, archive: &Archive) -> Owner {
         uid: record.uid(),
         series: format!("{:.32}", crate::names::hash(&[&series.to_string()])),
     }
+}
+
+/// The backup's set. For a backup by hand, that of the schedule that the restore follows.
+fn set_of(Record { restore, .. }: &Record<'_>, stored: &Stored) -> Option<String> {
+    let followed = [
+        &restore.spec.backup_schedule,
+        &restore.status.backup_schedule,
+    ]
+    .into_iter()
+    .find(|it| !it.is_empty());
+    let followed = followed.map(|it| {
+        if it.contains('/') {
+            it.clone()
+        } else {
+            sets::name(&namespace_of(restore), it)
+        }
+    });
+    stored.backup.set.clone().or(followed)
 }
 
 /// Restoring activation data is an activation, whether or not the spec says so.
@@ -170,7 +205,14 @@ async fn check_set(
     plan: &Plan<'_>,
     jobs: &[Job],
 ) -> Result<(), Halt> {
-    let (Some(set), repository) = (&stored.backup.set, &stored.backup.repository) else {
+    let (Some(set), repository) = (&set_of(record, stored), &stored.backup.repository) else {
+        if record.is_passive() && plan.has_originals {
+            return Err(Error::Refused(format!(
+                "this cluster wrote backup {}, {STOPS_ORIGINALS}",
+                stored.name
+            ))
+            .into());
+        }
         return Ok(());
     };
     if record.is_passive()
@@ -178,18 +220,16 @@ async fn check_set(
         && takeover::state(record, repository, set).await?.is_ours
     {
         return Err(Error::Refused(format!(
-            "this cluster writes backup set {set}, and a standby would stop its applications; create the standby in another cluster, or map it to other namespaces"
-        )).into());
+            "this cluster writes backup set {set}, {STOPS_ORIGINALS}"
+        ))
+        .into());
     }
     // This also pauses a schedule of that name here, which a copy in other namespaces must not do.
     if plan.overlaps_source() || takes_over(record, plan) {
-        record
-            .restore
-            .status
-            .backup_schedule
-            .clone_from(&stored.schedule);
+        record.restore.status.backup_schedule =
+            set.rsplit('/').next().unwrap_or_default().to_owned();
     }
-    if takes_over(record, plan) && !record.restore.spec.dry_run && !record.restore.status.applied {
+    if takes_over(record, plan) && !record.restore.spec.dry_run {
         takeover::ensure(record, repository, set, jobs).await?;
     }
     Ok(())
@@ -206,11 +246,22 @@ async fn write(
     let (is_dry, status) = (record.restore.spec.dry_run, &mut record.restore.status);
     if status.backup_path != stored.backup.id {
         status.stage = Stage::Volumes;
+        if status.status == Outcome::Enabled {
+            status.status = Outcome::InProgress;
+        }
         status.backup_path.clone_from(&stored.backup.id);
         status.backup_name.clone_from(&stored.name);
         report::volumes(status, &stored.backup, &plan.volumes, &[]);
     }
     if !is_dry {
+        if status.volumes_from != stored.backup.id
+            && let writers @ [_, ..] = &plan.writers().await?[..]
+        {
+            return Err(Error::Refused(format!(
+                "backup {} would overwrite volumes that are in use ({}); stop those to go on, or delete this restore to keep their data",
+                stored.name, some_of(writers)
+            )).into());
+        }
         volumes::fill(record, &stored.backup, &plan.volumes, jobs).await?;
         stop(record, plan, memory).await?;
         record.restore.status.committed = !record.is_passive();
@@ -278,7 +329,17 @@ async fn start(record: &mut Record<'_>, request: Request<'_>) -> Result<Vec<Stri
     let (site, plan) = (record.site, Plan::make(request).await?);
     release_volumes(&site.cluster, &record.uid(), request.driver).await?;
     let mut failures = volumes::apply_classes(record, &plan.volumes).await?;
-    failures.extend(plan.start().await?);
+    let stopped = plan.start().await?;
+    if !stopped.is_empty() {
+        failures.extend(
+            request
+                .spec
+                .post_failover
+                .iter()
+                .map(|_| "postFailover was not called".to_owned()),
+        );
+        return Ok([failures, stopped].concat());
+    }
     let moved = Moved {
         site: site.place().map(|it| it.domain).unwrap_or_default(),
         action: "restore".to_owned(),

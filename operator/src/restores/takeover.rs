@@ -21,7 +21,7 @@ pub async fn state(record: &Record<'_>, repository: &str, set: &str) -> Result<B
 
 /// Halts unless the set is this cluster's. A restore takes it only once, so two standbys can't take turns.
 pub async fn ensure(
-    record: &Record<'_>,
+    record: &mut Record<'_>,
     repository: &str,
     set: &str,
     jobs: &[Job],
@@ -39,11 +39,12 @@ pub async fn ensure(
             .any(|it| it.why == reason && it.state == JobState::Succeeded)
     {
         return Err(Halt::Ended(format!(
-            "BackupCollision: {} has taken backup set {set} over during this activation, so no workload was started here",
+            "BackupCollision: {} has taken backup set {set} over during this activation, so it has ended; make sure that only one hub runs",
             state.writer.unwrap_or_default()
         )));
     }
     // This cluster's schedule reads the status, and must not back up a half-restored hub.
+    record.restore.status.took_over = true;
     record.save().await?;
     let wanted = TakeOverSet {
         set: set.to_owned(),

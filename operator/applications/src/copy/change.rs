@@ -71,6 +71,9 @@ pub struct Change {
     pub notes: Vec<String>,
     /// Why it failed.
     pub error: Option<String>,
+    /// Whether that error may pass by itself.
+    #[serde(skip)]
+    pub is_passing: bool,
 }
 
 impl Change {
@@ -93,6 +96,7 @@ impl Change {
             verb,
             notes,
             error: None,
+            is_passing: false,
         }
     }
 
@@ -106,6 +110,7 @@ impl Change {
             Failure::Run(error) => Err(error),
             Failure::Object(error) => Ok(Change {
                 error: Some(error.to_string()),
+                is_passing: error.is_passing(),
                 ..Change::new(object, verb, Vec::new())
             }),
         }

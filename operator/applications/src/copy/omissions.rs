@@ -5,7 +5,7 @@ use super::survey::{Side, Task};
 use crate::inventory::Inventory;
 use crate::kinds::{Kind, Origin};
 use crate::object::Object;
-use crate::{claims, collect, workload};
+use crate::{claims, collect, hypershift, workload};
 use isthmus_resources::Error;
 use serde_json::json;
 use std::sync::Arc;
@@ -32,6 +32,13 @@ pub(super) async fn list(
         let why = reason(task, object).filter(|_| is_wanted);
         changes.extend(why.map(|why| Change::skip(object, why)));
     }
+    let neighbours = from
+        .objects
+        .all()
+        .filter(|it| hypershift::is_neighbour(it, selection));
+    changes.extend(
+        neighbours.map(|it| Change::skip(it, "its control plane's namespace is not selected")),
+    );
     for (kind, why) in from.objects.unreadable.iter().chain(&left.unreadable) {
         let all = Object::new(kind, json!({"metadata": {"name": "*"}}));
         let why = format!("its objects, if there are any, can't be listed: {why}");

@@ -2,6 +2,7 @@
 
 use super::capture::Capture;
 use crate::collect::handle;
+use crate::hypershift;
 use crate::kinds::{CLAIM, VOLUME};
 use crate::object::{Object, text};
 use serde_json::{Map, Value, json};
@@ -81,6 +82,8 @@ impl Capture {
                     .into_iter()
                     .for_each(|it| move_reference(it, namespaces)),
                 "Service" => hide(&mut object),
+                // A second HostedCluster would manage the real machines, and destroy them with the test.
+                _ if hypershift::has_kind(&object.kind) => return None,
                 _ if ROUTES.contains(&object.kind.name.as_str()) => return None,
                 _ => {}
             }

@@ -4,15 +4,15 @@ use super::change::Failure;
 use super::survey::{Task, started};
 use crate::claims::{self, is_retained};
 use crate::collect::holder;
-use crate::kinds::{CLAIM, Kind, VOLUME};
+use crate::finalizers::{self, FINALIZERS};
+use crate::kinds::{CLAIM, Kind, MACHINE, VOLUME};
 use crate::object::{Object, text};
-use crate::{store, workload};
+use crate::{hypershift, store, workload};
 use isthmus_resources::Error;
 use kube::api::PropagationPolicy;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub(super) const FINALIZERS: &[&str] = &["metadata", "finalizers"];
 /// They hold a claim or volume while it is in use, which we have checked ourselves. Their controller may not run.
 const PROTECTIONS: [&str; 2] = [
     "kubernetes.io/pvc-protection",
@@ -35,6 +35,11 @@ pub(super) async fn remove(task: Task<'_>, object: &Object) -> Result<(), Failur
         refuse_unless_harmless(task, object).await?;
     } else if object.kind.namespaced {
         dependents = spare_claims(task, object).await?;
+    }
+    // Their finalizers would clean up infrastructure that the other cluster uses.
+    let is_restored = task.restore.is_some() && object.kind.is_custom() && object.id() != MACHINE;
+    if hypershift::has_kind(&object.kind) || is_restored {
+        return Ok(finalizers::delete_without(cluster, object).await?);
     }
     store::delete(cluster, object, dependents).await?;
     if is_storage {

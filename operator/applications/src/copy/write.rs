@@ -243,7 +243,7 @@ async fn replace(
     // Deleting a live hub's object could destroy the cluster or machines that it stands for.
     if task.restore.is_some()
         && source.kind.is_custom()
-        && !existing.items(removal::FINALIZERS).is_empty()
+        && !existing.items(crate::finalizers::FINALIZERS).is_empty()
     {
         let why = refusal.map_or("it is being deleted".to_owned(), |it| it.to_string());
         return Err(Failure::refused(format!(

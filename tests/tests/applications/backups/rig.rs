@@ -97,9 +97,7 @@ impl<'a> Rig<'a> {
             .unwrap();
         let (mut site, endpoint) = (Site::start(&stores.storage), stores.server.endpoint());
         site.kill_operator();
-        site.kubernetes
-            .apply(&file("deploy/kubernetes/backups-rbac.yaml"))
-            .unwrap();
+
         site.flags = vec![
             format!("--health-listen={metrics}"),
             format!("--allow-backup-server={endpoint}"),

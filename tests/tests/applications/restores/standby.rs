@@ -93,22 +93,27 @@ fn a_standby_follows_the_backups_and_its_activation_locks_the_old_hub_out() {
         3
     );
 
-    // The way back.
-    let fourth = back_up(&new, 4);
+    if short_or_long(false, true) {
+        fail_back(&old, &new);
+    }
+}
+
+fn fail_back(old: &Site<'_>, new: &Site<'_>) {
+    let fourth = back_up(new, 4);
     old.kubernetes
         .apply_object(&example("rhacm-standby"))
         .unwrap();
-    until_following(&old, "hub", &fourth);
-    until_following(&new, "second", &fourth);
-    assert_eq!((state(&old, "blue"), old.filling("demo")), ((0, 4), 3));
-    assert_eq!([state(&new, "blue"), state(&new, "red")], [(2, 4), (0, 4)]);
-    activate(&old);
-    ended(&old, RESTORE, ADMIN, "hub", "Successful");
-    assert_eq!(state(&old, "blue"), (2, 4));
-    until_status(&new, SCHEDULE, ADMIN, "hub", |it| {
+    until_following(old, "hub", &fourth);
+    until_following(new, "second", &fourth);
+    assert_eq!((state(old, "blue"), old.filling("demo")), ((0, 4), 3));
+    assert_eq!([state(new, "blue"), state(new, "red")], [(2, 4), (0, 4)]);
+    activate(old);
+    ended(old, RESTORE, ADMIN, "hub", "Successful");
+    assert_eq!(state(old, "blue"), (2, 4));
+    until_status(new, SCHEDULE, ADMIN, "hub", |it| {
         it["phase"] == "BackupCollision"
     });
-    until_status(&old, SCHEDULE, ADMIN, "hub", |it| it["phase"] == "Enabled");
+    until_status(old, SCHEDULE, ADMIN, "hub", |it| it["phase"] == "Enabled");
 }
 
 /// Two standbys follow. The clean-up spares an object that has only inherited the marks, and is not held up by a finalizer.
@@ -132,7 +137,23 @@ fn follow_changes(old: &Site<'_>, new: &Site<'_>) {
     old.kubernetes
         .patch("Widget", "blue", "one", &json!({"spec": {"size": 4}}))
         .unwrap();
+    let scale = |replicas: u8| {
+        new.kubernetes
+            .patch(
+                "Deployment",
+                "blue",
+                "db",
+                &json!({"spec": {"replicas": replicas}}),
+            )
+            .unwrap()
+    };
+    scale(1);
     let (warm, backup) = (volume(new, "blue"), back_up(old, 2));
+    until_status(new, RESTORE, ADMIN, "hub", |it| {
+        it["reason"].to_string().contains("would overwrite volumes")
+    });
+    assert_eq!(state(new, "blue"), (1, 1));
+    scale(0);
     for (name, namespace) in [("hub", "blue"), ("second", "red")] {
         until_following(new, name, &backup);
         assert_eq!(state(new, namespace), (0, 2));

@@ -4,7 +4,7 @@ use super::content::{Archive, FORMAT, Index, path};
 use crate::copy::change::{Direction, Route};
 use crate::copy::survey::{Task, read_origins};
 use crate::copy::{groundwork, hub};
-use crate::inventory::Inventory;
+use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, VOLUME};
 use crate::object::{Object, text};
 use crate::selection::{Selection, is_skipped, names};
@@ -88,6 +88,7 @@ impl Archive {
             objects: Inventory::default(),
             index: Index::default(),
         };
+        draft.note_silent_groups().boxed().await?;
         if !namespaces.is_empty() {
             draft.add_applications().boxed().await?;
         }
@@ -117,6 +118,22 @@ struct Draft<'a> {
 }
 
 impl Draft<'_> {
+    /// Most such groups only serve views or metrics, so only those with known kinds make the backup partial.
+    async fn note_silent_groups(&mut self) -> Result<(), Error> {
+        for group in inventory::silent_groups(self.cluster).await? {
+            self.index.is_partial |= Kind::all(&[]).iter().any(|it| it.group == group);
+            let reason = format!("the server of {group} does not answer");
+            self.index.left_out.push(Omission {
+                name: "*".to_owned(),
+                kind: "*".to_owned(),
+                group,
+                reason,
+                ..Omission::default()
+            });
+        }
+        Ok(())
+    }
+
     async fn add_applications(&mut self) -> Result<(), Error> {
         let mut selection = self.selection.clone();
         selection.spec.selectors.clone_from(&self.spec.selectors);

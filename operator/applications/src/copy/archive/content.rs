@@ -79,7 +79,8 @@ impl Archive {
     pub(crate) fn may_have_had(&self, name: &ObjectName) -> bool {
         self.bodies.contains_key(&path(name))
             || self.index.left_out.iter().any(|it| {
-                (it.group.as_str(), &it.kind) == (group_name(&name.group), &name.kind)
+                it.group == group_name(&name.group)
+                    && (it.kind == "*" || it.kind == name.kind)
                     && (it.name == "*"
                         || (&it.namespace, &it.name) == (&name.namespace, &name.name))
             })

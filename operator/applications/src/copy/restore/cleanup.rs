@@ -4,16 +4,22 @@ use super::plan::{Plan, Request, is_groundwork, outcome};
 use crate::claims::{self, Claim};
 use crate::collect::holder;
 use crate::copy::change::{Change, Failure, Verb};
-use crate::copy::removal::{self, FINALIZERS};
+use crate::copy::removal;
 use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, VOLUME};
-use crate::object::Object;
+use crate::object::{Object, text};
 use crate::portable::RESTORED;
 use crate::selection::is_skipped;
 use crate::store::{self, CONFLICTS_MAX};
 use isthmus_resources::Error;
 use isthmus_resources::backup::{ObjectOutcome, Outcome};
 use isthmus_resources::restore::Cleanup;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::iter::successors;
+
+/// Owners may form a circle.
+const OWNERS_DEEP_MAX: usize = 8;
 
 impl Plan<'_> {
     pub(super) async fn clean_up(&self) -> Result<Vec<ObjectOutcome>, Error> {
@@ -61,7 +67,7 @@ impl Plan<'_> {
 
     async fn try_delete(&self, chosen: &Object) -> Result<(), Failure> {
         let cluster = self.request.cluster;
-        let Some(mut object) = store::refresh(cluster, chosen)
+        let Some(object) = store::refresh(cluster, chosen)
             .await?
             .filter(|it| it.uid() == chosen.uid())
         else {
@@ -84,9 +90,7 @@ impl Plan<'_> {
             )
             .await?;
         }
-        if object.kind.is_custom() && object.remove(FINALIZERS).is_some() {
-            object = store::replace(cluster, &object).await?;
-        }
+
         removal::remove(self.task(), &object).await
     }
 
@@ -110,7 +114,7 @@ impl Plan<'_> {
         ))
     }
 
-    /// Claims come last, after the workloads that use them.
+    /// Dependents come before their owners, or the garbage collector would run their finalizers. Claims come last, after the workloads that use them.
     async fn surplus(&self) -> Result<Vec<Object>, Error> {
         let Request {
             cluster,
@@ -133,7 +137,17 @@ impl Plan<'_> {
                 && !archive.may_have_had(&self.mapping.original(it.full_name()))
         });
         let mut surplus = Vec::from_iter(surplus.cloned());
-        surplus.sort_by_key(|it| it.id() == CLAIM);
+        let owners = BTreeMap::from_iter(
+            found
+                .all()
+                .filter_map(|it| Some((it.uid(), text(&it.owners().first()?["uid"])))),
+        );
+        let depth = |it: &Object| {
+            successors(owners.get(it.uid()), |uid| owners.get(*uid))
+                .take(OWNERS_DEEP_MAX)
+                .count()
+        };
+        surplus.sort_by_key(|it| (it.id() == CLAIM, Reverse(depth(it))));
         Ok(surplus)
     }
 }

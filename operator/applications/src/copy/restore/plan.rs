@@ -57,6 +57,10 @@ pub struct Plan<'a> {
     pub volumes: Vec<NewVolume>,
     /// Whether the restore covers activation data.
     pub has_activation_data: bool,
+    /// The objects that a standby holds back, but that exist in the cluster already.
+    pub live: Vec<String>,
+    /// Whether the cluster has the very objects that were backed up, under the names that the restore writes.
+    pub has_originals: bool,
     pub(super) request: Request<'a>,
     pub(super) mapping: Mapping,
     pub(super) selection: Selection,
@@ -93,6 +97,8 @@ impl<'a> Plan<'a> {
         let mut plan = Plan {
             volumes: Vec::new(),
             has_activation_data: false,
+            live: Vec::new(),
+            has_originals: false,
             request,
             mapping,
             selection,
@@ -213,6 +219,10 @@ impl<'a> Plan<'a> {
             }
             return Ok(());
         }
+        let existing = self.existing.twin(&object);
+        let exists = existing.is_some();
+        self.has_originals |=
+            object.kind.namespaced && existing.is_some_and(|it| it.uid() == object.uid());
         let mut verdict = self.obstacle(&object);
         let volume = match object.id() {
             CLAIM => Some(self.bind(&mut object, verdict.is_some())?),
@@ -221,6 +231,8 @@ impl<'a> Plan<'a> {
         let is_held =
             archive.index.activation.contains(path) || archive.index.unstoppable.contains(path);
         if is_passive && is_held && verdict.is_none() {
+            self.live
+                .extend(exists.then(|| object.full_name().to_string()));
             verdict = Some((
                 Outcome::Pending,
                 "held back until the activation".to_owned(),

@@ -8,7 +8,7 @@ use crate::kinds::{CLAIM, Kind};
 use crate::portable::RECLAIM_POLICY;
 use crate::scale::{self, Scope, Step, Wish};
 use crate::selection::Selection;
-use crate::{cron, store, users, webhooks};
+use crate::{cron, store, users, webhooks, workload};
 use isthmus_resources::{Cluster, Error};
 use std::collections::BTreeSet;
 
@@ -50,6 +50,27 @@ impl Plan<'_> {
             step.apply(cluster).await?;
         }
         Ok(pods)
+    }
+
+    /// The pods on the restore's own claims, and its workloads beside those claims that somebody has started.
+    ///
+    /// # Errors
+    /// If pods can't be listed.
+    pub async fn writers(&self) -> Result<Vec<String>, Error> {
+        let own = Vec::from_iter(self.existing.all().filter(|it| self.request.owner.owns(it)));
+        let claims = BTreeSet::from_iter(
+            own.iter()
+                .filter(|it| it.id() == CLAIM)
+                .map(|it| (it.namespace(), it.name())),
+        );
+        let pods = claims::users(self.request.cluster, &claims).await?;
+        let started = own.iter().filter(|it| {
+            workload::runs(it) && claims.iter().any(|claim| claim.0 == it.namespace())
+        });
+        Ok(started
+            .map(|it| it.full_name().to_string())
+            .chain(pods.iter().map(|it| format!("pod {it}")))
+            .collect())
     }
 
     /// Starts the restore's workloads, and returns why some did not start.

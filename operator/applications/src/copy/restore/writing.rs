@@ -15,8 +15,9 @@ use isthmus_resources::Error;
 use isthmus_resources::backup::{ObjectOutcome, Outcome};
 use std::time::Duration;
 
-/// An object may need another one of its rank, or a port that the clean-up frees. So failures are tried again after these pauses.
-const RETRY_PAUSES: [Duration; 2] = [Duration::ZERO, Duration::from_secs(2)];
+/// Seconds between the retries of failed objects. The first retry is for all: an object may need another one, or a port that the
+/// clean-up has freed. The others are for errors that may pass, such as a webhook that is restarting.
+const RETRY_PAUSES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
 
 impl Plan<'_> {
     /// Writes the objects, with stopped workloads; in a dry run it writes nothing. The volumes must be complete.
@@ -85,19 +86,20 @@ impl Plan<'_> {
                 jobs.push(self.write_one(source).boxed());
             }
             results.extend(together(WORKERS, jobs).await?);
+            // An object that can't be stopped would start without its claim.
+            if batch[0].id() == CLAIM
+                && !self.request.is_passive
+                && !self.retry(batch, &mut results).await?
+            {
+                return Ok(results
+                    .into_iter()
+                    .flatten()
+                    .map(|it| described(it.change))
+                    .collect());
+            }
         }
         let mut outcomes = self.clean_up().await?;
-        let has_failed = |done: &[Done]| done.iter().any(|it| it.change.error.is_some());
-        for pause in RETRY_PAUSES {
-            if results.iter().any(|it| has_failed(it)) {
-                tokio::time::sleep(pause).await;
-            }
-            for (source, done) in objects.iter().zip(&mut results) {
-                if has_failed(done) {
-                    *done = self.write_one(source).await?;
-                }
-            }
-        }
+        self.retry(&objects, &mut results).await?;
         let mut written = Inventory::default();
         for Done { change, object } in results.into_iter().flatten() {
             outcomes.push(described(change));
@@ -109,6 +111,26 @@ impl Plan<'_> {
         outcomes.extend(self.unserved.iter().map(|it| self.without_kind(it)));
         outcomes.extend_from_slice(&self.settled);
         Ok(outcomes)
+    }
+
+    /// Writes the failed objects again, and returns whether all have succeeded. A standby soon tries again anyway.
+    async fn retry(&self, objects: &[&Object], results: &mut [Vec<Done>]) -> Result<bool, Error> {
+        for (round, seconds) in RETRY_PAUSES.into_iter().enumerate() {
+            let is_due = |it: &Done| {
+                it.change.error.is_some()
+                    && (round == 0 || (it.change.is_passing && !self.request.is_passive))
+            };
+            if !results.iter().flatten().any(is_due) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            for (source, done) in objects.iter().zip(&mut *results) {
+                if done.iter().any(is_due) {
+                    *done = self.write_one(source).await?;
+                }
+            }
+        }
+        Ok(results.iter().flatten().all(|it| it.change.error.is_none()))
     }
 
     async fn write_one(&self, source: &Object) -> Result<Vec<Done>, Error> {
