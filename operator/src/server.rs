@@ -84,14 +84,11 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
         "the operator is running"
     );
     let own = || Arc::clone(&site);
+    let restores = keep(cluster.all(), |it| crate::restores::worker::run(own(), it));
     tokio::join!(
         domains::keep(&site),
         restore_webhooks(&site),
-        crate::backups::controllers::keep(own()),
-        keep(cluster.all(), |restore| crate::restores::worker::run(
-            own(),
-            restore
-        )),
+        crate::backups::controllers::keep(own(), restores),
         crate::volsync::controllers::keep(own()),
         keep(cluster.all(), |update| domains::update(own(), update)),
         keep(cluster.all(), |pair| pairs::keep(own(), pair)),

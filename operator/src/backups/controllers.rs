@@ -7,8 +7,8 @@ use isthmus_resources::{BackupLocation, Error};
 use kube::api::WatchParams;
 use std::sync::Arc;
 
-/// Never returns.
-pub async fn keep(site: Arc<Site>) {
+/// Never returns. `restores` needs the same rights, so it starts with them.
+pub async fn keep(site: Arc<Site>, restores: impl Future<Output = ()>) {
     let (kubernetes, mut complaint) = (&site.cluster, Complaint::default());
     let subject = "application backups need this version's definitions and RBAC manifests";
     let (locations, wanted) = (kubernetes.all::<BackupLocation>(), WatchParams::default());
@@ -28,6 +28,7 @@ pub async fn keep(site: Arc<Site>) {
         workers::keep(kubernetes.all(), |it| upkeep::keep(own(), it)),
         workers::keep(kubernetes.all(), |it| worker::keep(own(), it)),
         workers::keep(kubernetes.all(), |it| schedule::keep(own(), it)),
+        restores,
         sweeper::keep(&site),
     );
 }
