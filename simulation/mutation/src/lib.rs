@@ -180,6 +180,10 @@ pub enum Mutation {
     NameWithoutComparing,
     /// An evacuation removes the old replica before its successor is in sync.
     FinishMoveEarly,
+    /// A rebuild gives up a lost node's replica although no other one is in sync.
+    RebuildWithoutSource,
+    /// The nodes of a lost site are rebuilt like single lost nodes.
+    RebuildLostSite,
     /// A cancelled restore goes on to its target instead of going back.
     CancelKeepsRestoring,
     /// A replica that left during a restore serves as it is after an accepted loss.
@@ -227,7 +231,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 95] = [
+    pub const ALL: [Mutation; 97] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -314,6 +318,8 @@ impl Mutation {
         Mutation::RestoreOnlyWhatWasSaved,
         Mutation::NameWithoutComparing,
         Mutation::FinishMoveEarly,
+        Mutation::RebuildWithoutSource,
+        Mutation::RebuildLostSite,
         Mutation::CancelKeepsRestoring,
         Mutation::ServeHalfRestore,
         Mutation::ServeFailedRestore,
