@@ -22,6 +22,7 @@ export function nodes() {
       columns: [
         { title: 'Name', text: (it) => it.name, cell: (it) => h('b', it.name) },
         { title: 'Site', text: (it) => it.domain },
+        { title: 'Machine', text: (it) => it.machine ?? it.name, minor: true },
         {
           title: 'State',
           text: (it) => standing(it)[1],

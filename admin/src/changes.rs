@@ -13,8 +13,8 @@ use isthmus_api::{
     CreateVolume, DomainChange, DomainChanged, LinkAction, VolumeCreated, endpoints,
 };
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, DomainRole, Durability, OnPeerLoss, RequestId, VolumeCommand,
-    VolumePolicy,
+    Answer, Catalog, Cause, Command, DomainRole, Durability, OnPeerLoss, Placement, RequestId,
+    VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::DomainId;
 use std::sync::Arc;
@@ -115,15 +115,29 @@ pub(super) async fn create_volume<A: ClusterAccess>(
         durability: durability(wanted.durability),
         preferred_domain,
     };
-    check_links(api, id, &wanted).await?;
-    let answering = room::for_volume(api.cluster.as_ref(), id, &wanted).await?;
-    let command = Command::Volume(VolumeCommand::Create {
-        name: wanted.name.clone(),
-        bytes: wanted.bytes,
-        block_bytes: wanted.block_bytes,
-        policy,
-        replicas_per_domain: wanted.replicas_per_domain,
-    });
+    let placement = room::placement(api.cluster.as_ref(), &wanted).await?;
+    check_links(api, id, &wanted, &placement).await?;
+    let answering = room::for_volume(api.cluster.as_ref(), id, &wanted, &placement).await?;
+    let (name, bytes, block_bytes) = (wanted.name.clone(), wanted.bytes, wanted.block_bytes);
+    let command = Command::Volume(
+        if placement.disks.is_empty() && placement.disk_selector.is_none() {
+            VolumeCommand::Create {
+                name,
+                bytes,
+                block_bytes,
+                policy,
+                replicas_per_domain: wanted.replicas_per_domain,
+            }
+        } else {
+            VolumeCommand::CreatePlaced {
+                name,
+                bytes,
+                block_bytes,
+                policy,
+                placement: Box::new(placement),
+            }
+        },
+    );
     let Answer::Volume(volume) = propose(api, id, cause, command).await? else {
         return Err(id_used(&wanted.name));
     };
@@ -169,6 +183,7 @@ pub(super) async fn check_links<A: ClusterAccess>(
     api: &Api<A>,
     id: RequestId,
     wanted: &CreateVolume,
+    placement: &Placement,
 ) -> Result<(), HttpError> {
     if api.cluster.link_action() != LinkAction::RefuseNew {
         return Ok(());
@@ -179,7 +194,7 @@ pub(super) async fn check_links<A: ClusterAccess>(
     if is_there || earlier(&facts.catalog, id).is_some() {
         return Ok(());
     }
-    match facts.catalog.place(wanted.replicas_per_domain) {
+    match facts.catalog.place_by(placement, wanted.bytes) {
         Ok(places) => Ok(links::check_new_volume(&facts, &wanted.name, &places)?),
         // The command says why.
         Err(_) => Ok(()),

@@ -11,7 +11,7 @@ use isthmus_advice::evacuation;
 use isthmus_advice::facts::{Facts, node_named};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_api::{ApiError, Evacuation, ReplicaMove, endpoints};
-use isthmus_catalog::{Catalog, Level};
+use isthmus_catalog::{Catalog, Command, Level, NodeCommand};
 use isthmus_engine::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +39,9 @@ impl Handler for endpoints::evacuate_node {
             return Err(HttpError::conflict(error));
         }
         let mut facts = settled(api.cluster.as_ref()).await?;
+        if wanted.whole_machine {
+            facts.whole_catalog = Arc::new(facts.whole_catalog.vacated(node));
+        }
         let mut planned = evacuation::moves(&facts, node);
         let (has_jobs, mut has_begun) = (facts.catalog.level >= Level::THIRD, false);
         if has_jobs
@@ -46,6 +49,19 @@ impl Handler for endpoints::evacuate_node {
             && let Some(command) =
                 evacuation::begin(&facts, node, &planned, wanted.after_job.as_deref())?
         {
+            if wanted.whole_machine {
+                let (cause, vacate) = (
+                    operator(&call.headers, why.clone()),
+                    NodeCommand::Vacate { node },
+                );
+                propose(
+                    &api,
+                    api.request_id(&Default::default())?,
+                    cause,
+                    Command::Node(vacate),
+                )
+                .await?;
+            }
             let before = facts.catalog.jobs.evacuation_of(node).map(|(id, _)| id);
             propose(&api, call.id, operator(&call.headers, why.clone()), command).await?;
             let has_stepped = move |catalog: &Catalog| {

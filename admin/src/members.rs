@@ -9,8 +9,8 @@ use crate::modify::shown;
 use crate::snapshots::origins;
 use crate::{gather, room};
 use isthmus_advice::facts::{node_named, volume_named};
-use isthmus_advice::links;
 use isthmus_advice::observation::reports;
+use isthmus_advice::{links, nodes};
 use isthmus_api::{ApiError, LinkAction, NodeFenced, NodeRemoved, endpoints};
 use isthmus_catalog::{Answer, Command, NodeCommand, ReplicaCommand};
 use isthmus_control::places::removal;
@@ -79,6 +79,24 @@ impl Handler for endpoints::remove_node {
         let command = Command::Node(NodeCommand::Remove { node });
         propose(&api, call.id, cause, command).await?;
         Ok(NodeRemoved { name })
+    }
+}
+
+impl Handler for endpoints::label_node {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.body.reason)?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let (node, changes) = (node_named(&catalog, &self.name)?, self.body.labels);
+        propose(
+            &api,
+            call.id,
+            cause,
+            Command::Node(NodeCommand::Label { node, changes }),
+        )
+        .await?;
+        let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
+        let node = node_named(&facts.catalog, &self.name)?;
+        Ok(nodes::node(&facts, node, &facts.catalog.nodes[&node]))
     }
 }
 

@@ -5,16 +5,35 @@ use crate::access::{ClusterAccess, Objections, Question};
 use crate::context::earlier;
 use crate::errors::HttpError;
 use isthmus_advice::facts::volume_named;
+use isthmus_advice::placement::{disks, has_choice};
 use isthmus_api::{ApiError, CreateVolume};
-use isthmus_catalog::{Catalog, DomainRole, DomainState, RequestId, VolumeRecord};
+use isthmus_catalog::{Catalog, DomainRole, DomainState, Placement, RequestId, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
+use isthmusd_data_path::pages::Span;
 use std::collections::BTreeSet;
+
+/// Checks a new volume's disk selector, and measures the disks.
+pub async fn placement(
+    cluster: &impl ClusterAccess,
+    wanted: &CreateVolume,
+) -> Result<Placement, HttpError> {
+    let mut placement = Placement::new(wanted.replicas_per_domain, wanted.disk_selector.clone());
+    placement
+        .selector()
+        .map_err(|cure| HttpError::field("disk_selector", cure))?;
+    if has_choice(&cluster.local()) {
+        let observations = cluster.observe_some(Span::NONE).await;
+        placement.disks = disks(&cluster.local(), &observations);
+    }
+    Ok(placement)
+}
 
 /// Refuses a volume that would be placed on a node at a limit. Gives the nodes that have answered.
 pub async fn for_volume(
     cluster: &impl ClusterAccess,
     id: RequestId,
     wanted: &CreateVolume,
+    placement: &Placement,
 ) -> Result<BTreeSet<NodeId>, HttpError> {
     let catalog = cluster.local();
     let stores = catalog.nodes.iter().filter(|(node, record)| {
@@ -31,7 +50,7 @@ pub async fn for_volume(
     if objections.values().any(|found| !found.is_empty())
         && earlier(&catalog, id).is_none()
         && volume_named(&catalog, &wanted.name).is_err()
-        && let Ok(places) = catalog.place(wanted.replicas_per_domain)
+        && let Ok(places) = catalog.place_by(placement, wanted.bytes)
     {
         objections.retain(|node, _| places.contains(node));
         heed(

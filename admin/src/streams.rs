@@ -209,10 +209,15 @@ async fn check_nodes<A: ClusterAccess>(
                     durability: Default::default(),
                     preferred_domain: None,
                     replicas_per_domain: new.replicas_per_domain,
+                    disk_selector: new.disk_selector.clone(),
                     reason: String::new(),
                 };
-                changes::check_links(api, call.id, &wanted).await?;
-                room::for_volume(cluster, call.id, &wanted).await?;
+                let placement = isthmus_catalog::Placement::new(
+                    new.replicas_per_domain,
+                    new.disk_selector.clone(),
+                );
+                changes::check_links(api, call.id, &wanted, &placement).await?;
+                room::for_volume(cluster, call.id, &wanted, &placement).await?;
             }
             &Destination::Existing(id) => {
                 room::for_snapshot(cluster, catalog, &[id].into(), error.clone()).await?;

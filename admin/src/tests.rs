@@ -70,6 +70,7 @@ pub const NODES: [(u32, &str, &str); 3] = [
 pub fn runtime(node: u32) -> NodeTelemetry {
     NodeTelemetry {
         snapshots_read: Vec::new(),
+        encrypted: None,
         transfers: Vec::new(),
         secret_keys: Vec::new(),
         node,

@@ -1,6 +1,8 @@
 //! A volume's settings as a backup or a stream carries them, and the volume that another cluster makes of them.
 
-use isthmus_catalog::{Catalog, DomainRole, Durability, NewVolume, OnPeerLoss, VolumePolicy};
+use isthmus_catalog::{
+    Catalog, DomainRole, Durability, NewVolume, OnPeerLoss, Placement, VolumePolicy,
+};
 use isthmus_engine::VolumeId;
 use isthmus_transfer::VolumeDescription;
 use std::collections::BTreeMap;
@@ -31,6 +33,12 @@ pub fn describe(catalog: &Catalog, id: VolumeId, bytes: u64) -> Option<VolumeDes
     ];
     let policy =
         (policy.into_iter()).chain(preferred.map(|it| ("preferred_domain", it.name.as_str())));
+    let policy = policy.chain(
+        volume
+            .disk_selector
+            .as_deref()
+            .map(|it| ("disk_selector", it)),
+    );
     Some(VolumeDescription {
         name: volume.name.clone(),
         id: id.0,
@@ -51,7 +59,9 @@ pub fn new_volume(
     let (mut policy, mut replicas_per_domain, mut notes) = (VolumePolicy::default(), 1, Vec::new());
     for (key, value) in &described.policy {
         match (key.as_str(), value.as_str(), value.parse::<u8>()) {
-            ("on_peer_loss", "degrade", _) | ("durability", "acknowledged", _) => {}
+            ("on_peer_loss", "degrade", _)
+            | ("durability", "acknowledged", _)
+            | ("disk_selector", ..) => {}
             ("on_peer_loss", "suspend", _) => policy.on_peer_loss = OnPeerLoss::Suspend,
             ("durability", "flush", _) => policy.durability = Durability::Flush,
             ("preferred_domain", wanted, _) => {
@@ -77,7 +87,16 @@ pub fn new_volume(
             )),
         }
     }
+    let mut disk_selector = described.policy.get("disk_selector").cloned();
+    let placement = Placement::new(replicas_per_domain, disk_selector.clone());
+    if let Some(text) = disk_selector.take_if(|_| catalog.place_by(&placement, 0).is_err()) {
+        notes.push(format!(
+            "volume {name} may use any disk, because too few nodes of this cluster match {:.127}",
+            text.escape_debug().to_string()
+        ));
+    }
     let volume = NewVolume {
+        disk_selector,
         name: name.to_owned(),
         block_bytes: described.block_bytes,
         policy,

@@ -1,7 +1,7 @@
 //! Nodes as the API shows them.
 
 use crate::facts::Facts;
-use crate::{causes, domains};
+use crate::{causes, domains, machines};
 use isthmus_api::{DomainState, Node, NodeList, NodeProblemKind, NodeRole};
 use isthmus_catalog::{DomainRole, NodeRecord, starts_counted};
 use isthmus_engine::NodeId;
@@ -20,7 +20,8 @@ pub fn list(facts: &Facts) -> NodeList {
     }
 }
 
-fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
+/// One node.
+pub fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
     let domain = facts.catalog.domains.get(&record.domain);
     let observation = facts.observations.get(&id);
     let answers = facts.answers(id);
@@ -58,6 +59,9 @@ fn node(facts: &Facts, id: NodeId, record: &NodeRecord) -> Node {
     Node {
         name: record.name.clone(),
         id: id.0,
+        machine: machines::named(&facts.catalog, id),
+        labels: record.labels.clone(),
+        encrypted: last.and_then(|last| last.encrypted),
         domain: facts.domain_name(record.domain),
         role: match domain.map(|domain| domain.role) {
             _ if facts.catalog.is_diskless(id) => NodeRole::Diskless,

@@ -59,6 +59,9 @@ pub struct NodeTelemetry {
     /// The ids of the snapshots that clients have open on its replicas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshots_read: Vec<u64>,
+    /// Whether its data directory is on dm-crypt, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<bool>,
     /// The jobs whose data it moves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transfers: Vec<TransferTelemetry>,

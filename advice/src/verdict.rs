@@ -71,6 +71,7 @@ pub fn status(facts: &Facts) -> Status {
             .filter(|(id, _)| !facts.answers(**id))
             .map(|(_, node)| node.name.clone())
             .collect(),
+        machines: crate::machines::with_several_nodes(&facts.catalog),
         level: facts.catalog.level.0,
         level_newest: Level::NEWEST.0,
         versions: versions(facts),

@@ -87,6 +87,8 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
             .preferred_domain
             .map(|domain| facts.domain_name(domain)),
         labels: record.labels.clone(),
+        disk_selector: record.disk_selector.clone(),
+        machines: crate::machines::of_volume(&facts.catalog, record),
         used_bytes: sizes.used,
         exclusive_bytes: sizes.exclusive,
         stored_bytes: sizes.stored,

@@ -88,6 +88,7 @@ impl Cluster {
             bytes: 1 << 20,
             provenance: None,
             destination: Destination::New(NewVolume {
+                disk_selector: None,
                 name: "db".to_owned(),
                 block_bytes: 4096,
                 policy: Default::default(),

@@ -272,6 +272,8 @@ endpoints! {
     get_own_node: Viewer GET "/v1/node" => NodeRuntime [200 "OK"];
     /// Removes a node that holds no replicas
     remove_node: Admin DELETE "/v1/nodes/{name}" (name: NODE) query(ReasonQuery) => NodeRemoved [200 "Done"];
+    /// Sets and removes the labels of a node, which disk selectors match
+    label_node: Operator POST "/v1/nodes/{name}/labels" (name: NODE) body(LabelNode) => Node [200 "Done"];
     /// Marks a node as off when the cluster can't prove that it is
     fence_node: Admin POST "/v1/nodes/{name}/fence" (name: NODE) body(FenceNode)
         => NodeFenced [200 "The node is marked as off"] or [409 "The node answers, or the confirmation is missing"];

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct EvacuateNode {
     /// Show the plan, and change nothing.
     pub dry_run: bool,
+    /// Move no replica to another node of this node's machine. Send such a request for each of its nodes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub whole_machine: bool,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
     /// The `cancelled_job` of an earlier answer, to begin again despite that cancellation.

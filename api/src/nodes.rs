@@ -11,6 +11,7 @@ use crate::problems::NodeProblem;
 use crate::upgrade::Terms;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -49,6 +50,15 @@ pub struct Node {
     pub role: NodeRole,
     /// Its domain's state.
     pub domain_state: DomainState,
+    /// The machine that it runs on; omitted if that has the node's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
+    /// The labels that disk selectors match.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Whether its data directory is on dm-crypt; omitted if unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<bool>,
     /// Where other nodes reach it.
     pub peer_address: String,
     /// The address of its admin API.
@@ -88,6 +98,25 @@ pub struct Node {
     pub reason: String,
     /// What to do about it; empty if no action is needed.
     pub next: String,
+}
+
+impl Node {
+    /// The name of its machine.
+    #[must_use]
+    pub fn machine(&self) -> &str {
+        self.machine.as_ref().unwrap_or(&self.name)
+    }
+}
+
+/// Sets and removes labels of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LabelNode {
+    /// By key: the new value, or null to remove it. Other labels stay.
+    pub labels: BTreeMap<String, Option<String>>,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
 }
 
 /// All nodes.

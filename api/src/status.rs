@@ -191,6 +191,9 @@ pub struct Status {
     pub node_problems: Vec<NodeProblem>,
     /// Nodes that do not answer.
     pub nodes_silent: Vec<String>,
+    /// The machines that run several nodes, with the names of these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub machines: BTreeMap<String, Vec<String>>,
     /// The cluster's level, which all its nodes support; 0 if the answering node does not report levels.
     #[serde(default)]
     pub level: u16,

@@ -120,6 +120,12 @@ pub struct Volume {
     /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// Its replicas go only to nodes whose labels match this selector, such as `tier=nvme`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_selector: Option<String>,
+    /// The machines of the nodes that hold or use it, by node; omitted for a machine that has its node's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub machines: BTreeMap<String, String>,
     /// The data that it refers to on one replica, without its origin's; omitted while that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_bytes: Option<u64>,
@@ -368,10 +374,13 @@ pub struct CreateVolume {
     /// The domain that keeps serving when only the link between the sites is cut.
     #[serde(default)]
     pub preferred_domain: Option<String>,
-    /// Replicas in each data domain, each on a node of its own: 1 to 3.
+    /// Replicas in each data domain, each on a machine of its own: 1 to 3.
     #[serde(default = "default_replicas_per_domain")]
     #[schemars(range(min = 1, max = 3))]
     pub replicas_per_domain: u8,
+    /// Its replicas go only to nodes whose labels match this selector, such as `tier=nvme`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_selector: Option<String>,
     /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,

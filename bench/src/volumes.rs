@@ -33,6 +33,7 @@ pub fn make(cluster: &Cluster, numbers: std::ops::Range<usize>, bytes: u64) -> a
     let at = cluster.addresses(Node::A1).api();
     in_parallel("volumes made", numbers, |number| {
         let volume = CreateVolume {
+            disk_selector: None,
             name: name(number),
             bytes,
             block_bytes: 4096,

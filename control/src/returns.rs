@@ -71,7 +71,7 @@ impl Controller for Returns {
     }
 }
 
-/// The nodes that the catalog lets the primary return to, a client's own node first.
+/// The nodes that the catalog lets the primary return to, those on a client's machine first.
 fn candidates(
     catalog: &Catalog,
     volume: VolumeId,
@@ -91,7 +91,12 @@ fn candidates(
             && catalog.in_active_domain(*node)
             && published.is_none_or(|it| it == *node || catalog.forwards(record, it))
     }));
-    nodes.sort_by_key(|node| !record.attachments.contains_key(node));
+    nodes.sort_by_key(|node| {
+        !record
+            .attachments
+            .keys()
+            .any(|it| catalog.share_machine(*it, *node))
+    });
     nodes.into_iter()
 }
 

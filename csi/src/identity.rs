@@ -41,15 +41,22 @@ pub struct Driver {
 impl Driver {
     /// This machine's isthmusd, as the cluster knows it.
     pub fn own_node(&self) -> Result<Node, Status> {
+        self.own_node_for(|_| false)
+    }
+
+    /// The first node of this machine that `is_wanted`, or else the one that the driver talks to.
+    pub fn own_node_for(&self, is_wanted: impl Fn(&Node) -> bool) -> Result<Node, Status> {
         let name = match &self.node_name {
             Some(name) => name.clone(),
             None => self.cluster.own_node()?.name,
         };
-        let node = self
-            .cluster
-            .nodes()?
-            .into_iter()
-            .find(|node| node.name == name);
+        let nodes = self.cluster.nodes()?;
+        let node = nodes.iter().find(|node| node.name == name).map(|own| {
+            let wanted = nodes
+                .iter()
+                .find(|it| it.machine() == own.machine() && is_wanted(it));
+            wanted.unwrap_or(own).clone()
+        });
         node.ok_or_else(|| {
             Status::failed_precondition(format!(
                 "the cluster has no node {name}; start isthmusd on this machine, or name its node with --node-name"

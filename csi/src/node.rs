@@ -59,6 +59,7 @@ pub struct Machine {
 #[derive(Debug)]
 struct LocalNode {
     name: String,
+    machine: String,
     domain: String,
     nbd: String,
 }
@@ -79,10 +80,15 @@ impl Machine {
         self.busy.claim("volume", volume)
     }
 
-    /// This machine's isthmusd, as the cluster knows it.
-    fn local_node(&self) -> Result<LocalNode, Status> {
-        let node = self.driver.own_node()?;
-        let name = node.name;
+    /// This machine's isthmusd. Of several, the one that the volume is published to.
+    fn local_node(&self, volume: Option<&isthmus_api::Volume>) -> Result<LocalNode, Status> {
+        let node = self.driver.own_node_for(|node| {
+            volume
+                .into_iter()
+                .flat_map(describe::publications)
+                .any(|it| it.node == node.name)
+        })?;
+        let (machine, name) = (node.machine().to_owned(), node.name);
         let nbd = node.nbd_address.ok_or_else(|| {
             Status::failed_precondition(format!(
                 "node {name} of domain {} serves no volumes, so none can be used here; run the node service beside a data node or a diskless one",
@@ -91,16 +97,17 @@ impl Machine {
         })?;
         Ok(LocalNode {
             name,
+            machine,
             domain: node.domain,
             nbd: reachable(&nbd),
         })
     }
 
     fn info(&self) -> Result<NodeGetInfoResponse, Status> {
-        let node = self.local_node()?;
+        let node = self.local_node(None)?;
         Ok(NodeGetInfoResponse {
             accessible_topology: Some(describe::topology(&self.driver, &node.domain)),
-            node_id: node.name,
+            node_id: node.machine,
             max_volumes_per_node: 0,
         })
     }

@@ -7,9 +7,11 @@
 //! | `preferredDomain` | a data domain's name; empty for none (default) | yes |
 //! | `blockSize` | `512`, `4096` (default) | no |
 //! | `replicasPerDomain` | `1` (default), `2`, `3` | no |
+//! | `diskSelector` | labels of nodes, such as `tier=nvme` | no |
 //! | `fsType` | `ext4` (default), `xfs`: for claims that name no file system | no |
 
 use isthmus_api::{ChangePolicy, Durability, OnPeerLoss};
+use isthmus_notation::Selector;
 use std::collections::HashMap;
 
 /// What the sidecars of Kubernetes add of their own: names of the claim, for people.
@@ -33,6 +35,8 @@ pub struct Parameters {
     pub block_bytes: Option<u32>,
     /// Replicas in each data domain.
     pub replicas_per_domain: Option<u8>,
+    /// The labels that its nodes must have: the text, and its meaning.
+    pub disk_selector: Option<(String, Selector)>,
     /// The file system where the capability names none.
     pub fs_type: Option<String>,
 }
@@ -51,6 +55,12 @@ impl Parameters {
             match key.as_str() {
                 "blockSize" => read.block_bytes = Some(block_bytes(value)?),
                 "replicasPerDomain" => read.replicas_per_domain = Some(replicas(value)?),
+                "diskSelector" => {
+                    let selector = value
+                        .parse()
+                        .map_err(|cure| format!("parameter {key} is {value:?}; {cure}"))?;
+                    read.disk_selector = Some((value.clone(), selector));
+                }
                 FS_TYPE => read.fs_type = Some(file_system(value)?),
                 _ => read.take_mutable(key, value)?,
             }
@@ -79,6 +89,13 @@ impl Parameters {
         })
     }
 
+    /// Whether a volume with this disk selector meets the class's, if the class has one.
+    pub fn accepts_disks(&self, selector: Option<&str>) -> bool {
+        self.disk_selector
+            .as_ref()
+            .is_none_or(|(_, wanted)| selector.is_some_and(|it| it.parse().as_ref() == Ok(wanted)))
+    }
+
     fn take_mutable(&mut self, key: &str, value: &str) -> Result<(), String> {
         match key {
             "onPeerLoss" => {
@@ -100,14 +117,14 @@ impl Parameters {
                     Some(Some(value.to_owned()).filter(|name| !name.is_empty()));
             }
             _ if key.starts_with(FOR_PEOPLE) => {}
-            "blockSize" | "replicasPerDomain" | FS_TYPE => {
+            "blockSize" | "replicasPerDomain" | "diskSelector" | FS_TYPE => {
                 return Err(format!(
                     "parameter {key} is fixed when a volume is created: it belongs to the StorageClass, and can't be changed"
                 ));
             }
             _ => {
                 return Err(format!(
-                    "parameter {key:?} is unknown; valid parameters are onPeerLoss, durability, preferredDomain, blockSize, replicasPerDomain, fsType"
+                    "parameter {key:?} is unknown; valid parameters are onPeerLoss, durability, preferredDomain, blockSize, replicasPerDomain, diskSelector, fsType"
                 ));
             }
         }
@@ -183,6 +200,7 @@ mod tests {
             ("durability", ""),
             ("blockSize", "1024"),
             ("replicasPerDomain", "4"),
+            ("diskSelector", "tier:nvme"),
             ("fsType", "btrfs"),
             ("replicas", "3"),
         ] {

@@ -13,6 +13,7 @@ parameters:
   durability: acknowledged          # or flush
   # preferredDomain: site-a         # goes on when only the link between the sites is cut
   # blockSize: "4096"               # or "512"
+  # diskSelector: tier=nvme         # only nodes with these labels
   # replicasPerDomain: "1"          # replicas in each site: or "2", "3"
 ---
 # For databases that must never go on with one copy alone.

@@ -29,7 +29,7 @@ pub use snapshots::{
     ChangedBlocks, CreateSnapshot, DeleteSnapshot, Restore, RestoreManner, Snapshots,
 };
 pub use upgrade::Upgrade;
-pub use upkeep::{Evacuate, SupportBundle};
+pub use upkeep::{Evacuate, EvacuateFlags, SupportBundle};
 pub use volumes::{
     Add, AddReplica, CreateVolume, DeleteVolume, Detach, Durability, Expand, Mend, Move,
     OnPeerLoss, Publish, Remove, RemoveReplica, Set, Undelete, Unpublish, Volumes,

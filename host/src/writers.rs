@@ -336,7 +336,7 @@ impl Applicant {
     /// Whether the client runs on that node's machine.
     fn runs_on(&self, catalog: &Catalog, node: NodeId) -> bool {
         if self.address.is_loopback() {
-            return self.came_to == node;
+            return catalog.share_machine(self.came_to, node);
         }
         let record = catalog.nodes.get(&node).into_iter();
         let mut addresses = record.flat_map(|it| it.nbd_address.iter().chain([&it.peer_address]));

@@ -155,6 +155,8 @@ enum ConfigCommand {
     Reference,
     /// Create the configuration file and certificate for a new node
     NewNode(Box<new_node::NewNode>),
+    /// Add and start a node for another disk of this machine
+    AddDisk(setup::add_disk::AddDisk),
     /// Renew a node's certificate by hand, keeping its key and its names
     #[command(
         after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate."
@@ -224,6 +226,9 @@ fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
         Command::Config {
             command: ConfigCommand::NewNode(wanted),
         } => new_node::write(&wanted),
+        Command::Config {
+            command: ConfigCommand::AddDisk(wanted),
+        } => setup::add_disk::add(&wanted),
         Command::Metrics => say(&series::document()),
         Command::Completion { shell } => {
             say(&isthmus_manual::completion(Arguments::command(), shell))

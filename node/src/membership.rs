@@ -72,6 +72,16 @@ pub async fn join(
         // A start names only the id, and would replace the store of the node that owns it. Older peers have not checked the claim.
         add(&kvdb, &config).await?;
     }
+    if !is_member && config.machine.is_some() {
+        // Before the start, which makes the node a place for replicas. Below level 3, the node waits here.
+        propose(
+            &kvdb,
+            &config,
+            "record the key `machine`, which needs level 3",
+            machine_command(&config),
+        )
+        .await?;
+    }
     let mut command = start_command(&config, &store, machine, kvdb.catalog().level);
     let mut answer = propose_any(&kvdb, &config, "register this start", command.clone()).await?;
     if matches!(answer, Answer::Refused(Refusal::Invalid(_))) && command.level() == Level::FIRST {
@@ -96,7 +106,46 @@ pub async fn join(
     }
     tracing::info!(node = config.node, "registered with the cluster");
     forget_others(&kvdb, &config, &store).await;
+    update_machine(&kvdb, &config, &store).await?;
     Ok(None)
+}
+
+fn machine_command(config: &Config) -> Command {
+    Command::Node(NodeCommand::SetMachine {
+        node: config.node_id(),
+        machine: config.machine.clone(),
+    })
+}
+
+/// Records a changed `machine` key, once the cluster's level allows it.
+async fn update_machine(kvdb: &Kvdb, config: &Config, store: &Store) -> anyhow::Result<()> {
+    let mut watched = kvdb.watch();
+    loop {
+        let catalog = watched.newest();
+        match catalog
+            .nodes
+            .get(&store.node)
+            .filter(|it| it.starts == store.starts)
+        {
+            Some(own) if own.machine == config.machine => return Ok(()),
+            Some(_) if catalog.level >= Level::THIRD => break,
+            Some(_) | None => {}
+        }
+        if watched.changed().await.is_err() {
+            return Ok(());
+        }
+    }
+    let answer = propose_any(
+        kvdb,
+        config,
+        "record this node's machine",
+        machine_command(config),
+    )
+    .await?;
+    if let Answer::Refused(refusal) = answer {
+        tracing::warn!(%refusal, "the cluster did not accept this node's machine");
+    }
+    Ok(())
 }
 
 /// By what a cluster of this level is told that the node has started.

@@ -4,21 +4,17 @@
 
 use crate::setup::ports::{self, FirstPorts};
 use crate::setup::signer::Signer;
-use crate::setup::{layout, node_flag, output};
+use crate::setup::{layout, node_flag, node_id, output};
 use crate::standard_output::say;
 use anyhow::Context;
 use clap::Args;
 use isthmus_config::{Config, Listen, Member, MemberRole, NodeRole, Tls};
 use isthmus_engine::NodeId;
 use isthmus_transport::{Authority, CertificateFiles};
-use isthmusd_data_path::random;
 use std::fs::File;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-
-/// Ids that are picked without `--id`: above those that people choose.
-const PICKED_IDS: std::ops::Range<u32> = 100_000..10_000_000;
 
 /// What the node is to be.
 #[derive(Debug, Args)]
@@ -38,6 +34,9 @@ pub struct NewNode {
     /// The cluster domain it belongs to
     #[arg(long)]
     domain: String,
+    /// The machine it runs on, if that has other nodes [default: the node's name]
+    #[arg(long)]
+    machine: Option<String>,
     /// Where the other nodes reach it; the port defaults to 9540
     #[arg(long, value_name = "ADDRESS[:PORT]", value_parser = node_flag::address)]
     peer: SocketAddr,
@@ -95,7 +94,9 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
     let tls = authority.parent().unwrap_or(Path::new(""));
     // Version 0.1 had no HTTPS, so its files get what they always got, whatever their names.
     let is_installed = like.ends_with("isthmusd.toml") && config.listen.https.is_some();
-    let id = wanted.id.map_or_else(|| free_id(&config.members), Ok)?;
+    let id = wanted
+        .id
+        .map_or_else(|| node_id::free(&config.members), Ok)?;
     let config = derived(config, wanted, id, like).map_err(anyhow::Error::msg)?;
     if is_installed || wanted.like.is_none() || wanted.bundle != BundleFlags::default() {
         return write_bundle(config, wanted, &authority);
@@ -118,14 +119,6 @@ pub fn write(wanted: &NewNode) -> anyhow::Result<()> {
         wanted.name,
         wanted.name
     ))
-}
-
-/// Picks an id at random. Counting up would not do: no file lists the nodes that were added later, and not even the cluster knows of
-/// bundles that were not started yet. The cluster refuses the rare collision.
-fn free_id(members: &[Member]) -> anyhow::Result<u32> {
-    let first = PICKED_IDS.start + u32::try_from(random::number()? % PICKED_IDS.len() as u64)?;
-    let free = (first..u32::MAX).find(|id| members.iter().all(|member| member.id != *id));
-    free.context("no node id is free")
 }
 
 /// Gives a derived configuration the paths and listeners of an installed node, and writes its bundle.
@@ -223,6 +216,7 @@ fn derived(mut config: Config, wanted: &NewNode, id: u32, like: &Path) -> Result
         lifetime_seconds: None,
     };
     config.node.clone_from(&wanted.name);
+    config.machine.clone_from(&wanted.machine);
     config.data_dir = PathBuf::from(&wanted.name);
     config.bootstrap = false;
     config.listen = Listen {

@@ -75,6 +75,8 @@ pub struct OwnState {
     pub data_dir: PathBuf,
     /// How much room its data directory has.
     pub space: StoreSpace,
+    /// Whether its data directory was on dm-crypt when it started, if that is known.
+    pub encrypted: Option<bool>,
     /// Its links to the other nodes.
     pub links: Links,
     /// Its certificates.
@@ -113,6 +115,7 @@ impl OwnState {
             freezes: state.freezes,
             snapshots_read: state.snapshots_read.iter().map(|it| it.0).collect(),
             transfers: self.transfers.list(),
+            encrypted: self.encrypted,
             secret_keys: self.secret_keys.ids(),
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),

@@ -11,17 +11,20 @@
 //! * A key is never readable by anyone but its owner, not even while it is written.
 //!
 //! Reading order: [`layout`], [`bundle`]; making bundles: [`new_cluster`], [`node_flag`], [`ports`], [`config_text`], [`signer`], [`output`];
-//! installing one: [`install`], [`fitness`], [`account`]; and [`files`].
+//! installing one: [`install`], [`fitness`], [`account`]; more nodes on a machine: [`add_disk`], [`node_id`], [`disk_unit`]; and [`files`].
 
 mod account;
+pub mod add_disk;
 mod bundle;
 mod config_text;
+mod disk_unit;
 mod files;
 mod fitness;
 pub mod install;
 pub mod layout;
 pub mod new_cluster;
 pub mod node_flag;
+pub mod node_id;
 pub mod output;
 pub mod ports;
 pub mod signer;

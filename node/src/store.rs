@@ -7,6 +7,7 @@
 //! cluster u64, node u32, formatted u32 (0 or 1), generations that were forced u32, zero u32, the id of each u64;
 //! from byte 1024 on its `past`; zeroes between and to the end.
 
+pub mod encryption;
 mod past;
 pub mod space;
 

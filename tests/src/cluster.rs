@@ -385,6 +385,21 @@ impl Cluster {
         self.start_made(&worker.name, worker.id, site)
     }
 
+    /// Adds a node to this one's machine with `isthmusd config add-disk`, and waits until it has joined. Returns its index.
+    ///
+    /// # Panics
+    /// If that fails.
+    pub fn add_disk(&mut self, first: Node, disk: &str) -> usize {
+        let name = config::add_disk(self.folder(), first, disk).expect("the folder is writable");
+        let index = self.start_made(&name, 0, first);
+        crate::patience::wait_until("the disk has joined", Duration::from_secs(30), || {
+            let nodes: isthmus_api::NodeList = self.get(&["get", "nodes", &name])?;
+            let node = nodes.items.into_iter().next()?;
+            node.store_bytes_free.and(node.incarnation)
+        });
+        index
+    }
+
     /// Where one more node could be.
     #[must_use]
     pub fn next_addresses(&self) -> Addresses {

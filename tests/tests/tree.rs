@@ -25,7 +25,10 @@ const ARROWS: [(&str, &[&str]); 32] = [
         "isthmus-volume",
         &["isthmus-engine", "isthmus-journal", "isthmus-mutation"],
     ),
-    ("isthmus-catalog", &["isthmus-engine", "isthmus-mutation"]),
+    (
+        "isthmus-catalog",
+        &["isthmus-engine", "isthmus-mutation", "isthmus-notation"],
+    ),
     (
         "isthmus-kvdb",
         &[

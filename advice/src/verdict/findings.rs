@@ -64,6 +64,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     findings.extend(jobs::findings(facts));
     let peers = crate::far::view::peers(&facts.catalog, facts.now_ms);
     findings.extend(far::findings(&status.protections, &peers));
+    findings.extend(crate::machines::doubled_replicas(&facts.catalog));
     findings.extend(crate::backups::view::findings(facts));
     findings.extend(schedules::view::findings(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));
@@ -164,8 +165,15 @@ fn silent_nodes(facts: &Facts, silences: &Silences) -> Vec<Finding> {
             }
             (None, DomainRole::Witness) => format!("the witness {name} does not answer"),
             (None, DomainRole::Data) if is_site => format!("{} does not answer", domain.name),
+            (None, DomainRole::Data) if silence.is_whole_machine => format!(
+                "machine {} does not answer",
+                facts.catalog.machine_of(*node)
+            ),
             (None, DomainRole::Data) => format!("node {name} does not answer"),
         };
+        if findings.iter().any(|it| it.text == text) {
+            continue;
+        }
         findings.push(Finding {
             since_ms: silence.since_ms,
             domain: Some(domain.name.clone()),

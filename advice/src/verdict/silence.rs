@@ -16,6 +16,8 @@ pub struct Silence {
     pub heard_by: Option<String>,
     /// Whether nobody hears any node that stores data or votes in its domain.
     pub is_whole_site: bool,
+    /// Whether its machine has several nodes with a store, and nobody hears any of them.
+    pub is_whole_machine: bool,
     /// The best next step.
     pub next: String,
 }
@@ -52,6 +54,8 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
     let is_gone = |node| !facts.answers(node) && self::heard_by(facts, node).is_none();
     let mut site = (facts.nodes_of(domain)).filter(|(id, _)| !facts.catalog.is_diskless(*id));
     let is_whole_site = !facts.catalog.is_diskless(node) && site.all(|(id, _)| is_gone(id));
+    let stores = || facts.catalog.stores_beside(node);
+    let is_whole_machine = stores().count() > 1 && stores().all(is_gone);
     let name = facts.node_name(node);
     let next = if let Some(cure) = causes::cure(facts, [node]) {
         cure
@@ -59,6 +63,14 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
         format!("{name} runs in another cluster with the same id: decide which one to keep")
     } else if !facts.confirmed {
         majority::next(facts)
+    } else if is_whole_machine
+        && !is_whole_site
+        && stores().any(|it| facts.catalog.volumes.replicas_on(it) > 0)
+    {
+        let machine = facts.catalog.machine_of(node);
+        format!(
+            "start machine {machine}; if it is gone for good: domain-ctl evacuate machine {machine}"
+        )
     } else {
         step(facts, node, domain, is_whole_site)
     };
@@ -66,6 +78,7 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
         since_ms: since_ms(facts, node),
         heard_by,
         is_whole_site,
+        is_whole_machine,
         next,
     }
 }

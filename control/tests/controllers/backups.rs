@@ -168,6 +168,7 @@ fn a_base_gives_way_when_a_disk_is_nearly_full() {
 pub fn with_restore(name: &str) -> Catalog {
     let mut catalog = with_repository();
     let copy = NewVolume {
+        disk_selector: None,
         name: name.to_owned(),
         block_bytes: 512,
         policy: VolumePolicy::default(),

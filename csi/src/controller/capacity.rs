@@ -22,7 +22,7 @@ pub fn capacity(
     let parameters = Parameters::read(&request.parameters, &Default::default())
         .map_err(Status::invalid_argument)?;
     let replicas = usize::from(parameters.replicas_per_domain.unwrap_or(1));
-    let nodes = free_by_domain(&driver.cluster.nodes().map_err(status)?);
+    let nodes = free_by_domain(&driver.cluster.nodes().map_err(status)?, &parameters);
     let topology = request.accessible_topology.as_ref();
     let domain = topology.and_then(|topology| topology.segments.get(&driver.topology_key()));
     if domain.is_some_and(|domain| !nodes.contains_key(domain)) {
@@ -44,14 +44,23 @@ pub fn capacity(
     })
 }
 
-/// Each data domain with what each of its nodes has free; none where it does not say.
-fn free_by_domain(nodes: &[Node]) -> BTreeMap<String, Vec<Option<u64>>> {
-    let mut free: BTreeMap<String, Vec<Option<u64>>> = BTreeMap::new();
+/// Each data domain with the free space of the emptiest selected node on each machine; none where no such node says it.
+fn free_by_domain(nodes: &[Node], parameters: &Parameters) -> BTreeMap<String, Vec<Option<u64>>> {
+    let mut free: BTreeMap<String, BTreeMap<&str, Option<u64>>> = BTreeMap::new();
     for node in nodes.iter().filter(|node| node.role == NodeRole::Data) {
         let domain = free.entry(node.domain.clone()).or_default();
-        domain.push(node.store_bytes_free);
+        if parameters
+            .disk_selector
+            .as_ref()
+            .is_none_or(|(_, it)| it.selects(&node.labels))
+        {
+            let most = domain.entry(node.machine()).or_default();
+            *most = node.store_bytes_free.max(*most);
+        }
     }
-    free
+    free.into_iter()
+        .map(|(domain, it)| (domain, it.into_values().collect()))
+        .collect()
 }
 
 /// What a volume may fill in a domain where each of its replicas has a node of its own: as much as the fullest of the emptiest nodes has free.

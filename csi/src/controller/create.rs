@@ -71,6 +71,7 @@ fn make(
         durability: parameters.durability.unwrap_or_default(),
         preferred_domain: parameters.preferred_domain.clone().flatten(),
         replicas_per_domain: parameters.replicas_per_domain.unwrap_or(1),
+        disk_selector: parameters.disk_selector.clone().map(|(text, _)| text),
         reason: String::new(),
     };
     let refused = match driver.cluster.create(&wanted) {
@@ -113,6 +114,9 @@ fn check_same(volume: &Volume, parameters: &Parameters, range: Range) -> Result<
     }
     if replicas_per_domain(volume) < usize::from(parameters.replicas_per_domain.unwrap_or(1)) {
         return other("replicasPerDomain");
+    }
+    if !parameters.accepts_disks(volume.disk_selector.as_deref()) {
+        return other("diskSelector");
     }
     if volume.preferred_domain != parameters.preferred_domain.clone().flatten() {
         return other("preferredDomain");

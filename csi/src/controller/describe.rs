@@ -50,6 +50,8 @@ pub fn topology(driver: &Driver, domain: &str) -> v1::Topology {
 pub struct Publication<'a> {
     /// The node's name.
     pub node: &'a str,
+    /// The name of its machine, which is the orchestrator's node ID.
+    pub machine: &'a str,
     /// When it began, in ms since 1970.
     pub since_ms: u64,
     /// Whether nothing may be written.
@@ -62,6 +64,7 @@ pub struct Publication<'a> {
 pub fn publications(volume: &Volume) -> impl Iterator<Item = Publication<'_>> {
     let exclusive = volume.published.iter().map(|it| Publication {
         node: &it.node,
+        machine: volume.machines.get(&it.node).unwrap_or(&it.node),
         since_ms: it.since_ms,
         read_only: it.read_only,
         attachment: None,
@@ -69,15 +72,18 @@ pub fn publications(volume: &Volume) -> impl Iterator<Item = Publication<'_>> {
     let shared = volume.attachments.iter().filter(|it| it.shared);
     exclusive.chain(shared.map(|it| Publication {
         node: &it.node,
+        machine: volume.machines.get(&it.node).unwrap_or(&it.node),
         since_ms: it.since_ms,
         read_only: it.read_only,
         attachment: Some(&it.id),
     }))
 }
 
-/// The nodes at which it is published.
+/// The machines at which it is published.
 pub fn published_nodes(volume: &Volume) -> Vec<String> {
-    publications(volume).map(|it| it.node.to_owned()).collect()
+    publications(volume)
+        .map(|it| it.machine.to_owned())
+        .collect()
 }
 
 /// Whether all is well with it: it is in sync, and answers whoever uses it.

@@ -7,6 +7,7 @@ use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
 use crate::names;
 use crate::refusals::{needed, no_such_volume, status};
+use isthmus_api::{Node, ReplicaState};
 use isthmus_csi_interface::v1::{
     ControllerPublishVolumeRequest, ControllerPublishVolumeResponse,
     ControllerUnpublishVolumeRequest, ControllerUnpublishVolumeResponse,
@@ -35,6 +36,7 @@ pub fn publish(
     }
     access.read_only |= request.readonly;
     let read_only = access.read_only;
+    let node = &serving_node(driver, id, node)?;
     match driver.cluster.publish(id, node, &access) {
         Ok(_) => Ok(ControllerPublishVolumeResponse {
             publish_context: HashMap::from([(READ_ONLY.to_owned(), read_only.to_string())]),
@@ -48,6 +50,30 @@ pub fn publish(
         }
         Err(trouble) => Err(status(trouble)),
     }
+}
+
+/// The node through which a machine uses a volume: the one with its replica, so that no request is forwarded.
+fn serving_node(driver: &Driver, id: &str, machine: &str) -> Result<String, Status> {
+    let mut nodes = driver.cluster.nodes()?;
+    nodes.retain(|it| it.machine() == machine);
+    if nodes.len() < 2 {
+        return Ok(nodes.pop().map_or_else(|| machine.to_owned(), |it| it.name));
+    }
+    let volume = driver.cluster.volume_confirmed(id)?;
+    // Spreads the volumes that the machine has to forward.
+    let turn = volume.id as usize % nodes.len();
+    nodes.rotate_left(turn);
+    nodes.sort_by_key(|node: &Node| {
+        let is_published = describe::publications(&volume).any(|it| it.node == node.name);
+        let rank = match volume.replicas.iter().find(|it| it.node == node.name) {
+            Some(replica) if replica.primary => 0,
+            Some(replica) if replica.state == ReplicaState::InSync => 1,
+            None => 2,
+            Some(_) => 3,
+        };
+        (!is_published, !node.answers, rank)
+    });
+    Ok(nodes.swap_remove(0).name)
 }
 
 /// Whether it is published to that node, but for another use.
@@ -74,7 +100,9 @@ pub fn unpublish(
         return Ok(done);
     };
     let is_meant = |node: &str| request.node_id.is_empty() || request.node_id == node;
-    for publication in describe::publications(&volume).filter(|it| is_meant(it.node)) {
+    for publication in
+        describe::publications(&volume).filter(|it| is_meant(it.machine) || is_meant(it.node))
+    {
         match publication.attachment {
             // The primary refuses an attachment that has ended, so a silent node need not be waited for.
             Some(attachment) => driver.cluster.detach(id, attachment)?,

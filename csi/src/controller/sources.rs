@@ -185,6 +185,7 @@ impl Wanted<'_> {
         self.check_fixed(
             saved.block_bytes,
             replicas.unwrap_or(1),
+            policy("disk_selector"),
             policy("durability") == Some("flush"),
         )?;
         let restore = RestoreBackup {
@@ -264,6 +265,7 @@ impl Wanted<'_> {
         if let Err(refusal) = self.check_fixed(
             volume.block_bytes,
             create::replicas_per_domain(&volume),
+            volume.disk_selector.as_deref(),
             is_flush,
         ) {
             let query = DeleteVolumeQuery {
@@ -289,7 +291,13 @@ impl Wanted<'_> {
     }
 
     /// Refuses a class that asks for other values of the settings that a volume inherits.
-    fn check_fixed(&self, block_bytes: u32, replicas: usize, is_flush: bool) -> Result<(), Status> {
+    fn check_fixed(
+        &self,
+        block_bytes: u32,
+        replicas: usize,
+        disks: Option<&str>,
+        is_flush: bool,
+    ) -> Result<(), Status> {
         let inherited = if self
             .parameters
             .block_bytes
@@ -298,6 +306,11 @@ impl Wanted<'_> {
             format!("blockSize {block_bytes}")
         } else if replicas < usize::from(self.parameters.replicas_per_domain.unwrap_or(1)) {
             format!("replicasPerDomain {replicas}")
+        } else if !self.parameters.accepts_disks(disks) {
+            disks.map_or_else(
+                || "no diskSelector".to_owned(),
+                |it| format!("diskSelector {it}"),
+            )
         } else if is_flush && self.parameters.durability != Some(Durability::Flush) {
             "durability flush".to_owned()
         } else {

@@ -144,7 +144,8 @@ impl Requests<'_> {
 
     fn serve(&self, volume: &str, token: &str) -> Result<(), Status> {
         let cluster = &self.machine.driver.cluster;
-        let (found, node) = (cluster.volume(volume)?, self.machine.local_node()?);
+        let found = cluster.volume(volume)?;
+        let node = self.machine.local_node(Some(&found))?;
         if !is_current(token, &found) || found.published.iter().all(|it| it.node != node.name) {
             return Ok(());
         }

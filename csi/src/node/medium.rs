@@ -201,9 +201,9 @@ pub fn clean_before_leaving(machine: &Machine, volume: &str, device: Device) {
         return;
     }
     let clean = || -> Result<(), Status> {
-        let node = machine.local_node()?;
         let found = machine.driver.cluster.volume_confirmed(volume);
         let found = found.map_err(status)?;
+        let node = machine.local_node(Some(&found))?;
         let since_ms = published_to(&found, &node.name)?.since_ms;
         let medium = Medium {
             volume,

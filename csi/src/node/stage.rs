@@ -58,7 +58,7 @@ pub fn stage_claimed(
         false => cluster.volume(id),
     };
     let volume = volume.map_err(status)?;
-    let node = machine.local_node()?;
+    let node = machine.local_node(Some(&volume))?;
     let published = published_to(&volume, &node.name)?;
     if published.attachment.is_some() && access.used_as != Use::Block {
         return Err(Status::failed_precondition(format!(

@@ -20,6 +20,21 @@ pub enum Label {
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
+    /// A node, for disk selectors
+    #[command(
+        alias = "nodes",
+        after_help = "Example:\n  domain-ctl label node a1-nvme3 tier=nvme"
+    )]
+    Node {
+        /// The node's name
+        name: String,
+        /// KEY=VALUE sets a label, and KEY- removes it
+        #[arg(required = true, value_name = "KEY=VALUE|KEY-", value_parser = change)]
+        changes: Vec<(String, Option<String>)>,
+        /// Reason to record in the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
 }
 
 fn change(text: &str) -> Result<(String, Option<String>), &'static str> {

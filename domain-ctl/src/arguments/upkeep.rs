@@ -21,19 +21,38 @@ pub enum Evacuate {
     Node {
         /// The node's name
         name: String,
-        /// Show where each replica would go, without changing anything
-        #[arg(long)]
-        dry_run: bool,
-        /// Return once it has begun
-        #[arg(long, conflicts_with = "dry_run")]
-        no_wait: bool,
-        /// Stop waiting after this long without progress, e.g. 60s or 5m
-        #[arg(long, value_parser = duration, default_value = "5m")]
-        timeout: Duration,
-        /// Reason to record in the audit trail
-        #[arg(long, value_name = "TEXT", default_value = "")]
-        reason: String,
+        /// How to evacuate it.
+        #[command(flatten)]
+        flags: EvacuateFlags,
     },
+    /// Move all replicas of a machine's nodes to other machines of its site
+    #[command(
+        after_help = "Example:\n  domain-ctl evacuate machine a1 --dry-run\nEach node gets a job, as with `evacuate node`."
+    )]
+    Machine {
+        /// The machine's name, as in `get nodes`
+        name: String,
+        /// How to evacuate it.
+        #[command(flatten)]
+        flags: EvacuateFlags,
+    },
+}
+
+/// The options of an evacuation.
+#[derive(Debug, Args)]
+pub struct EvacuateFlags {
+    /// Show where each replica would go, without changing anything
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Return once it has begun
+    #[arg(long, conflicts_with = "dry_run")]
+    pub no_wait: bool,
+    /// Stop waiting after this long without progress, e.g. 60s or 5m
+    #[arg(long, value_parser = duration, default_value = "5m")]
+    pub timeout: Duration,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
 }
 
 /// Where a support bundle goes.

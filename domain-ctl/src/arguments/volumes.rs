@@ -33,9 +33,12 @@ pub struct CreateVolume {
     /// The domain that keeps serving if only the link between the sites fails
     #[arg(long, value_name = "DOMAIN")]
     pub preferred_domain: Option<String>,
-    /// Replicas in each data domain, each on a node of its own
+    /// Replicas in each data domain, each on a machine of its own
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3), value_name = "1..3")]
     pub replicas: u8,
+    /// Keep its replicas on nodes with these labels, e.g. tier=nvme
+    #[arg(long, value_name = "SELECTOR", conflicts_with = "from_snapshot")]
+    pub disk_selector: Option<String>,
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,

@@ -2,7 +2,7 @@
 
 use super::jobs::{self, replicas};
 use super::waiting::{self, Look};
-use crate::arguments::Evacuate;
+use crate::arguments::{Evacuate, EvacuateFlags};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table};
@@ -14,19 +14,97 @@ use std::time::{Duration, Instant};
 /// How long a blocked move or a silent cluster is waited for: longer than an election, or the restart of a node.
 const TROUBLE_MAX: Duration = Duration::from_secs(20);
 
-/// `evacuate node NAME`.
+/// `evacuate node|machine NAME`.
 pub fn run(client: &Client, what: &Evacuate) -> Result<(), Failure> {
-    let Evacuate::Node {
-        name,
+    match what {
+        Evacuate::Node { name, flags } => node(client, name, flags),
+        Evacuate::Machine { name, flags } => machine(client, name, flags),
+    }
+}
+
+/// Begins the jobs of all nodes before it follows any, so that they go on without this command.
+fn machine(client: &Client, name: &str, flags: &EvacuateFlags) -> Result<(), Failure> {
+    let mut nodes = client.call(&endpoints::list_nodes())?.items;
+    nodes.retain(|it| it.machine() == name);
+    if nodes.is_empty() {
+        let error = ApiError::new(format!("machine {name} not found"));
+        return Err(Failure::Refused(error.next("domain-ctl get nodes")));
+    }
+    let ask = |node: &str, dry_run, after_job| {
+        let body = EvacuateNode {
+            dry_run,
+            whole_machine: nodes.len() > 1,
+            reason: flags.reason.clone(),
+            after_job,
+        };
+        client.call(&endpoints::evacuate_node(node, &body))
+    };
+    let check = |plans: &[Evacuation], trouble: &str| match plans
+        .iter()
+        .find_map(|plan| Some((plan, plan.moves.iter().find(|it| is_blocked(it))?)))
+    {
+        Some((plan, blocked)) => Err(held_up(format!("machine {name} {trouble}"), plan, blocked)),
+        None => Ok(()),
+    };
+    let plan_all = || {
+        nodes
+            .iter()
+            .map(|it| ask(&it.name, true, None))
+            .collect::<Result<Vec<_>, _>>()
+    };
+    let mut plans = plan_all()?;
+    if flags.dry_run {
+        output::print(&plans, |plans| plans.iter().map(table_of).collect())?;
+        return check(&plans, "can't be evacuated");
+    }
+    check(&plans, "can't be evacuated, and nothing was changed")?;
+    // Fails before the first step if the cluster has no jobs.
+    client.call(&endpoints::list_jobs())?;
+    for plan in plans.iter_mut().filter(|it| !it.moves.is_empty()) {
+        output::tell(&format!(
+            "Moving {} off {}\n",
+            replicas(plan.moves.len()),
+            plan.node
+        ));
+        *plan = ask(&plan.node, false, plan.cancelled_job.clone())?;
+    }
+    check(
+        &plans,
+        "can be evacuated only in part (see domain-ctl get jobs)",
+    )?;
+    if flags.no_wait {
+        return output::print(&plans, |plans| {
+            plans
+                .iter()
+                .filter_map(|it| Some(jobs::going_on(it.job.as_ref()?) + "\n"))
+                .collect()
+        });
+    }
+    for plan in plans.iter_mut().filter(|it| it.job.is_some()) {
+        *plan = follow(client, plan.clone(), || Ok(plan.clone()), flags.timeout)?;
+    }
+    if let Some(left) = plan_all()?.iter().find(|it| !it.moves.is_empty()) {
+        return Err(Failure::Refused(ApiError::new(unfinished(left))));
+    }
+    output::print(&plans, |_| {
+        format!(
+            "Machine {name} holds no replicas. To retire it, stop it and run for each node: domain-ctl remove node NAME\n"
+        )
+    })
+}
+
+fn node(client: &Client, name: &str, flags: &EvacuateFlags) -> Result<(), Failure> {
+    let EvacuateFlags {
         dry_run,
         no_wait,
         timeout,
         reason,
-    } = what;
+    } = flags;
     let ask = |dry_run, after_job| {
         let reason = reason.clone();
         let body = EvacuateNode {
             dry_run,
+            whole_machine: false,
             reason,
             after_job,
         };

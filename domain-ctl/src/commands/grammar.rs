@@ -114,7 +114,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Remove,
     },
-    /// Move all replicas off a node, without losing redundancy
+    /// Move all replicas off a node or a machine, without losing redundancy
     Evacuate {
         /// What to evacuate.
         #[command(subcommand)]
@@ -228,7 +228,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Cancel,
     },
-    /// Set or remove a volume's labels
+    /// Set or remove the labels of a volume or a node
     Label {
         /// What to label.
         #[command(subcommand)]

@@ -1,28 +1,48 @@
-//! Volumes' labels: changing them, and choosing by them.
+//! Labels: changing them, and choosing by them.
 
 use crate::arguments::Label;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
-use isthmus_api::{LabelVolume, endpoints};
+use isthmus_api::{LabelNode, LabelVolume, endpoints};
 use isthmus_notation::Selector;
 use std::collections::BTreeMap;
 
-/// `label volume NAME KEY=VALUE… KEY-…`.
-pub fn change(
-    client: &Client,
-    Label::Volume {
-        name,
-        changes,
-        reason,
-    }: Label,
-) -> Result<(), Failure> {
-    let wanted = LabelVolume {
-        labels: changes.into_iter().collect(),
-        reason,
+/// `label volume|node NAME KEY=VALUE… KEY-…`.
+pub fn change(client: &Client, what: Label) -> Result<(), Failure> {
+    let (subject, request) = match what {
+        Label::Volume {
+            name,
+            changes,
+            reason,
+        } => {
+            let wanted = LabelVolume {
+                labels: changes.into_iter().collect(),
+                reason,
+            };
+            (
+                format!("Volume {name}"),
+                endpoints::label_volume(&name, &wanted).untyped(),
+            )
+        }
+        Label::Node {
+            name,
+            changes,
+            reason,
+        } => {
+            let wanted = LabelNode {
+                labels: changes.into_iter().collect(),
+                reason,
+            };
+            (
+                format!("Node {name}"),
+                endpoints::label_node(&name, &wanted).untyped(),
+            )
+        }
     };
-    let volume = client.call(&endpoints::label_volume(&name, &wanted).untyped())?;
-    output::print(&volume, |_| format!("Volume {name} labeled successfully\n"))
+    output::print(&client.call(&request)?, |_| {
+        format!("{subject} labeled successfully\n")
+    })
 }
 
 /// Whether labels meet all requirements.

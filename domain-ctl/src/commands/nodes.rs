@@ -2,6 +2,7 @@
 
 use crate::arguments::{Fence, Wanted};
 use crate::client::Client;
+use crate::commands::labels;
 use crate::commands::listing::Kind;
 use crate::failure::Failure;
 use crate::{output, timestamp};
@@ -9,8 +10,23 @@ use isthmus_api::{ApiError, FenceNode, Node, NodeList, endpoints, size};
 
 const NODES: Kind<Node> = Kind {
     headers: &[
-        "NAME", "ID", "DOMAIN", "ROLE", "STATE", "HEARD", "KVDB", "STARTS", "API", "NBD", "NBDS",
-        "VERSION", "CLIENTS", "ROOM",
+        "NAME",
+        "ID",
+        "DOMAIN",
+        "ROLE",
+        "STATE",
+        "HEARD",
+        "KVDB",
+        "STARTS",
+        "API",
+        "NBD",
+        "NBDS",
+        "VERSION",
+        "CLIENTS",
+        "ROOM",
+        "MACHINE",
+        "ENCRYPTED",
+        "LABELS",
     ],
     name: |node| &node.name,
     row,
@@ -60,6 +76,12 @@ fn row(node: &Node, now_ms: u64) -> Vec<String> {
         known(node.version.clone()),
         known(node.clients.map(|count| count.to_string())),
         known(room),
+        node.machine().to_owned(),
+        known(
+            node.encrypted
+                .map(|it| if it { "yes" } else { "no" }.to_owned()),
+        ),
+        known((!node.labels.is_empty()).then(|| labels::text(&node.labels))),
     ]
 }
 

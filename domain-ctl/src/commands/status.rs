@@ -96,7 +96,7 @@ fn details(status: &Status) -> String {
             domains::role(domain.role),
             domain.state,
             timestamp::age(status.observed.at_ms, domain.since_ms),
-            domain.nodes.join(", ")
+            by_machine(status, &domain.nodes)
         );
         text.push_str(&explained(line, &domain.reason, &domain.next));
     }
@@ -176,10 +176,23 @@ fn details(status: &Status) -> String {
     if !status.nodes_silent.is_empty() {
         text.push_str(&format!(
             "Nodes that do not answer: {}\n",
-            coloured(&status.nodes_silent.join(", "), Colour::Red)
+            coloured(&by_machine(status, &status.nodes_silent), Colour::Red)
         ));
     }
     text
+}
+
+/// Lists nodes. A machine stands for its nodes if all of them are in the list.
+fn by_machine(status: &Status, nodes: &[String]) -> String {
+    let names = nodes.iter().filter_map(|node| {
+        match status.machines.iter().find(|(_, all)| all.contains(node)) {
+            Some((machine, all)) if all.iter().all(|it| nodes.contains(it)) => {
+                (all[0] == *node).then(|| format!("{machine} (machine with {} nodes)", all.len()))
+            }
+            Some(_) | None => Some(node.clone()),
+        }
+    });
+    Vec::from_iter(names).join(", ")
 }
 
 /// A cluster that was built with one site relies on its protections instead.

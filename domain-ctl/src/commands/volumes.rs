@@ -98,6 +98,7 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
             durability: durability.unwrap_or_default(),
             preferred_domain: wanted.preferred_domain,
             replicas_per_domain: wanted.replicas,
+            disk_selector: wanted.disk_selector,
             reason: wanted.reason,
         }),
     };
@@ -273,6 +274,12 @@ fn text(volume: &Volume, now_ms: u64) -> String {
     if !volume.labels.is_empty() {
         lines.push(("Labels", labels::text(&volume.labels)));
     }
+    lines.extend(
+        volume
+            .disk_selector
+            .clone()
+            .map(|text| ("Disk selector", text)),
+    );
     if !volume.nbds.is_empty() {
         lines.push(("NBD over TLS", volume.nbds.join(", ")));
     }

@@ -28,6 +28,7 @@ mod labels;
 mod levels;
 mod lives;
 mod losses;
+mod machines;
 mod marks;
 mod nodes;
 mod places;

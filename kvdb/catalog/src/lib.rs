@@ -14,7 +14,9 @@ pub mod difference;
 mod job_id;
 pub mod level;
 pub mod lookup;
+mod machines;
 pub mod members;
+pub mod placement;
 pub mod plan;
 pub mod record;
 pub mod voters;
@@ -24,6 +26,8 @@ pub use codec::CodecError;
 pub use command::*;
 pub use difference::Concerned;
 pub use level::{Level, LevelPlan, NodeReport, NodeTerms, Obstacle};
+pub use machines::Misfit;
+pub use placement::{DiskLoad, Placement};
 pub use plan::DeactivationPlan;
 pub use record::*;
 

@@ -2,7 +2,7 @@
 
 use crate::record::{Catalog, DomainRole, DomainState};
 use isthmus_engine::{DomainId, NodeId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Voters at most: each commit waits for the majority of them.
 const VOTERS_MAX: usize = 5;
@@ -12,7 +12,7 @@ impl Catalog {
     ///
     /// While two or more data domains are active: one node in each active domain, the witness included. While one is: three
     /// of its nodes, or one, and neither the witness nor the other sites, so that losing these costs nothing; with
-    /// exactly two nodes there, these and the witness. Of a domain's nodes, one that is reachable comes before one that is not,
+    /// exactly two nodes or two machines there, two nodes and the witness. Of a domain's nodes, one that is reachable comes before one that is not,
     /// then one that votes now, then the lowest id. A voter that is not reachable keeps its vote while nobody in its domain
     /// can take it over. Only nodes that have registered vote, diskless ones never. A domain that is being activated counts as soon as one of its
     /// nodes is reachable. Where no node fits, the current voters stay.
@@ -53,6 +53,7 @@ impl Catalog {
         let voters = match data.as_slice() {
             [] => BTreeSet::new(),
             [only] => one_site(
+                self,
                 &ranked(*only),
                 reachable,
                 witnesses
@@ -97,20 +98,32 @@ impl Catalog {
             .map(|(id, _)| id)
             .collect();
         nodes.sort_by_key(|id| (!reachable.contains(id), !current.contains(id), *id));
+        // Every machine gets one vote before any gets a second.
+        let mut counts = BTreeMap::new();
+        let turns = BTreeMap::from_iter(nodes.iter().map(|id| {
+            let count = counts.entry(self.machine_of(*id)).or_insert(0_usize);
+            *count += 1;
+            (*id, *count)
+        }));
+        nodes.sort_by_key(|id| (!reachable.contains(id), turns[id]));
         nodes
     }
 }
 
 /// The voters when one data domain is all there is.
 fn one_site(
+    catalog: &Catalog,
     nodes: &[NodeId],
     reachable: &BTreeSet<NodeId>,
     witness: Option<NodeId>,
 ) -> BTreeSet<NodeId> {
-    let answering = nodes.iter().filter(|node| reachable.contains(node)).count();
-    match (answering, witness) {
+    let answering = nodes.iter().filter(|node| reachable.contains(node));
+    let machines = BTreeSet::from_iter(answering.clone().map(|it| catalog.machine_of(*it)));
+    match (answering.count(), witness) {
+        (count, Some(witness)) if count == 2 || machines.len() == 2 => {
+            nodes.iter().take(2).copied().chain([witness]).collect()
+        }
         (3.., _) => nodes.iter().take(3).copied().collect(),
-        (2, Some(witness)) => nodes.iter().take(2).copied().chain([witness]).collect(),
         _ => nodes.iter().take(1).copied().collect(),
     }
 }

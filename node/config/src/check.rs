@@ -22,6 +22,9 @@ impl Config {
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Problems::new();
         name("cluster.name", &self.cluster.name, &mut problems);
+        if let Some(machine) = &self.machine {
+            name("machine", machine, &mut problems);
+        }
         self.check_domains(&mut problems);
         self.check_members(&mut problems);
         self.check_own(&mut problems);

@@ -31,6 +31,8 @@ use std::time::Duration;
 pub struct Config {
     /// This node's name. Must match a `[[member]]`.
     pub node: String,
+    /// The machine that this node runs on, by default the node's name. Nodes of one machine never get two replicas of a volume.
+    pub machine: Option<String>,
     /// The data directory, relative to this file.
     pub data_dir: PathBuf,
     /// Allows a single-node cluster if the file lists no other data or witness node. Otherwise it is ignored and may be the same on all nodes: the
@@ -424,6 +426,12 @@ pub struct Member {
 }
 
 impl Config {
+    /// The name of this node's machine.
+    #[must_use]
+    pub fn machine(&self) -> &str {
+        self.machine.as_ref().unwrap_or(&self.node)
+    }
+
     /// Reads and checks a configuration file.
     ///
     /// # Errors

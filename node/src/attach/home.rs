@@ -1,6 +1,6 @@
 //! Which node's machine this is, and where its admin API listens.
 
-use crate::setup::layout::CONFIG;
+use crate::setup::layout::{self, CONFIG};
 use isthmus_attach::tls::TlsFiles;
 use isthmus_config::Config;
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,9 @@ impl HomeOptions {
         };
         let api = match &config {
             _ if !self.api.is_empty() => self.api.clone(),
-            Some(config) => apis_on_this_machine(config),
+            Some(config) => {
+                apis_on_this_machine(config, self.config.as_deref().unwrap_or(Path::new(CONFIG)))
+            }
             None => {
                 let named = std::env::var("ISTHMUS_API")
                     .ok()
@@ -114,12 +116,15 @@ pub fn is_beside(own: SocketAddr, other: SocketAddr) -> bool {
     other.ip().is_loopback() || other.ip() == own.ip()
 }
 
-fn apis_on_this_machine(config: &Config) -> Vec<String> {
+fn apis_on_this_machine(config: &Config, file: &Path) -> Vec<String> {
+    let disks = layout::disk_configs(file).filter_map(|it| Config::load(&it).ok());
+    let disks = disks.filter(|it| it.cluster == config.cluster && it.machine() == config.machine());
     let own = config.this_member();
     let others = config.members.iter();
     let others = others
         .filter(|other| other.id != own.id && is_beside(own.peer_address, other.peer_address));
     std::iter::once(config.listen.api)
+        .chain(disks.map(|disk| disk.listen.api))
         .chain(others.map(|other| other.api_address))
         .take(isthmus_api::client::ADDRESSES_MAX)
         .map(url)

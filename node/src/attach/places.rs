@@ -24,6 +24,7 @@ pub fn places(home: &Home, volume: &Volume, nodes: &[Node], known: &[Place]) -> 
         (
             Some(&node.name) != first,
             node.id != own.id,
+            node.machine() != own.machine(),
             node.domain != own.domain,
             !is_preferred,
         )
@@ -45,7 +46,7 @@ pub fn places(home: &Home, volume: &Volume, nodes: &[Node], known: &[Place]) -> 
             )
         });
         let plain = plain(home, own, node).map(|address| (address, None));
-        let (address, tls_name) = match node.id == own.id {
+        let (address, tls_name) = match node.machine() == own.machine() {
             true => plain.or(secured),
             false => secured.or(plain),
         }?;

@@ -176,6 +176,7 @@ impl Folder {
         let files = CertificateFiles::in_folder(Path::new("tls"), name);
         Config {
             node: name.to_owned(),
+            machine: None,
             data_dir: PathBuf::from(name),
             bootstrap: name == self.layout.nodes[0].0,
             cluster: Cluster {

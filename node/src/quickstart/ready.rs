@@ -107,6 +107,7 @@ pub fn read<T: serde::de::DeserializeOwned>(
 
 fn create(address: &str, volume: &Volume) -> anyhow::Result<()> {
     let wanted = CreateVolume {
+        disk_selector: None,
         name: volume.name.clone(),
         bytes: volume.bytes,
         block_bytes: 512,

@@ -192,7 +192,12 @@ impl Plan {
                 && !(self.was_installed && files::exists(&path))
             {
                 files::create_folders(path.parent().unwrap_or(&path))?;
-                write(&path, drop_in(data_dir).as_bytes(), 0o644, None)?;
+                write(
+                    &path,
+                    drop_in(Path::new(layout::CONFIG), data_dir).as_bytes(),
+                    0o644,
+                    None,
+                )?;
             }
         }
         if let Ok(path) = root.place(layout::NEEDRESTART)
@@ -319,10 +324,10 @@ fn with_data_dir(text: &[u8], data_dir: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(text.into_bytes())
 }
 
-fn drop_in(data_dir: &Path) -> String {
+pub(super) fn drop_in(config: &Path, data_dir: &Path) -> String {
     format!(
         "# Must match data_dir in {0}.\n[Unit]\nRequiresMountsFor={1}\n\n[Service]\nReadWritePaths={1}\n",
-        layout::CONFIG,
+        config.display(),
         data_dir.display()
     )
 }

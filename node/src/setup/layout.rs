@@ -64,6 +64,22 @@ pub fn or_installed(named: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     Ok(named.unwrap_or_else(|| CONFIG.into()))
 }
 
+/// The folder that has a subfolder for each disk that was added to the node of this file.
+pub fn disks_folder(first: &Path) -> PathBuf {
+    first.with_file_name("disks")
+}
+
+/// The configuration files in it.
+pub fn disk_configs(first: &Path) -> impl Iterator<Item = PathBuf> {
+    let folders = std::fs::read_dir(disks_folder(first))
+        .into_iter()
+        .flatten()
+        .flatten();
+    folders
+        .map(|it| it.path().join(Part::Config.path("")))
+        .filter(|it| it.exists())
+}
+
 /// Points a configuration at its node's certificates below `folder`.
 pub fn name_certificates(config: &mut Config, folder: &Path) {
     config.tls.authority = folder.join(Part::Authority.path(&config.node));

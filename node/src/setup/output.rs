@@ -71,7 +71,7 @@ fn write_all(folder: &Path, wanted: &[(PathBuf, Vec<u8>, u32)]) -> anyhow::Resul
     Ok(())
 }
 
-fn summary(config: &Config) -> String {
+pub(super) fn summary(config: &Config) -> String {
     let (member, listen) = (config.this_member(), &config.listen);
     let kind = match config.role_of(member) {
         NodeRole::Data => format!("data node at {}", member.domain),

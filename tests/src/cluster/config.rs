@@ -238,6 +238,24 @@ pub fn make(folder: &Path, like: Node, worker: &Worker) {
     assert!(output.status.success(), "{output:?}");
 }
 
+/// Runs `config add-disk`, and copies the new node's file next to the others. Returns its name.
+pub fn add_disk(folder: &Path, first: Node, disk: &str) -> io::Result<String> {
+    fs::create_dir(folder.join(disk))?;
+    let output = Command::new(binaries::isthmusd())
+        .current_dir(folder)
+        .args(["config", "add-disk", disk, "--shared-disk", "--like"])
+        .arg(format!("{}.toml", first.name()))
+        .output()?;
+    assert!(output.status.success(), "{output:?}");
+    let name = format!("{}-{disk}", first.name());
+    let text = fs::read_to_string(folder.join(format!("disks/{name}/isthmusd.toml")))?;
+    fs::write(
+        folder.join(format!("{name}.toml")),
+        text.replace("\"tls/", &format!("\"disks/{name}/tls/")),
+    )?;
+    Ok(name)
+}
+
 /// Adds tables to a node's configuration file.
 ///
 /// # Errors

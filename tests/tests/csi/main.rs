@@ -18,6 +18,7 @@ mod freeze;
 mod kernel_nbd;
 mod kubelet;
 mod live_migration;
+mod machines;
 mod ramen;
 mod requests;
 mod sharing;

@@ -66,6 +66,7 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
     keep_needrestart_away(a1, a2, folder.path());
     detach(a1, w1);
     add_a_node_with_another_data_directory(a1, a2);
+    add_a_second_disk(b1);
     remove_and_keep_the_data(a1, a2);
     if short_or_long(false, true) {
         w1.run("systemctl stop isthmusd; chown nobody .");
@@ -247,6 +248,22 @@ fn add_a_node_with_another_data_directory(a1: &Host, a2: &Host) {
     );
     a2.until("domain-ctl get nodes | grep a2");
     a2.run("test -e /disk/store");
+}
+
+fn add_a_second_disk(b1: &Host) {
+    let add = page("machines", "add");
+    let refuses = |why: &str| b1.run(&format!("{} 2>&1 | grep '{why}'", add.trim()));
+    refuses("mount the disk");
+    b1.run("mkdir /mnt/nvme3");
+    refuses("shared-disk");
+    b1.run("mount -t tmpfs disk /mnt/nvme3; touch /mnt/nvme3/file");
+    refuses("holds other files");
+    b1.run("rm /mnt/nvme3/file; test ! -e /etc/isthmus/disks");
+    println!("{}", b1.run(&add));
+    b1.run("domain-ctl status | grep 'b1 (machine with 2 nodes)'");
+    b1.run(&add);
+    b1.run("systemctl is-enabled isthmusd-disk@b1-nvme3; test -e /mnt/nvme3/store");
+    b1.run(&page("machines", "remove").replace("a1", "b1"));
 }
 
 fn remove_and_keep_the_data(a1: &Host, a2: &Host) {

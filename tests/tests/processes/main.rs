@@ -29,6 +29,7 @@ mod intake;
 mod jobs;
 mod kubectl;
 mod limits;
+mod machines;
 mod members;
 mod moves;
 mod nbds;

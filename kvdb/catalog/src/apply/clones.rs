@@ -69,6 +69,7 @@ impl Catalog {
             in_sync,
             replicas: source.replicas.clone(),
             successors: source.successors.clone(),
+            disk_selector: source.disk_selector.clone(),
             origin: Some(origin),
             ..VolumeRecord::default()
         };

@@ -8,6 +8,7 @@ use crate::command::{
     SnapshotCommand, VolumeCommand,
 };
 use crate::level::Level;
+use crate::placement::Placement;
 use crate::record::{Attachment, AttachmentId, Catalog, Origin};
 
 impl Catalog {
@@ -78,6 +79,11 @@ impl Catalog {
                 record,
                 is_diskless,
             } => self.add_node(*node, record, *is_diskless),
+            NodeCommand::SetMachine { node, machine } => {
+                self.set_machine(*node, machine.as_deref())
+            }
+            NodeCommand::Label { node, changes } => self.label_node(*node, changes),
+            NodeCommand::Vacate { node } => Ok(self.vacate(*node)),
             NodeCommand::Started {
                 node,
                 incarnation,
@@ -144,9 +150,16 @@ impl Catalog {
                 policy,
                 replicas_per_domain,
             } => {
-                let per_domain = *replicas_per_domain;
-                self.create_volume(name, *bytes, *block_bytes, policy, per_domain, at_ms)
+                let placement = Placement::new(*replicas_per_domain, None);
+                self.create_volume(name, *bytes, *block_bytes, policy, &placement, at_ms)
             }
+            VolumeCommand::CreatePlaced {
+                name,
+                bytes,
+                block_bytes,
+                policy,
+                placement,
+            } => self.create_volume(name, *bytes, *block_bytes, policy, placement, at_ms),
             VolumeCommand::Expand { volume, bytes } => self.expand_volume(*volume, *bytes),
             VolumeCommand::ChangePolicy {
                 volume,

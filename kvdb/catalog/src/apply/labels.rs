@@ -1,9 +1,9 @@
-//! The labels by which people choose volumes.
+//! The labels by which people choose volumes and nodes.
 
 use super::{Outcome, cut};
 use crate::answer::{Answer, Refusal};
 use crate::record::Catalog;
-use isthmus_engine::VolumeId;
+use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeMap;
 
 /// Bytes of all keys and values of one volume: the catalog of the largest cluster must still fit into a snapshot file.
@@ -19,26 +19,28 @@ impl Catalog {
         changes: &BTreeMap<String, Option<String>>,
     ) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
-        let mut labels = volume.labels.clone();
-        for (key, value) in changes {
-            match value {
-                Some(value) => labels.insert(key.clone(), value.clone()),
-                None => labels.remove(key),
-            };
-        }
-        Catalog::check_labels(&labels)?;
+        let labels = changed(&volume.labels, changes)?;
         if labels == volume.labels {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
-        let words: Vec<String> = (changes.iter())
-            .map(|(key, value)| {
-                value
-                    .as_ref()
-                    .map_or_else(|| format!("{key}-"), |value| format!("{key}={value}"))
-            })
-            .collect();
-        let what = format!("labelled volume {}: {}", volume.name, words.join(" "));
+
+        let what = format!("labelled volume {}: {}", volume.name, words(changes));
         self.volume_mut(id)?.labels = labels;
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn label_node(
+        &mut self,
+        id: NodeId,
+        changes: &BTreeMap<String, Option<String>>,
+    ) -> Result<Outcome, Refusal> {
+        let node = self.node_mut(id)?;
+        let labels = changed(&node.labels, changes)?;
+        if labels == node.labels {
+            return Ok(Outcome::Unchanged(Answer::Done));
+        }
+        node.labels = labels;
+        let what = format!("labelled node {}: {}", node.name, words(changes));
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -50,7 +52,7 @@ impl Catalog {
             .sum();
         if labels.len() > Catalog::LABELS_MAX || bytes > ALL_BYTES_MAX {
             return Err(Refusal::Invalid(format!(
-                "a volume has at most {} labels, with {ALL_BYTES_MAX} characters in all: remove or shorten some",
+                "a node or a volume has at most {} labels, with {ALL_BYTES_MAX} characters in all: remove or shorten some",
                 Catalog::LABELS_MAX
             )));
         }
@@ -70,6 +72,29 @@ impl Catalog {
         }
         Ok(())
     }
+}
+
+fn changed(
+    labels: &BTreeMap<String, String>,
+    changes: &BTreeMap<String, Option<String>>,
+) -> Result<BTreeMap<String, String>, Refusal> {
+    let mut labels = labels.clone();
+    for (key, value) in changes {
+        match value {
+            Some(value) => labels.insert(key.clone(), value.clone()),
+            None => labels.remove(key),
+        };
+    }
+    Catalog::check_labels(&labels)?;
+    Ok(labels)
+}
+
+fn words(changes: &BTreeMap<String, Option<String>>) -> String {
+    let each = changes.iter().map(|(key, value)| match value {
+        Some(value) => format!("{key}={value}"),
+        None => format!("{key}-"),
+    });
+    Vec::from_iter(each).join(" ")
 }
 
 fn is_word(text: &str) -> bool {

@@ -65,6 +65,12 @@ impl Catalog {
                 record.name
             )));
         }
+        if let Some(misfit) = self.misfit(id, node, replaced) {
+            return Err(Refusal::Invalid(format!(
+                "node {} can't hold a replica of volume {}, because {misfit}: choose another one from domain-ctl get nodes",
+                record.name, volume.name
+            )));
+        }
         self.check_origin_is_on(volume, node)?;
         // What proves that the node uses the volume no more is another thing for one that forwards its clients.
         if self.published(id).is_some_and(|now| now.node == node) {

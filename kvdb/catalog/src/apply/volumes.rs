@@ -2,8 +2,9 @@
 
 use super::{Outcome, check_name};
 use crate::answer::{Answer, Refusal};
+use crate::placement::Placement;
 use crate::record::{
-    Catalog, DomainRole, DomainState, Durability, Handover, OnPeerLoss, VolumePolicy, VolumeRecord,
+    Catalog, DomainRole, Durability, Handover, OnPeerLoss, VolumePolicy, VolumeRecord,
 };
 use isthmus_engine::{BLOCK_BYTES, DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
@@ -15,7 +16,7 @@ impl Catalog {
         bytes: u64,
         block_bytes: u32,
         policy: &VolumePolicy,
-        replicas_per_domain: u8,
+        placement: &Placement,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         check_name("volume", name)?;
@@ -23,7 +24,7 @@ impl Catalog {
             return Err(Refusal::VolumeExists(name.to_owned()));
         }
         self.check_volume(bytes, block_bytes, policy, None)?;
-        let replicas = self.place(replicas_per_domain)?;
+        let replicas = self.place_by(placement, bytes)?;
         let in_sync: BTreeSet<ReplicaId> = replicas
             .iter()
             .filter(|node| self.in_active_domain(**node))
@@ -44,6 +45,7 @@ impl Catalog {
             policy: policy.clone(),
             in_sync,
             replicas,
+            disk_selector: placement.disk_selector.clone(),
             ..VolumeRecord::default()
         };
         let id = self.add_volume(volume, at_ms)?;
@@ -199,66 +201,6 @@ impl Catalog {
             format!("{:?}", policy.durability).to_lowercase(),
             preferred.as_deref().unwrap_or("no site")
         )
-    }
-
-    /// Where the replicas of a volume that is created now would be: so many nodes of each data domain that has nodes, registered ones before
-    /// others, then those that nobody has declared off, then those with the fewest replicas, then the lowest ids.
-    ///
-    /// # Errors
-    /// When an active data domain has no registered node, or any with nodes has too few of them.
-    pub fn place(&self, per_domain: u8) -> Result<BTreeSet<NodeId>, Refusal> {
-        if !(1..=Catalog::REPLICAS_PER_DOMAIN_MAX).contains(&per_domain) {
-            return Err(Refusal::Invalid(format!(
-                "a volume has 1 to {} replicas in each data domain, not {per_domain}",
-                Catalog::REPLICAS_PER_DOMAIN_MAX
-            )));
-        }
-        let mut places = BTreeSet::new();
-        for (id, domain) in self
-            .domains
-            .iter()
-            .filter(|(_, domain)| domain.role == DomainRole::Data)
-        {
-            let best = self.best_places(*id);
-            let is_registered = |node: &NodeId| {
-                let node = self.nodes.get(node);
-                node.is_some_and(|node| node.incarnation.is_some())
-            };
-            let wanted = &best[..best.len().min(usize::from(per_domain))];
-            let are_there = !wanted.is_empty() && wanted.iter().all(is_registered);
-            if domain.state == DomainState::Active && !are_there {
-                return Err(Refusal::NoNode(domain.name.clone()));
-            }
-            if !best.is_empty() && best.len() < usize::from(per_domain) {
-                return Err(Refusal::Invalid(format!(
-                    "domain {} has {} nodes with a store: too few for {per_domain} replicas",
-                    domain.name,
-                    best.len()
-                )));
-            }
-            places.extend(best.into_iter().take(usize::from(per_domain)));
-        }
-        Ok(places)
-    }
-
-    /// The nodes of a domain that may hold replicas, the best for a new one first.
-    pub(super) fn best_places(&self, domain: DomainId) -> Vec<NodeId> {
-        let nodes = self.nodes_with_store(domain);
-        let rank = |id: NodeId| self.volumes.replicas_on(id);
-        let mut ranked: Vec<_> = nodes
-            .map(|(id, node)| {
-                let is_off = node.is_declared_off;
-                (
-                    node.incarnation.is_none(),
-                    is_off,
-                    node.is_evacuated,
-                    rank(id),
-                    id,
-                )
-            })
-            .collect();
-        ranked.sort_unstable();
-        ranked.into_iter().map(|(.., id)| id).collect()
     }
 
     pub(super) fn delete_volume(

@@ -59,6 +59,9 @@ struct ThirdLevel {
     half_restores: BTreeMap<VolumeId, BTreeMap<NodeId, HalfRestore>>,
     holds: BTreeMap<SnapshotId, BTreeMap<String, Hold>>,
     budgets: BTreeMap<String, u64>,
+    machines: BTreeMap<NodeId, String>,
+    node_labels: BTreeMap<NodeId, BTreeMap<String, String>>,
+    disk_selectors: BTreeMap<VolumeId, String>,
     provenances: BTreeMap<SnapshotId, BTreeMap<VolumeId, crate::Provenance>>,
     repositories: BTreeMap<String, RepositoryRecord>,
     adopted_sets: BTreeSet<String>,
@@ -119,6 +122,11 @@ impl Additions {
                     .map(|(id, job)| (id, job.clone()))
                     .collect(),
                 last_job: catalog.jobs.last_id,
+                machines: column(nodes, |it| it.machine.clone()),
+                node_labels: column(nodes, |it| {
+                    (!it.labels.is_empty()).then(|| it.labels.clone())
+                }),
+                disk_selectors: column(volumes, |it| it.disk_selector.clone()),
                 restore_courses: column(volumes, |it| {
                     (it.restore_course != RestoreCourse::Forward).then(|| it.restore_course.clone())
                 }),
@@ -173,6 +181,8 @@ impl Additions {
         for (id, node) in &mut catalog.nodes {
             node.lease_ms = self.leases.remove(id);
             node.lock = self.locks.remove(id);
+            node.machine = self.third.machines.remove(id);
+            node.labels = self.third.node_labels.remove(id).unwrap_or_default();
             node.rollback = self.rollbacks.remove(id);
             node.went_on_without = self.unconfirmed.remove(id).unwrap_or_default();
             node.is_evacuated = self.evacuated.contains_key(id);
@@ -186,6 +196,7 @@ impl Additions {
                 volume.loss = self.third.losses.remove(&id);
                 volume.chosen_domain = self.third.chosen_domains.remove(&id);
                 volume.ruling = self.rulings.remove(&id);
+                volume.disk_selector = self.third.disk_selectors.remove(&id);
                 volume.attachments = self.attachments.remove(&id).unwrap_or_default();
                 volume.successors = self.successors.remove(&id).unwrap_or_default();
                 volume.labels = self.labels.remove(&id).unwrap_or_default();

@@ -296,6 +296,14 @@ forms! {
         AboutFarCopies(command: Box<crate::FarCommand>) = [Far(command)];
         Share(volume: VolumeId, node: NodeId, read_only: bool)
             = [Volume(V::Share { volume, node, read_only })];
+        SetMachine(node: NodeId, machine: Option<String>)
+            = [Node(N::SetMachine { node, machine })];
+        LabelNode(node: NodeId, changes: BTreeMap<String, Option<String>>)
+            = [Node(N::Label { node, changes })];
+        VacateMachine(node: NodeId)
+            = [Node(N::Vacate { node })];
+        CreatePlacedVolume(name: String, bytes: u64, block_bytes: u32, policy: VolumePolicy, placement: Box<crate::Placement>)
+            = [Volume(V::CreatePlaced { name, bytes, block_bytes, policy, placement })];
     }
 }
 

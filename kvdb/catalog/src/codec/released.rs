@@ -199,6 +199,8 @@ impl Node {
             rollback: None,
             went_on_without: BTreeSet::new(),
             is_evacuated: false,
+            machine: None,
+            labels: BTreeMap::new(),
         }
     }
 }

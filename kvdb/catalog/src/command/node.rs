@@ -4,7 +4,7 @@ use crate::level::NodeTerms;
 use crate::record::{BootId, LockId, NodeEntry, Renewal};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What may be done with a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,25 @@ pub enum NodeCommand {
         record: Box<NodeEntry>,
         /// It has no store: it forwards its clients to the primaries, holds no replica and never votes. In a data domain only.
         is_diskless: bool,
+    },
+    /// Records the machine that a node runs on. Refused for a machine of another domain. Needs level 3.
+    SetMachine {
+        /// The node.
+        node: NodeId,
+        /// The machine's name; none for the node's own.
+        machine: Option<String>,
+    },
+    /// Sets and removes a node's labels. Its replicas stay. Needs level 3.
+    Label {
+        /// The node.
+        node: NodeId,
+        /// By key: the new value, or none to remove it.
+        changes: BTreeMap<String, Option<String>>,
+    },
+    /// Marks all nodes of a machine as evacuated, so that no replica moves between them. Needs level 3.
+    Vacate {
+        /// Any node of the machine.
+        node: NodeId,
     },
     /// A node's process has started on a store (I12). Refused when the start count of a known incarnation went back.
     /// A new incarnation leaves its old replicas behind: they leave every in-sync set (epochs rise), but a set is never

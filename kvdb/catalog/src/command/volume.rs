@@ -20,6 +20,19 @@ pub enum VolumeCommand {
         /// 1 to `Catalog::REPLICAS_PER_DOMAIN_MAX`, each on a node of its own.
         replicas_per_domain: u8,
     },
+    /// As `Create`, with a disk selector and the state of the disks. Needs level 3.
+    CreatePlaced {
+        /// Its name.
+        name: String,
+        /// Its size in bytes.
+        bytes: u64,
+        /// 512 or 4096.
+        block_bytes: u32,
+        /// What its operator chose.
+        policy: VolumePolicy,
+        /// How its nodes are chosen.
+        placement: Box<crate::placement::Placement>,
+    },
     /// Makes a volume larger, on all replicas, also on those that are away: each takes the new size when it hears of it.
     Expand {
         /// Which volume.

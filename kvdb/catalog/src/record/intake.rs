@@ -132,6 +132,8 @@ pub struct NewVolume {
     pub labels: BTreeMap<String, String>,
     /// Its replicas in each data domain.
     pub replicas_per_domain: u8,
+    /// The labels that its nodes must have.
+    pub disk_selector: Option<String>,
 }
 
 impl IntakeSource {

@@ -2,7 +2,7 @@
 
 use isthmus_engine::{DomainId, Incarnation, NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +38,10 @@ pub struct NodeRecord {
     pub went_on_without: BTreeSet<NodeId>,
     /// Its replicas were moved away, or are being: new volumes avoid it, until it is given a replica by name.
     pub is_evacuated: bool,
+    /// The machine that its configuration names; see [`crate::Catalog::machine_of`]. Empty below level 3, as is `labels`.
+    pub machine: Option<String>,
+    /// The labels that disk selectors match.
+    pub labels: BTreeMap<String, String>,
 }
 
 /// What a node's configuration says of it.
@@ -74,6 +78,8 @@ impl From<NodeEntry> for NodeRecord {
             rollback: None,
             went_on_without: BTreeSet::new(),
             is_evacuated: false,
+            machine: None,
+            labels: BTreeMap::new(),
         }
     }
 }

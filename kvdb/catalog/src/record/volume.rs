@@ -78,6 +78,8 @@ pub struct VolumeRecord {
     pub successors: BTreeMap<NodeId, NodeId>,
     /// What people choose it by; at most [`crate::Catalog::LABELS_MAX`].
     pub labels: BTreeMap<String, String>,
+    /// New replicas go only to nodes whose labels match this. Empty below level 3.
+    pub disk_selector: Option<String>,
     /// Set while it is deleted and can be brought back. Then nobody uses it, and its name is free.
     pub deletion: Option<Deletion>,
     /// Set if it is a clone.

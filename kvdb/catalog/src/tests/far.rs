@@ -98,6 +98,7 @@ fn offer(number: u64, keep_remote: u16) -> Command {
 
 fn new(name: &str) -> Destination {
     Destination::New(NewVolume {
+        disk_selector: None,
         name: name.to_owned(),
         block_bytes: 4096,
         policy: VolumePolicy::default(),

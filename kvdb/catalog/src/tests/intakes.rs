@@ -32,6 +32,7 @@ fn provenance() -> Provenance {
 
 fn new(name: &str) -> Destination {
     Destination::New(NewVolume {
+        disk_selector: None,
         name: name.to_owned(),
         block_bytes: 512,
         policy: VolumePolicy::default(),

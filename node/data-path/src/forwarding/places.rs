@@ -39,7 +39,12 @@ pub fn places(catalog: &Catalog, volume: VolumeId, me: NodeId) -> Places {
     others.sort_by_key(|node| {
         let is_far = domain(*node) != domain(me);
         let is_preferred = preferred.is_some() && domain(*node) == preferred;
-        (is_far, !is_preferred, *node)
+        (
+            is_far,
+            !is_preferred,
+            *node == me || !catalog.share_machine(me, *node),
+            *node,
+        )
     });
     Places { first, others }
 }

@@ -77,6 +77,7 @@ impl Target for Configs {
         let own = random.below(3) + 1;
         let config = Config {
             node: format!("node-{own}"),
+            machine: None,
             data_dir: PathBuf::from(random.name()),
             bootstrap: random.once_in(2),
             cluster: Cluster {

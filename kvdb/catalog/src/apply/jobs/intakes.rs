@@ -202,7 +202,7 @@ impl Catalog {
                     planned.bytes,
                     new.block_bytes,
                     &new.policy,
-                    new.replicas_per_domain,
+                    &crate::Placement::new(new.replicas_per_domain, new.disk_selector.clone()),
                     at_ms,
                 )?;
                 let labels =

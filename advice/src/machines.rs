@@ -1,0 +1,56 @@
+//! Machines as the API shows them.
+
+use isthmus_api::{Finding, VerdictLevel};
+use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_engine::NodeId;
+use std::collections::BTreeMap;
+
+/// A node's machine, unless that has the node's name.
+pub fn named(catalog: &Catalog, node: NodeId) -> Option<String> {
+    let record = catalog.nodes.get(&node)?;
+    record.machine.clone().filter(|it| *it != record.name)
+}
+
+/// The same for each node that holds or uses a volume.
+pub fn of_volume(catalog: &Catalog, volume: &VolumeRecord) -> BTreeMap<String, String> {
+    let nodes = volume
+        .replicas
+        .iter()
+        .chain(volume.attachments.keys())
+        .copied()
+        .chain(volume.published.map(|it| it.node));
+    nodes
+        .filter_map(|node| named(catalog, node).map(|it| (catalog.node_name(node), it)))
+        .collect()
+}
+
+/// The machines that run several nodes, with the names of these.
+pub fn with_several_nodes(catalog: &Catalog) -> BTreeMap<String, Vec<String>> {
+    let mut machines = BTreeMap::<_, Vec<_>>::new();
+    for (id, node) in &catalog.nodes {
+        machines
+            .entry(catalog.machine_of(*id).to_owned())
+            .or_default()
+            .push(node.name.clone());
+    }
+    machines.retain(|_, nodes| nodes.len() > 1);
+    machines
+}
+
+/// Warns of the first volume with two replicas on one machine. That happens if a node with replicas changes its `machine`.
+pub fn doubled_replicas(catalog: &Catalog) -> Option<Finding> {
+    let (name, id) = catalog
+        .volumes
+        .values()
+        .find_map(|it| Some((&it.name, catalog.doubled_replica(it)?)))?;
+    let (machine, node) = (catalog.machine_of(id), catalog.node_name(id));
+    let text = format!("volume {name} has two replicas on machine {machine}");
+    let next = format!(
+        "add one on another machine if you need it, then: domain-ctl remove replica volume {name} --node {node}"
+    );
+    Some(Finding {
+        volumes: vec![name.clone()],
+        node: Some(node),
+        ..Finding::new(VerdictLevel::Warning, text, next)
+    })
+}
