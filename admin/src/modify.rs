@@ -1,4 +1,4 @@
-//! Handlers that change what a volume is: its size, its policy, its labels.
+//! Handlers that change what a volume is: its size, its policy, its limits, its labels.
 
 use crate::access::ClusterAccess;
 use crate::changes::{durability, on_peer_loss};
@@ -9,7 +9,7 @@ use crate::handler::{Call, Handler, Reply};
 use crate::reads;
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
-use isthmus_api::{ObservedVolume, endpoints};
+use isthmus_api::{IoLimit, ObservedVolume, endpoints};
 use isthmus_catalog::{Command, VolumeCommand};
 use std::sync::Arc;
 
@@ -41,6 +41,30 @@ impl Handler for endpoints::change_policy {
             preferred_domain,
         });
         let cause = call.cause(&self.body.reason)?;
+        propose(&api, call.id, cause, command).await?;
+        shown(&api, &self.name).await
+    }
+}
+
+impl Handler for endpoints::limit_volume {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let checked = |field, limit: IoLimit, value: Option<u64>| {
+            let value = value.map(|it| limit.check(it)).transpose();
+            value.map_err(|it| HttpError::field(field, format!("expected {it}, or 0 for none")))
+        };
+        let (_, volume) = api.confirmed_volume(&self.name).await?;
+        let body = self.body;
+        let command = Command::Volume(VolumeCommand::Limit {
+            volume,
+            iops: checked("iops", IoLimit::Iops, body.iops)?,
+            bytes_per_second: checked(
+                "bytes_per_second",
+                IoLimit::Bandwidth,
+                body.bytes_per_second,
+            )?,
+            burst_seconds: checked("burst_seconds", IoLimit::Burst, body.burst_seconds)?,
+        });
+        let cause = call.cause(&body.reason)?;
         propose(&api, call.id, cause, command).await?;
         shown(&api, &self.name).await
     }

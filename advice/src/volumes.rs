@@ -99,6 +99,12 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
         newest_backup: crate::backups::view::newest(&facts.catalog, id),
         protection,
         standby,
+        limits: Some(isthmus_api::IoLimits {
+            iops: record.io_limits.iops,
+            bytes_per_second: record.io_limits.bytes_per_second,
+            burst_seconds: record.io_limits.burst_seconds,
+        })
+        .filter(|it| *it != isthmus_api::IoLimits::default()),
         last_restore: of_volume::last_restore(record),
         reclaiming: of_volume::reclaiming(facts, id, record),
         epoch: record.epoch.to_string(),

@@ -87,6 +87,8 @@ endpoints! {
     list_labels: Viewer GET "/v1/labels" query(LabelQuery) => LabelList [200 "OK"];
     /// Changes the given settings of a volume
     change_policy: Operator POST "/v1/volumes/{name}/policy" (name: VOLUME) body(ChangePolicy) => ObservedVolume [200 "Done"];
+    /// Changes the given I/O limits of a volume, also while it is in use; needs level 3
+    limit_volume: Operator POST "/v1/volumes/{name}/limits" (name: VOLUME) body(LimitVolume) => ObservedVolume [200 "Done"];
     /// Chooses the correct replica for blocks that are known to differ; changes no data if none do
     mend_volume: Admin POST "/v1/volumes/{name}/mend" (name: VOLUME) body(MendVolume) => ObservedVolume [200 "Done"];
     /// Publishes a volume to a node for an orchestrator: clients can connect only there

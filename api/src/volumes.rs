@@ -117,6 +117,9 @@ pub struct Volume {
     pub durability: Durability,
     /// The domain that keeps serving when only the link between the sites is cut.
     pub preferred_domain: Option<String>,
+    /// The limits on its clients' I/O; omitted if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<crate::IoLimits>,
     /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,

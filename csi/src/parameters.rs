@@ -5,12 +5,14 @@
 //! | `onPeerLoss` | `degrade` (default), `suspend` | yes |
 //! | `durability` | `acknowledged` (default), `flush` | to `flush` only |
 //! | `preferredDomain` | a data domain's name; empty for none (default) | yes |
+//! | `maxIops`, `maxBandwidth`, `burstSeconds` | such as `2000`, `50Mi` and `30`; `none` (default) | yes |
+//! | `encrypted` | `false` (default), `true` | no |
 //! | `blockSize` | `512`, `4096` (default) | no |
 //! | `replicasPerDomain` | `1` (default), `2`, `3` | no |
 //! | `diskSelector` | labels of nodes, such as `tier=nvme` | no |
 //! | `fsType` | `ext4` (default), `xfs`: for claims that name no file system | no |
 
-use isthmus_api::{ChangePolicy, Durability, OnPeerLoss};
+use isthmus_api::{ChangePolicy, Durability, IoLimit, IoLimits, LimitVolume, OnPeerLoss};
 use isthmus_notation::Selector;
 use std::collections::HashMap;
 
@@ -21,6 +23,8 @@ pub const FOR_PEOPLE: &str = "csi.storage.k8s.io/";
 pub const FILE_SYSTEMS: [&str; 2] = ["ext4", "xfs"];
 /// In a volume's context: the file system where the capability names none.
 pub const FS_TYPE: &str = "fsType";
+/// In a volume's context: `true` if the node puts LUKS2 on top of it.
+pub const ENCRYPTED: &str = "encrypted";
 
 /// What a volume is to be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +35,10 @@ pub struct Parameters {
     pub durability: Option<Durability>,
     /// The domain that goes on when only the link between the sites is cut; `Some(None)` for none.
     pub preferred_domain: Option<Option<String>>,
+    /// Its I/O limits.
+    pub limits: LimitVolume,
+    /// Whether the node encrypts it.
+    pub is_encrypted: bool,
     /// The logical block size in bytes.
     pub block_bytes: Option<u32>,
     /// Replicas in each data domain.
@@ -53,6 +61,7 @@ impl Parameters {
         let mut read = Parameters::default();
         for (key, value) in fixed {
             match key.as_str() {
+                ENCRYPTED => read.is_encrypted = is_encrypted(value)?,
                 "blockSize" => read.block_bytes = Some(block_bytes(value)?),
                 "replicasPerDomain" => read.replicas_per_domain = Some(replicas(value)?),
                 "diskSelector" => {
@@ -69,6 +78,7 @@ impl Parameters {
         for (key, value) in mutable {
             read.take_mutable(key, value)?;
         }
+        read.check_burst(IoLimits::default())?;
         Ok(read)
     }
 
@@ -76,17 +86,30 @@ impl Parameters {
     ///
     /// # Errors
     /// A sentence that names what is unknown, wrong, or can't be changed.
-    pub fn read_mutable(mutable: &HashMap<String, String>) -> Result<ChangePolicy, String> {
+    pub fn read_mutable(mutable: &HashMap<String, String>) -> Result<Parameters, String> {
         let mut read = Parameters::default();
         for (key, value) in mutable {
             read.take_mutable(key, value)?;
         }
-        Ok(ChangePolicy {
-            on_peer_loss: read.on_peer_loss,
-            durability: read.durability,
-            preferred_domain: read.preferred_domain,
+        Ok(read)
+    }
+
+    /// The part that changes a volume's policy.
+    pub fn policy(&self) -> ChangePolicy {
+        ChangePolicy {
+            on_peer_loss: self.on_peer_loss,
+            durability: self.durability,
+            preferred_domain: self.preferred_domain.clone(),
             reason: String::new(),
-        })
+        }
+    }
+
+    /// Refuses a burst without a rate, for a volume that has these limits.
+    pub fn check_burst(&self, limits: IoLimits) -> Result<(), String> {
+        match self.limits.lacks_rate(limits) {
+            true => Err("parameter burstSeconds needs maxIops or maxBandwidth".to_owned()),
+            false => Ok(()),
+        }
     }
 
     /// Whether a volume with this disk selector meets the class's, if the class has one.
@@ -97,7 +120,14 @@ impl Parameters {
     }
 
     fn take_mutable(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let limit = |it: IoLimit| {
+            it.parse(value)
+                .map_err(|it| format!("parameter {key} is {value:?}; {it}"))
+        };
         match key {
+            "maxIops" => self.limits.iops = Some(limit(IoLimit::Iops)?),
+            "maxBandwidth" => self.limits.bytes_per_second = Some(limit(IoLimit::Bandwidth)?),
+            "burstSeconds" => self.limits.burst_seconds = Some(limit(IoLimit::Burst)?),
             "onPeerLoss" => {
                 self.on_peer_loss = Some(match value {
                     "degrade" => OnPeerLoss::Degrade,
@@ -117,19 +147,26 @@ impl Parameters {
                     Some(Some(value.to_owned()).filter(|name| !name.is_empty()));
             }
             _ if key.starts_with(FOR_PEOPLE) => {}
-            "blockSize" | "replicasPerDomain" | "diskSelector" | FS_TYPE => {
+            "blockSize" | ENCRYPTED | "replicasPerDomain" | "diskSelector" | FS_TYPE => {
                 return Err(format!(
                     "parameter {key} is fixed when a volume is created: it belongs to the StorageClass, and can't be changed"
                 ));
             }
             _ => {
                 return Err(format!(
-                    "parameter {key:?} is unknown; valid parameters are onPeerLoss, durability, preferredDomain, blockSize, replicasPerDomain, diskSelector, fsType"
+                    "parameter {key:?} is unknown; valid parameters are onPeerLoss, durability, preferredDomain, maxIops, maxBandwidth, burstSeconds, encrypted, blockSize, replicasPerDomain, diskSelector, fsType"
                 ));
             }
         }
         Ok(())
     }
+}
+
+/// Parses the parameter `encrypted`.
+pub fn is_encrypted(value: &str) -> Result<bool, String> {
+    value
+        .parse()
+        .map_err(|_| wrong(ENCRYPTED, value, "true or false"))
 }
 
 fn block_bytes(value: &str) -> Result<u32, String> {
@@ -198,6 +235,10 @@ mod tests {
             ("onpeerloss", "degrade"),
             ("onPeerLoss", "give-up"),
             ("durability", ""),
+            ("maxIops", "9"),
+            ("maxBandwidth", "50MB"),
+            ("burstSeconds", "3601"),
+            ("encrypted", "yes"),
             ("blockSize", "1024"),
             ("replicasPerDomain", "4"),
             ("diskSelector", "tier:nvme"),

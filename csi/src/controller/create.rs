@@ -6,10 +6,10 @@ use crate::capabilities;
 use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
 use crate::names;
-use crate::parameters::{FS_TYPE, Parameters};
+use crate::parameters::{ENCRYPTED, FS_TYPE, Parameters};
 use crate::refusals::{needed, status};
 use crate::sizes::Range;
-use isthmus_api::{CreateVolume, Volume, endpoints};
+use isthmus_api::{CreateVolume, IoLimits, Volume, endpoints};
 use isthmus_csi_interface::v1::{
     CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse,
     TopologyRequirement,
@@ -47,8 +47,20 @@ pub fn create(
     let usual_block_bytes = source.map_or(4096, |_| volume.block_bytes);
     parameters.block_bytes.get_or_insert(usual_block_bytes);
     check_same(&volume, &parameters, range)?;
+    if parameters.limits.applied_to(IoLimits::default()) != IoLimits::default()
+        && volume.limits.is_none()
+    {
+        driver
+            .cluster
+            .call(&endpoints::limit_volume(&name, &parameters.limits))?;
+    }
     let mut described = describe::volume(driver, &volume);
     described.content_source = request.volume_content_source.clone();
+    if parameters.is_encrypted {
+        described
+            .volume_context
+            .insert(ENCRYPTED.to_owned(), true.to_string());
+    }
     if let Some(fs_type) = parameters.fs_type {
         described.volume_context.insert(FS_TYPE.to_owned(), fs_type);
     }
@@ -105,6 +117,12 @@ fn check_same(volume: &Volume, parameters: &Parameters, range: Range) -> Result<
         .is_some_and(|it| it != volume.block_bytes)
     {
         return other("blockSize");
+    }
+    if volume
+        .limits
+        .is_some_and(|it| parameters.limits.applied_to(it) != it)
+    {
+        return other("I/O limit");
     }
     if volume.on_peer_loss != parameters.on_peer_loss.unwrap_or_default() {
         return other("onPeerLoss");

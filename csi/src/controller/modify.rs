@@ -1,11 +1,11 @@
-//! Changes what may be changed of a volume: its policy.
+//! Changes what may be changed of a volume: its policy and its I/O limits.
 
 use super::describe;
 use crate::cluster::Trouble;
 use crate::identity::Driver;
 use crate::parameters::Parameters;
 use crate::refusals::{needed, status};
-use isthmus_api::{ChangePolicy, Durability};
+use isthmus_api::{ChangePolicy, Durability, endpoints};
 use isthmus_csi_interface::v1::{ControllerModifyVolumeRequest, ControllerModifyVolumeResponse};
 use tonic::Status;
 
@@ -15,9 +15,13 @@ pub fn modify(
     request: &ControllerModifyVolumeRequest,
 ) -> Result<ControllerModifyVolumeResponse, Status> {
     needed("volume_id", &request.volume_id)?;
-    let policy =
+    let parameters =
         Parameters::read_mutable(&request.mutable_parameters).map_err(Status::invalid_argument)?;
     let volume = describe::find(driver, &request.volume_id)?;
+    parameters
+        .check_burst(volume.limits.unwrap_or_default())
+        .map_err(Status::invalid_argument)?;
+    let policy = parameters.policy();
     // With any other code Kubernetes tries for ever, and the claim can't be given another class.
     if volume.durability == Durability::Flush && policy.durability == Some(Durability::Acknowledged)
     {
@@ -35,6 +39,11 @@ pub fn modify(
             }
             Err(trouble) => return Err(status(trouble)),
         }
+    }
+    if !parameters.limits.is_empty() {
+        driver
+            .cluster
+            .call(&endpoints::limit_volume(&volume.name, &parameters.limits))?;
     }
     Ok(ControllerModifyVolumeResponse {})
 }

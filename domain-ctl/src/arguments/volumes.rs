@@ -3,7 +3,7 @@
 use super::access::lifetime_seconds;
 use super::{Wanted, duration};
 use clap::{Args, Subcommand, ValueEnum};
-use isthmus_api::size;
+use isthmus_api::{IoLimit, LimitVolume, size};
 use isthmus_notation::Selector;
 use std::time::Duration;
 
@@ -33,6 +33,9 @@ pub struct CreateVolume {
     /// The domain that keeps serving if only the link between the sites fails
     #[arg(long, value_name = "DOMAIN")]
     pub preferred_domain: Option<String>,
+    /// Its I/O limits.
+    #[command(flatten)]
+    pub limits: Limits,
     /// Replicas in each data domain, each on a machine of its own
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3), value_name = "1..3")]
     pub replicas: u8,
@@ -42,6 +45,32 @@ pub struct CreateVolume {
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
+}
+
+/// A volume's I/O limits.
+#[derive(Debug, Args)]
+pub struct Limits {
+    /// Limit the requests a second of all its clients together
+    #[arg(long, value_name = "COUNT|none", value_parser = |it: &str| IoLimit::Iops.parse(it))]
+    max_iops: Option<u64>,
+    /// Limit the bytes that they read and write, e.g. 50MiB/s
+    #[arg(long, value_name = "RATE|none", value_parser = |it: &str| IoLimit::Bandwidth.parse(it))]
+    max_bandwidth: Option<u64>,
+    /// Save up to so many seconds of unused allowance, to be spent at full speed
+    #[arg(long, value_name = "SECONDS|none", value_parser = |it: &str| IoLimit::Burst.parse(it))]
+    burst_seconds: Option<u64>,
+}
+
+impl Limits {
+    /// As the API takes them.
+    pub fn wire(&self, reason: &str) -> LimitVolume {
+        LimitVolume {
+            iops: self.max_iops,
+            bytes_per_second: self.max_bandwidth,
+            burst_seconds: self.burst_seconds,
+            reason: reason.to_owned(),
+        }
+    }
 }
 
 /// What to add.
@@ -232,10 +261,10 @@ pub enum Set {
     /// A protection's volumes, pace, keep rules or RPO target
     #[command(display_order = 11)]
     Protection(Box<super::protections::SetProtection>),
-    /// A volume's policy
-    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+    /// A volume's policy or I/O limits
+    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["max_iops", "max_bandwidth", "burst_seconds"]))]
     #[command(
-        after_help = "Examples:\n  domain-ctl set volume vm1 --on-peer-loss suspend\n  domain-ctl set volume vm1 --preferred-domain none"
+        after_help = "Examples:\n  domain-ctl set volume vm1 --on-peer-loss suspend\n  domain-ctl set volume vm1 --preferred-domain none\n  domain-ctl set volume vm1 --max-iops 2000 --max-bandwidth 50MiB/s --burst-seconds 30"
     )]
     Volume {
         /// The volume's name
@@ -249,6 +278,9 @@ pub enum Set {
         /// The domain that keeps serving if only the link between the sites fails; none clears it
         #[arg(long, value_name = "DOMAIN|none", group = "change")]
         preferred_domain: Option<String>,
+        /// Its I/O limits.
+        #[command(flatten)]
+        limits: Limits,
         /// Reason to record in the audit trail
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,

@@ -9,8 +9,8 @@ use crate::output::{self, Colour, coloured};
 use crate::{table, timestamp};
 use isthmus_api::size;
 use isthmus_api::{
-    ApiError, ChangePolicy, CloneVolume, CreateVolume, ExpandVolume, MendVolume, NewVolume,
-    Replica, ReplicaState, ServiceState, Volume, VolumeList, endpoints,
+    ApiError, ChangePolicy, CloneVolume, CreateVolume, ExpandVolume, IoLimits, MendVolume,
+    NewVolume, Replica, ReplicaState, ServiceState, Volume, VolumeList, endpoints,
 };
 
 const VOLUMES: Kind<Volume> = Kind {
@@ -73,6 +73,12 @@ pub fn get(
 
 /// `create volume NAME --size … | --from-snapshot …`.
 pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Failure> {
+    let limits = wanted.limits.wire(&wanted.reason);
+    if limits.lacks_rate(IoLimits::default()) {
+        return Err(Failure::Usage(
+            "--burst-seconds needs --max-iops or --max-bandwidth".to_owned(),
+        ));
+    }
     let on_peer_loss = wanted.on_peer_loss.map(OnPeerLoss::wire);
     let durability = wanted.durability.map(Durability::wire);
     let volume = match wanted.from_snapshot {
@@ -103,6 +109,14 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
         }),
     };
     let made = client.call(&endpoints::create_volume(&volume))?;
+    if !limits.is_empty()
+        && let Err(failure) = client.call(&endpoints::limit_volume(&made.name, &limits))
+    {
+        return Err(Failure::Plain(format!(
+            "{failure}\nVolume {0} was created, but setting its limits failed. Set them with: domain-ctl set volume {0}",
+            made.name
+        )));
+    }
     output::print(&made, |made| {
         format!("Volume {} created successfully\n", made.name)
     })
@@ -141,7 +155,7 @@ pub fn mend(client: &Client, what: Mend) -> Result<(), Failure> {
 
 /// `set volume NAME …`.
 pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
-    let (name, wanted) = match what {
+    let (name, wanted, limits) = match what {
         Set::Repository { name, settings } => {
             return super::repositories::change(client, &name, *settings);
         }
@@ -152,8 +166,10 @@ pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
             on_peer_loss,
             durability,
             preferred_domain,
+            limits,
             reason,
         } => {
+            let limits = limits.wire(&reason);
             let wanted = ChangePolicy {
                 on_peer_loss: on_peer_loss.map(OnPeerLoss::wire),
                 durability: durability.map(Durability::wire),
@@ -161,10 +177,13 @@ pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
                     .map(|name| Some(name).filter(|name| name != "none")),
                 reason,
             };
-            (name, wanted)
+            (name, wanted, limits)
         }
     };
-    let volume = client.call(&endpoints::change_policy(&name, &wanted))?;
+    let mut volume = client.call(&endpoints::change_policy(&name, &wanted))?;
+    if !limits.is_empty() {
+        volume = client.call(&endpoints::limit_volume(&name, &limits))?;
+    }
     output::print(&volume, |volume| {
         let has_device = !volume.attachments.is_empty() || !volume.published.is_empty();
         let hint = match has_device
@@ -261,6 +280,7 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             },
         ),
     ];
+    lines.extend(volume.limits.map(|it| ("Limits", it.to_string())));
     lines.extend(snapshots::volume_lines(volume, now_ms));
     if let Some(it) = &volume.newest_backup {
         let age = timestamp::age(now_ms, it.time_ms);

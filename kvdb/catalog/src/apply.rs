@@ -23,6 +23,7 @@ mod fencing;
 mod generations;
 mod half_restores;
 mod holds;
+mod io_limits;
 mod jobs;
 mod labels;
 mod levels;

@@ -66,6 +66,7 @@ pub use snapshots::Snapshots;
 pub use standing::{Direction, Relation, Role, Standing};
 pub use unheard::{Inventory, UnheardImages};
 pub use volume::{
-    Deletion, Durability, Handover, OnPeerLoss, Publication, Relocation, VolumePolicy, VolumeRecord,
+    Deletion, Durability, Handover, IoLimits, OnPeerLoss, Publication, Relocation, VolumePolicy,
+    VolumeRecord,
 };
 pub use volumes::Volumes;

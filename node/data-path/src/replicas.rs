@@ -1,7 +1,7 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `taking` (forwarded clients), `cache` (whether held writes survived a restart), `freezes` and `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `taking` (forwarded clients), `throttles` (I/O limits), `cache` (whether held writes survived a restart), `freezes` and `report` (what it says about itself).
 
 mod attachments;
 mod cache;
@@ -15,6 +15,7 @@ mod proposals;
 mod questions;
 mod report;
 mod taking;
+mod throttles;
 
 use crate::clock;
 use crate::detour;

@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::reply::Reply;
+use crate::throttle::Throttle;
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -46,6 +47,11 @@ pub trait Export: Send + Sync {
     ///
     /// Called from the connection's task: must not block. Requests may be answered in any order, from any thread.
     fn submit(&self, request: Request, reply: Reply);
+
+    /// The limits that it shares with its other connections. Asked once a connection.
+    fn throttle(&self) -> Option<&Throttle> {
+        None
+    }
 
     /// Where it is served instead, if not here: asked once, when the client and this server have agreed on this. From then on nothing is
     /// submitted here: the client's bytes are passed there as they are, and what comes back is passed to the client.

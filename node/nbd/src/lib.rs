@@ -18,7 +18,7 @@
 //! * A dead client's changes never come after its successor's: nothing of it is taken once another client was answered.
 //!
 //! Reading order: [`export`] (the seam), [`reply`], then `wire` (numbers), `options` and `request` (pure parsers),
-//! `limits`, `room`, `budget` and `window` (what clients may take), `client_end`, `life` and `connection` (what is known of one),
+//! `limits`, `room`, `budget`, `window` and [`throttle`] (what clients may take), `client_end`, `life` and `connection` (what is known of one),
 //! `doubt` (whether it still lives), `handshake`, `writer`, `transmission`, `passing` (for what is served elsewhere), `serving`
 //! (these in turn), `attendance`, `no_room`, [`server`]. For TLS: [`gate`] (the seam), `stranger`, `sealed`, and the server's [`Entrance`].
 
@@ -44,6 +44,7 @@ mod sealed;
 pub mod server;
 mod serving;
 mod stranger;
+pub mod throttle;
 mod transmission;
 mod window;
 mod wire;

@@ -3,13 +3,14 @@
 use crate::budget::Budget;
 use crate::connection::{Connection, TransmissionEnd};
 use crate::doubt;
-use crate::export::{Command, Export, Request};
+use crate::export::{Command, Export, PAYLOAD_BYTES_MAX, Request};
 use crate::inbound::Inbound;
 use crate::limits::Limits;
 use crate::reply::{Answer, EXTENTS_MAX, Expects, Extent, Reply};
 use crate::request::{
     Accepted, HEADER_BYTES, Kind, PAYLOAD_DISCARDED_BYTES_MAX, RequestHeader, Rules, Verdict,
 };
+use crate::throttle::Throttle;
 use crate::window::Window;
 use crate::writer;
 use std::io;
@@ -64,6 +65,7 @@ where
     let reader = Reader {
         inbound,
         export: &**export,
+        throttle: export.throttle(),
         answers,
         rules: &rules,
         window: &window,
@@ -92,6 +94,7 @@ where
 struct Reader<'a, R> {
     inbound: &'a mut Inbound<R>,
     export: &'a dyn Export,
+    throttle: Option<&'a Throttle>,
     answers: UnboundedSender<Answer>,
     rules: &'a Rules,
     window: &'a Window,
@@ -146,6 +149,13 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         header: &RequestHeader,
         accepted: Accepted,
     ) -> io::Result<Option<TransmissionEnd>> {
+        if let Some(throttle) = self.throttle.filter(|it| it.is_limited())
+            && let Some(bytes) = accepted.charged_bytes()
+        {
+            let since = Instant::now();
+            throttle.pass(bytes).await;
+            self.doubt_if_late(since);
+        }
         let window_bytes = accepted.window_bytes();
         self.admit(window_bytes).await;
         let payload_bytes = header.payload_bytes() as usize;
@@ -203,6 +213,10 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         let since = Instant::now();
         let export = self.export;
         self.window.admit(bytes, probe(export)).await;
+        self.doubt_if_late(since);
+    }
+
+    fn doubt_if_late(&self, since: Instant) {
         if since.elapsed() >= self.limits.unread {
             self.connection.life().doubt();
         }
@@ -223,6 +237,20 @@ async fn probe(export: &dyn Export) {
 }
 
 impl Accepted {
+    /// What the request counts against a bandwidth limit; none if it passes all limits.
+    fn charged_bytes(&self) -> Option<u32> {
+        match self.kind {
+            Kind::Read | Kind::Write => Some(self.length),
+            // It may cover 4 GiB, and its debt would then stop the volume for up to an hour.
+            Kind::WriteZeroes {
+                no_hole: true,
+                fast: false,
+            } => Some(self.length.min(PAYLOAD_BYTES_MAX)),
+            Kind::Trim | Kind::WriteZeroes { .. } => Some(0),
+            Kind::Flush | Kind::BlockStatus { .. } | Kind::Cache => None,
+        }
+    }
+
     /// What the request takes of its connection's window: the payload that comes with it, or with its reply.
     fn window_bytes(&self) -> usize {
         match self.kind {

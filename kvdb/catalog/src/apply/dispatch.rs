@@ -129,6 +129,7 @@ impl Catalog {
         | VolumeCommand::Attach { volume, .. }
         | VolumeCommand::Relocate { volume, .. }
         | VolumeCommand::Discard { volume, .. }
+        | VolumeCommand::Limit { volume, .. }
         | VolumeCommand::Label { volume, .. } = command
             && self.is_deleted(*volume)
         {
@@ -213,6 +214,12 @@ impl Catalog {
             } => self.discard_volume(*volume, *idle, *keep_ms, at_ms),
             VolumeCommand::Undelete { volume, name } => self.undelete_volume(*volume, name),
             VolumeCommand::Purge { volumes } => Ok(self.purge_volumes(volumes)),
+            VolumeCommand::Limit {
+                volume,
+                iops,
+                bytes_per_second,
+                burst_seconds,
+            } => self.limit_volume(*volume, *iops, *bytes_per_second, *burst_seconds),
             VolumeCommand::Label { volume, changes } => self.label_volume(*volume, changes),
         }
     }

@@ -69,6 +69,7 @@ struct ThirdLevel {
     peers: BTreeMap<String, crate::PeerRecord>,
     protections: BTreeMap<String, crate::ProtectionRecord>,
     standby: BTreeMap<VolumeId, ()>,
+    io_limits: BTreeMap<VolumeId, crate::IoLimits>,
 }
 
 impl Additions {
@@ -113,6 +114,9 @@ impl Additions {
                 heard_images: catalog.unheard_images.heard.clone(),
                 log_ends: column(volumes, |it| {
                     (!it.log_ends.is_empty()).then(|| it.log_ends.clone())
+                }),
+                io_limits: column(volumes, |it| {
+                    (it.io_limits != crate::IoLimits::default()).then_some(it.io_limits)
                 }),
                 chosen_domains: column(volumes, |it| it.chosen_domain),
                 losses: column(volumes, |it| it.loss.clone()),
@@ -195,6 +199,7 @@ impl Additions {
                 volume.log_ends = self.third.log_ends.remove(&id).unwrap_or_default();
                 volume.loss = self.third.losses.remove(&id);
                 volume.chosen_domain = self.third.chosen_domains.remove(&id);
+                volume.io_limits = self.third.io_limits.remove(&id).unwrap_or_default();
                 volume.ruling = self.rulings.remove(&id);
                 volume.disk_selector = self.third.disk_selectors.remove(&id);
                 volume.attachments = self.attachments.remove(&id).unwrap_or_default();

@@ -304,6 +304,8 @@ forms! {
             = [Node(N::Vacate { node })];
         CreatePlacedVolume(name: String, bytes: u64, block_bytes: u32, policy: VolumePolicy, placement: Box<crate::Placement>)
             = [Volume(V::CreatePlaced { name, bytes, block_bytes, policy, placement })];
+        LimitVolume(volume: VolumeId, iops: Option<u64>, bytes_per_second: Option<u64>, burst_seconds: Option<u64>)
+            = [Volume(V::Limit { volume, iops, bytes_per_second, burst_seconds })];
     }
 }
 

@@ -166,6 +166,17 @@ pub enum VolumeCommand {
         /// Which.
         volumes: BTreeSet<VolumeId>,
     },
+    /// Changes the given fields of a volume's [`crate::IoLimits`]. Needs level 3.
+    Limit {
+        /// Which volume.
+        volume: VolumeId,
+        /// Requests a second.
+        iops: Option<u64>,
+        /// Bytes a second.
+        bytes_per_second: Option<u64>,
+        /// For how long unused allowance is saved.
+        burst_seconds: Option<u64>,
+    },
     /// Sets and removes labels.
     Label {
         /// Of which volume.

@@ -21,6 +21,8 @@ pub struct VolumeRecord {
     pub created_ms: u64,
     /// What its operator chose.
     pub policy: VolumePolicy,
+    /// The limits on its clients' I/O. None below level 3.
+    pub io_limits: IoLimits,
     /// The configuration number; rises with every change of `primary` or `in_sync`.
     pub epoch: Epoch,
     /// Who orders and serves I/O now; none while nobody is attached.
@@ -124,6 +126,17 @@ pub struct VolumePolicy {
     pub durability: Durability,
     /// The domain that should go on when only the link between the sites is cut.
     pub preferred_domain: Option<DomainId>,
+}
+
+/// The limits on the I/O of all of a volume's clients together. A rate of 0 is unlimited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IoLimits {
+    /// Requests a second.
+    pub iops: u64,
+    /// Bytes a second, read and written.
+    pub bytes_per_second: u64,
+    /// Unused allowance is saved for up to this long.
+    pub burst_seconds: u64,
 }
 
 /// What a volume does when a replica of its set is lost.

@@ -12,6 +12,7 @@ use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_host::writers::{Access, Applicant};
 use isthmus_kvdb::Kvdb;
+use isthmus_nbd::throttle::Throttle;
 use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
     RefusalKind, Reply, Request,
@@ -215,6 +216,10 @@ impl VolumeExport {
 impl Export for VolumeExport {
     fn info(&self) -> ExportInfo {
         self.info.clone()
+    }
+
+    fn throttle(&self) -> Option<&Throttle> {
+        Some(&self.attached.throttle)
     }
 
     fn submit(&self, request: Request, reply: Reply) {

@@ -6,6 +6,7 @@ use super::inputs::{AttachError, Attachment, Client, Input, Inputs, Ticket};
 use super::outputs::DELETED;
 use super::proposals::{Proposals, Topic};
 use super::report;
+use super::throttles::Throttles;
 use crate::alarm::{Alarm, Alarms};
 use crate::clock;
 use crate::peers::Outlet;
@@ -55,6 +56,7 @@ pub struct HostLoop {
     pub(super) crowded: BTreeSet<NodeId>,
     pub(super) clients: BTreeMap<VolumeId, BTreeMap<u64, Client>>,
     pub(super) writers: Writers,
+    pub(super) throttles: Throttles,
     pub(super) outputs: Outputs<Ticket>,
     pub(super) freezes: Freezes,
     pub(super) proposals: Proposals<Command>,
@@ -119,6 +121,7 @@ impl HostLoop {
             sessions: BTreeMap::new(),
             crowded: BTreeSet::new(),
             clients: BTreeMap::new(),
+            throttles: Throttles::default(),
             outputs: Outputs::default(),
             freezes: Freezes::default(),
             proposals: Proposals::default(),
@@ -308,6 +311,7 @@ impl HostLoop {
                 let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
                 self.host.on_catalog(now, catalog, outputs);
                 self.evict_writers(now, &concerned);
+                self.throttles.on_catalog(&self.catalog, &concerned);
                 self.send_away_who_is_not_let_in(concerned, &before);
             }
             Input::Answer { topic, done } => {

@@ -8,6 +8,7 @@ use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome};
+use isthmus_nbd::throttle::Throttle;
 use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
 use isthmus_transport::{Lane, SessionId};
 use std::collections::BTreeSet;
@@ -134,15 +135,23 @@ pub struct Attached {
     volume: VolumeId,
     connection: u64,
     inputs: Inputs,
+    /// The volume's I/O limits.
+    pub throttle: Arc<Throttle>,
 }
 
 impl Attached {
     /// Of the client with this connection.
-    pub fn new(volume: VolumeId, connection: u64, inputs: Inputs) -> Attached {
+    pub fn new(
+        volume: VolumeId,
+        connection: u64,
+        inputs: Inputs,
+        throttle: Arc<Throttle>,
+    ) -> Attached {
         Attached {
             volume,
             connection,
             inputs,
+            throttle,
         }
     }
 

@@ -244,8 +244,9 @@ impl HostLoop {
                     .collect();
                 let doubted = others.iter().map(|(_, other)| other.clone()).collect();
                 let succeeds = Box::pin(succeed(client.connection.clone(), doubted));
+                let throttle = self.throttles.of(&self.catalog, volume);
                 // Whoever of the two ends has it last detaches the client.
-                let attached = Attached::new(volume, number, self.inputs.clone());
+                let attached = Attached::new(volume, number, self.inputs.clone(), throttle);
                 self.clients
                     .entry(volume)
                     .or_default()
