@@ -1,8 +1,10 @@
 //! Starts, finds and ends the attachments of this machine.
 
 use crate::device::Device;
+use crate::device::crypt::CryptDevice;
 use crate::device::kernel::NbdDevice;
 use crate::device::loop_device::LoopDevice;
+use crate::luks::{self, Key, Unlock};
 use crate::partitions::{self, Partitions};
 use crate::{export, mounts};
 use rustix::fs::FlockOperation;
@@ -26,6 +28,9 @@ pub enum AttachError {
     /// The local node does not serve the volume now.
     #[error("{0}")]
     NotServed(String),
+    /// An encrypted volume could not be unlocked.
+    #[error("{0}")]
+    Locked(String),
     /// Something of this machine does not work.
     #[error("{0}")]
     System(String),
@@ -62,8 +67,33 @@ impl Attachments {
         self.folder.join(format!("{volume}.lock"))
     }
 
-    /// The volume's block device, if it is attached.
+    /// The volume's block device, if it is attached: its mapping if it is unlocked, and otherwise its base device.
     pub fn device(&self, volume: &str) -> Result<Option<Device>, AttachError> {
+        match self.mapping(volume)? {
+            None => self.base(volume),
+            mapping => Ok(mapping),
+        }
+    }
+
+    fn mapping(&self, volume: &str) -> Result<Option<Device>, AttachError> {
+        CryptDevice::of(&self.file(volume)).map_err(|error| system("dm-crypt mappings", &error))
+    }
+
+    /// Puts a dm-crypt mapping on an attached volume, or finds it there.
+    pub fn unlock(&self, volume: &str, key: &Key, how: &Unlock<'_>) -> Result<Device, AttachError> {
+        if let Some(base @ (Device::Loop(_) | Device::Nbd(_))) = self.device(volume)? {
+            luks::open(base, &CryptDevice::name(&self.file(volume)), key, how).map_err(
+                |error| {
+                    AttachError::Locked(format!("volume {volume} can't be unlocked: {error:#}"))
+                },
+            )?;
+        }
+        self.mapping(volume)?
+            .ok_or_else(|| AttachError::System(format!("{volume} is not attached")))
+    }
+
+    /// The device that has the volume's bytes as the cluster stores them.
+    pub fn base(&self, volume: &str) -> Result<Option<Device>, AttachError> {
         let file = self.file(volume);
         let by_kernel = NbdDevice::of(&file).map_err(|error| system("NBD devices", &error))?;
         if let Some(device) = by_kernel {
@@ -119,7 +149,7 @@ impl Attachments {
 
     /// Lets what waits at a dead attachment fail. (FUSE does so by itself.)
     pub fn fail_if_dead(&self, volume: &str) -> Result<(), AttachError> {
-        match self.device(volume)? {
+        match self.base(volume)? {
             Some(Device::Nbd(device)) if !self.lives(volume)? => device
                 .cut()
                 .map_err(|error| system("a device whose process has ended", &error)),
@@ -200,20 +230,25 @@ impl Attachments {
         partitions: Partitions,
     ) -> Result<(), AttachError> {
         let file = self.file(volume);
-        let Some(device) = self.device(volume)? else {
+        let Some(base) = self.base(volume)? else {
             return Err(AttachError::System(format!("{volume} is not attached")));
         };
-        let grown = match device {
-            // The process looks for the new size when the kernel first asks for what is beyond the old one.
-            Device::Nbd(device) => device.set_bytes(bytes, &file),
-            Device::Loop(device) => File::options()
-                .write(true)
-                .open(&file)
-                .and_then(|file| file.set_len(bytes))
-                .and_then(|()| device.take_size()),
-        };
-        grown.map_err(|error| system("the device's new size", &error))?;
-        hide(device, partitions);
+        // After a crash in between, only the mapping is left to grow.
+        let base = Some(base).filter(|it| !it.bytes().is_ok_and(|it| it >= bytes));
+        for device in base.into_iter().chain(self.mapping(volume)?) {
+            let grown = match device {
+                Device::Crypt(_) => luks::resize(device),
+                // The process looks for the new size when the kernel first asks for what is beyond the old one.
+                Device::Nbd(device) => device.set_bytes(bytes, &file),
+                Device::Loop(device) => File::options()
+                    .write(true)
+                    .open(&file)
+                    .and_then(|file| file.set_len(bytes))
+                    .and_then(|()| device.take_size()),
+            };
+            grown.map_err(|error| system("the device's new size", &error))?;
+            hide(device, partitions);
+        }
         Ok(())
     }
 
@@ -226,7 +261,7 @@ impl Attachments {
     /// The first half of that: the process may live on.
     pub fn free_device(&self, volume: &str) -> Result<(), AttachError> {
         self.fail_if_dead(volume)?;
-        if let Some(device) = self.device(volume)? {
+        for device in self.mapping(volume)?.into_iter().chain(self.base(volume)?) {
             // The kernel keeps those of an NBD device, and those that were added by hand, for the number's next user.
             if !partitions::of(&device.path()).is_empty() {
                 hide(device, Partitions::Hidden);
@@ -234,10 +269,13 @@ impl Attachments {
             let freed = match device {
                 Device::Loop(device) => device.free(),
                 Device::Nbd(device) => device.free(),
+                Device::Crypt(device) => device.free(),
             };
             match freed {
                 // Nothing that a dead attachment still holds can be made durable.
-                Err(error) if self.lives(volume).unwrap_or(true) => {
+                Err(error)
+                    if matches!(device, Device::Crypt(_)) || self.lives(volume).unwrap_or(true) =>
+                {
                     return Err(system("the device", &error));
                 }
                 Err(error) => warn!(volume, %error, "unwritten data is lost"),

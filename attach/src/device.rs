@@ -1,9 +1,11 @@
 //! The block device of an attachment: what the kernel says of it, whichever way it came to be.
 
+pub mod crypt;
 pub mod kernel;
 pub mod loop_device;
 
 use crate::mounts::Mount;
+use crypt::CryptDevice;
 use kernel::NbdDevice;
 use loop_device::LoopDevice;
 use rustix::ioctl::{self, Setter};
@@ -36,6 +38,8 @@ pub enum Device {
     Loop(LoopDevice),
     /// Of the kernel's NBD client.
     Nbd(NbdDevice),
+    /// A dm-crypt mapping on top of one of these.
+    Crypt(CryptDevice),
 }
 
 impl Device {
@@ -43,13 +47,16 @@ impl Device {
         match self {
             Device::Loop(device) => format!("loop{}", device.number),
             Device::Nbd(device) => format!("nbd{}", device.number),
+            Device::Crypt(device) => format!("dm-{}", device.number),
         }
     }
 
     fn named(name: &str) -> Option<Device> {
         let number = |kind| name.strip_prefix(kind)?.parse().ok();
         let of_loop = number("loop").map(|number| Device::Loop(LoopDevice { number }));
-        of_loop.or_else(|| number("nbd").map(|number| Device::Nbd(NbdDevice { number })))
+        of_loop
+            .or_else(|| number("nbd").map(|number| Device::Nbd(NbdDevice { number })))
+            .or_else(|| number("dm-").map(|number| Device::Crypt(CryptDevice { number })))
     }
 
     /// All that the kernel has, used or not.

@@ -9,15 +9,19 @@
 //!
 //! What is attached is asked of the kernel: [`mounts`], [`device`]s, their [`users`], and a lock that only a living process holds.
 //!
+//! An encrypted volume has a [`luks`] mapping on top. It gets its header only if it is [`blank`].
+//!
 //! The rest fits a device into its host: [`partitions`] and `udev`, the [`guard`] for a killed process, and [`shutdown`]. The last two
 //! run in a `companion` process.
 
 pub mod attachments;
+pub mod blank;
 mod companion;
 pub mod device;
 pub mod export;
 pub mod guard;
 pub mod link;
+pub mod luks;
 mod mark;
 pub mod mounts;
 pub mod nbd;

@@ -1,11 +1,12 @@
 //! The node service: volumes on this machine. What it knows of them it asks of the kernel each time (mounts, loop devices), so that
 //! neither a restart nor a crash makes it wrong.
 //!
-//! Reading order: [`stage`], [`publish`], [`stats`], [`expand`], [`filesystem`], [`medium`], [`content`].
+//! Reading order: [`stage`], [`publish`], [`stats`], [`expand`], [`filesystem`], [`medium`], [`content`], [`encryption`].
 //! For snapshots and csi-addons: [`mounted`], [`freezer`], [`reclaim`].
 //! For attachments that die: [`record`], [`recovery`], [`watchdog`].
 
 mod content;
+mod encryption;
 mod expand;
 pub mod filesystem;
 pub mod freezer;
@@ -144,7 +145,9 @@ fn path(field: &str, text: &str) -> Result<PathBuf, Status> {
 /// The answer to a call whose attachment failed.
 fn unattached(error: AttachError) -> Status {
     match error {
-        AttachError::NotServed(text) => Status::failed_precondition(text),
+        AttachError::NotServed(text) | AttachError::Locked(text) => {
+            Status::failed_precondition(text)
+        }
         AttachError::System(text) => Status::internal(text),
     }
 }

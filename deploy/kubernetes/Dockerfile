@@ -9,9 +9,9 @@ RUN cargo rustc --profile dist --locked -p isthmus-csi --bin isthmus-csi -- -C t
 RUN cargo build --profile dist --locked -p isthmus-operator --bin isthmus-operator
 
 FROM debian:bookworm-slim
-# For the driver: the file systems' tools. For the operator: time zones, and what hooks need.
+# For the driver: the file systems' tools and cryptsetup. For the operator: time zones, and what hooks need.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends e2fsprogs mount util-linux xfsprogs ca-certificates curl tzdata \
+    && apt-get install --yes --no-install-recommends cryptsetup-bin e2fsprogs mount util-linux xfsprogs ca-certificates curl tzdata \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /source/target/dist/isthmus-csi /source/target/dist/isthmus-operator /usr/bin/
 ENTRYPOINT ["/usr/bin/isthmus-csi"]

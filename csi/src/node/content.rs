@@ -4,26 +4,23 @@
 mod traces;
 
 use crate::programs;
-use isthmus_attach::nbd::allocation::{Allocation, Run};
+use isthmus_attach::blank;
+use isthmus_attach::nbd::allocation::Allocation;
 use rustix::io::Errno;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use tonic::Status;
-use tracing::info;
 
 /// `blkid`: nothing was found, or nothing could be read.
 const NOTHING_TOLD: i32 = 2;
 /// `blkid`: several things were found, each of which would be alone.
 const AMBIVALENT: i32 = 8;
-/// Bytes that are read at once.
-const PIECE_BYTES: usize = 1 << 20;
 /// In the first superblock of an xfs, while it is being made.
 const XFS_IN_PROGRESS_AT: u64 = 126;
 
-static ZEROES: [u8; PIECE_BYTES] = [0; PIECE_BYTES];
-
-/// That a whole device was read, and is zeroes. Only [`look`] makes it; who makes a file system uses it up.
+/// That a whole device was read, and is zeroes. Only this module makes it; who makes a file system uses it up.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Empty(());
 
@@ -78,6 +75,24 @@ pub fn look(
     }
 }
 
+/// Looks at a dm-crypt mapping of this range of `base`. Unwritten blocks decrypt to noise, so only `base` can show that it is empty.
+pub fn look_encrypted(
+    mapping: &str,
+    base: &str,
+    range: Range<u64>,
+    allocation: Option<Allocation>,
+) -> Result<Content, Status> {
+    let bytes = range.end.saturating_sub(range.start);
+    let file = open_alone(mapping)?
+        .sync_all()
+        .and_then(|()| File::open(base));
+    let file = file.map_err(|error| unreadable(base, range.start, &error))?;
+    match first_byte(base, &file, range, allocation)? {
+        None if bytes > 0 => Ok(Content::Empty(Empty(()))),
+        _ => look(mapping, bytes, || None),
+    }
+}
+
 /// The several signatures that `blkid` does not choose from.
 fn signatures(device: &str) -> String {
     let words = ["--no-act", "--noheadings", "--output", "TYPE", device];
@@ -111,7 +126,7 @@ fn read(device: &str, bytes: u64, allocation: Option<Allocation>) -> Result<Cont
             "{device} failed to flush earlier writes: {error}; nothing was changed"
         ))
     })?;
-    let Some(at) = first_byte(device, &file, bytes, allocation)? else {
+    let Some(at) = first_byte(device, &file, 0..bytes, allocation)? else {
         return Ok(Content::Empty(Empty(())));
     };
     let trace = traces::find(&file, bytes);
@@ -139,52 +154,10 @@ pub fn open_alone(device: &str) -> Result<File, Status> {
 fn first_byte(
     device: &str,
     file: &File,
-    bytes: u64,
-    mut allocation: Option<Allocation>,
+    range: Range<u64>,
+    allocation: Option<Allocation>,
 ) -> Result<Option<u64>, Status> {
-    let mut piece = vec![0; PIECE_BYTES];
-    let mut at = 0;
-    while at < bytes {
-        let run = run_at(&mut allocation, at, bytes);
-        while !run.is_zero && at < run.end {
-            let length =
-                usize::try_from(run.end - at).map_or(PIECE_BYTES, |left| left.min(PIECE_BYTES));
-            match file.read_at(&mut piece[..length], at) {
-                Ok(0) => return Err(unreadable(device, at, &io::ErrorKind::UnexpectedEof.into())),
-                Ok(count) if piece[..count] == ZEROES[..count] => at += count as u64,
-                Ok(count) => {
-                    let first = piece[..count].iter().position(|byte| *byte != 0);
-                    return Ok(Some(at + first.unwrap_or_default() as u64));
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(unreadable(device, at, &error)),
-            }
-        }
-        at = run.end;
-    }
-    Ok(None)
-}
-
-/// What is known to be zeroes is so; all else may hold anything.
-pub fn run_at(allocation: &mut Option<Allocation>, at: u64, bytes: u64) -> Run {
-    let to_the_end = Run {
-        end: bytes,
-        is_zero: false,
-    };
-    let Some(known) = allocation else {
-        return to_the_end;
-    };
-    match known.run_at(at) {
-        Ok(run) => Run {
-            end: run.end.min(bytes),
-            ..run
-        },
-        Err(error) => {
-            info!(at, %error, "block allocation is unavailable: reading the whole volume");
-            *allocation = None;
-            to_the_end
-        }
-    }
+    blank::first_byte(file, range, allocation).map_err(|(at, error)| unreadable(device, at, &error))
 }
 
 fn unreadable(device: &str, at: u64, error: &io::Error) -> Status {

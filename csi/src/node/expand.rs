@@ -62,6 +62,7 @@ pub fn expand(
         filesystem::grow(&mount.fs_type, &node.to_string_lossy(), bytes, path)?;
     }
     Ok(NodeExpandVolumeResponse {
-        capacity_bytes: signed(bytes),
+        // It includes a LUKS header.
+        capacity_bytes: signed(bytes.max(volume.bytes)),
     })
 }

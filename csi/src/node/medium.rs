@@ -4,17 +4,19 @@
 //! the note goes before the file system is mounted. While the note is there, and the volume is published to this node since the same time,
 //! nobody but that `mkfs` has written to it: what it left is made zeroes again. A file system that is whole never is.
 
-use super::Machine;
 use super::content::{self, Content, Empty};
+use super::{Machine, unattached};
 use crate::controller::describe::{self, Publication};
 use crate::programs;
 use crate::refusals::status;
 use isthmus_api::Volume;
 use isthmus_attach::device::Device;
 use isthmus_attach::nbd::allocation::Allocation;
+use isthmus_attach::{blank, luks};
 use rustix::ioctl::{self, Setter};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use tonic::Status;
 use tracing::{info, warn};
@@ -98,6 +100,8 @@ pub struct Medium<'a> {
     pub nbd: &'a str,
     /// Its device here.
     pub device: Device,
+    /// The device below it if it is encrypted, and otherwise the same.
+    pub base: Device,
     /// Of a `mkfs`.
     pub note: Note,
 }
@@ -114,7 +118,17 @@ impl Medium<'_> {
         bytes.map_err(|error| Status::internal(format!("{}: {error}", self.node())))
     }
 
-    fn allocation(&self) -> Option<Allocation> {
+    /// The part of the base device that holds its data.
+    fn range(&self) -> io::Result<Range<u64>> {
+        let start = match self.device == self.base {
+            true => 0,
+            false => luks::data_offset(self.device)?,
+        };
+        Ok(start..start + self.device.bytes()?)
+    }
+
+    /// Tells which parts of the base device hold anything.
+    pub fn allocation(&self) -> Option<Allocation> {
         let opened = Allocation::open(self.nbd, self.volume);
         opened
             .inspect_err(|error| {
@@ -125,7 +139,18 @@ impl Medium<'_> {
 
     /// What is on it.
     pub fn look(&self) -> Result<Content, Status> {
-        content::look(&self.node(), self.bytes()?, || self.allocation())
+        if self.device == self.base {
+            return content::look(&self.node(), self.bytes()?, || self.allocation());
+        }
+        let range = self
+            .range()
+            .map_err(|error| Status::internal(format!("{}: {error}", self.node())))?;
+        content::look_encrypted(
+            &self.node(),
+            &self.base.path().to_string_lossy(),
+            range,
+            self.allocation(),
+        )
     }
 
     /// Makes a file system. One that fails leaves nothing behind.
@@ -177,16 +202,19 @@ impl Medium<'_> {
 
     /// Makes zeroes of all that holds anything.
     fn zero(&self) -> io::Result<()> {
-        let bytes = self.device.bytes()?;
-        let device = content::open_alone(&self.node()).map_err(io::Error::other)?;
+        let Range { start: mut at, end } = self.range()?;
+        let alone = content::open_alone(&self.node()).map_err(io::Error::other)?;
+        let device = match self.device == self.base {
+            true => &alone,
+            false => &self.base.open()?,
+        };
         let mut allocation = self.allocation();
-        let mut at = 0;
-        while at < bytes {
-            let run = content::run_at(&mut allocation, at, bytes);
+        while at < end {
+            let run = blank::run_at(&mut allocation, at, end);
             if !run.is_zero {
                 let range = [at, run.end - at];
                 // SAFETY: BLKZEROOUT reads two numbers of 64 bits: where, and how many bytes.
-                unsafe { ioctl::ioctl(&device, Setter::<BLKZEROOUT, [u64; 2]>::new(range))? };
+                unsafe { ioctl::ioctl(device, Setter::<BLKZEROOUT, [u64; 2]>::new(range))? };
             }
             at = run.end;
         }
@@ -209,6 +237,7 @@ pub fn clean_before_leaving(machine: &Machine, volume: &str, device: Device) {
             volume,
             nbd: &node.nbd,
             device,
+            base: base(machine, volume)?,
             note: Note::new(folder, &found, since_ms),
         };
         medium.clean()
@@ -220,6 +249,12 @@ pub fn clean_before_leaving(machine: &Machine, volume: &str, device: Device) {
             "data from an unfinished mkfs remains on the volume"
         );
     }
+}
+
+/// The base device of an attached volume.
+pub fn base(machine: &Machine, volume: &str) -> Result<Device, Status> {
+    let base = machine.attachments.base(volume).map_err(unattached)?;
+    base.ok_or_else(|| Status::internal(format!("the device of volume {volume} has vanished")))
 }
 
 /// The publication of a volume to a node.

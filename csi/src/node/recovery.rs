@@ -96,7 +96,7 @@ pub fn restage_if_needed(
         staging_target_path: request.staging_target_path.clone(),
         volume_capability: request.volume_capability.clone(),
         volume_context: request.volume_context.clone(),
-        ..NodeStageVolumeRequest::default()
+        secrets: request.secrets.clone(),
     };
     stage_claimed(machine, id, &request)
 }

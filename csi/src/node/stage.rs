@@ -3,7 +3,7 @@
 
 use super::medium::{self, Medium, Note, published_to};
 use super::record::Record;
-use super::{Machine, filesystem, path, recovery, unattached, volume_id};
+use super::{Machine, encryption, filesystem, path, recovery, unattached, volume_id};
 use crate::attachment::Wanted;
 use crate::capabilities::{self, Access, Use};
 use crate::controller::publish::READ_ONLY;
@@ -52,6 +52,7 @@ pub fn stage_claimed(
         Some(name) => Some(parameters::file_system(name).map_err(Status::invalid_argument)?),
         None => None,
     };
+    let key = encryption::key(request)?;
     let cluster = &machine.driver.cluster;
     let volume = match Note::may_be(&machine.attachments.folder, id) {
         true => cluster.volume_confirmed(id),
@@ -80,13 +81,24 @@ pub fn stage_claimed(
         .attacher
         .attach(&machine.attachments, &wanted)
         .map_err(unattached)?;
-    let medium = Medium {
+    let is_unlocked = matches!(device, Device::Crypt(_));
+    if is_unlocked != key.is_some() && (is_unlocked || !users(device)?.is_empty()) {
+        return Err(otherwise(&staging));
+    }
+    let mut medium = Medium {
         volume: id,
         nbd: &node.nbd,
         device,
+        base: medium::base(machine, id)?,
         note: Note::new(&machine.attachments.folder, &volume, since_ms),
     };
-    let shown = show(&medium, &staging, &access, default.as_deref(), read_only);
+    let unlocked = key.map_or(Ok(device), |key| {
+        encryption::unlock(machine, &medium, &key, read_only)
+    });
+    let shown = unlocked.and_then(|device| {
+        medium.device = device;
+        show(&medium, &staging, &access, default.as_deref(), read_only)
+    });
     if shown.is_err() && !was_there {
         // As before: who asks again begins anew, and who does not leaves nothing behind.
         if let Err(error) = machine.attachments.detach(id) {

@@ -12,12 +12,15 @@ use anyhow::{Context, anyhow, ensure};
 use isthmus_api::{AttachVolume, DomainState, Node, ServiceState, Volume};
 use isthmus_attach::device::Device;
 use isthmus_attach::link::Link;
+use isthmus_attach::luks::{self, Key, Unlock};
+use isthmus_attach::nbd::allocation::Allocation;
 use isthmus_attach::partitions::{self, Partitions};
 use isthmus_attach::route::{Place, Standing};
 use isthmus_attach::{Launch, nbd};
 use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,7 +37,7 @@ const READ_WITHIN: Duration = Duration::from_secs(5);
 /// The command line of attach.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  isthmusd attach db && mount /dev/isthmus/db /srv/db\n  isthmusd attach db --force\nThe device lasts through restarts, moves and failovers. To attach at every boot: systemctl enable --now isthmus-attach@db"
+    after_help = "Examples:\n  isthmusd attach db && mount /dev/isthmus/db /srv/db\n  isthmusd attach db --force\n  isthmusd attach db --key-file /etc/isthmus-keys/db\nThe device lasts through restarts, moves and failovers. To attach at every boot: systemctl enable --now isthmus-attach@db"
 )]
 pub struct Attach {
     /// The volume's name
@@ -48,6 +51,9 @@ pub struct Attach {
     /// Take the volume from the machine that has it. That machine's I/O fails from now on, and it loses what it has not synced
     #[arg(long)]
     force: bool,
+    /// Unlock the volume with the key in this file. An empty volume is first encrypted with it (LUKS2)
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
     /// How long to wait for the cluster
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     timeout: u32,
@@ -62,6 +68,12 @@ pub struct Attach {
 pub fn attach(wanted: &Attach, format: LogFormat) -> anyhow::Result<()> {
     let volume = &wanted.volume;
     let _turn = local::take_turn(volume)?;
+    let read = |file: &PathBuf| {
+        File::open(file)
+            .and_then(Key::read)
+            .with_context(|| format!("can't use the key in {}", file.display()))
+    };
+    let key = wanted.key_file.as_ref().map(read).transpose()?;
     let end = Instant::now() + Duration::from_secs(wanted.timeout.into());
     let mut home = wanted.home.home()?;
     let admin = Admin::new(&home)?;
@@ -72,7 +84,7 @@ pub fn attach(wanted: &Attach, format: LogFormat) -> anyhow::Result<()> {
     }
     if let Some(old) = own(&home) {
         if let Some(device) = old.working_device()? {
-            return again(wanted, &admin, old, device);
+            return again(wanted, &admin, old, device, key.as_ref());
         }
         old.remove(UNUSED_WITHIN)
             .context("the earlier attachment has ended, and must be removed first")?;
@@ -80,14 +92,20 @@ pub fn attach(wanted: &Attach, format: LogFormat) -> anyhow::Result<()> {
     }
     let record = claim(wanted, &admin, home, end)?;
     let id = record.attachment.id.clone();
-    let made = make(record, &admin, end, format);
+    let made = make(record, &admin, key.as_ref(), end, format);
     // If this fails too, the next attach or detach here gives the right back.
     let device = made.inspect_err(|_| _ = admin.detach(volume, &id, true))?;
     say(&format!("{}\n", device.path().display()))
 }
 
 /// The volume is attached already. Its device takes the volume's present size.
-fn again(wanted: &Attach, admin: &Admin, local: &Local, device: Device) -> anyhow::Result<()> {
+fn again(
+    wanted: &Attach,
+    admin: &Admin,
+    local: &Local,
+    device: Device,
+    key: Option<&Key>,
+) -> anyhow::Result<()> {
     let (volume, had) = (&wanted.volume, &local.record.attachment);
     let path = device.path();
     ensure!(
@@ -97,7 +115,13 @@ fn again(wanted: &Attach, admin: &Admin, local: &Local, device: Device) -> anyho
         if had.shared { "with" } else { "without" },
         if had.read_only { "with" } else { "without" },
     );
+    ensure!(
+        local.record.is_encrypted == key.is_some(),
+        "volume {volume} is already attached {} --key-file: repeat that, or detach it first",
+        if key.is_some() { "without" } else { "with" },
+    );
     local.process()?.map(unit::adopt).transpose()?;
+    let device = key.map_or(Ok(device), |key| unlock(local, key))?;
     finish(local, device)?;
     if let Standing::Waiting(reason) = local.standing()? {
         note(&format!("warning: its I/O waits: {reason}"));
@@ -107,7 +131,7 @@ fn again(wanted: &Attach, admin: &Admin, local: &Local, device: Device) -> anyho
     {
         local.parts().grow(volume, now.bytes, Partitions::Shown)?;
     }
-    say(&format!("{}\n", path.display()))
+    say(&format!("{}\n", device.path().display()))
 }
 
 /// Gets this machine's right to the volume from the cluster.
@@ -158,6 +182,7 @@ fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Re
             .with_context(|| format!("another machine has just taken volume {name} over"))?,
         home,
         places,
+        is_encrypted: wanted.key_file.is_some(),
     })
 }
 
@@ -234,6 +259,7 @@ fn lost(
 fn make(
     mut record: Record,
     admin: &Admin,
+    key: Option<&Key>,
     end: Instant,
     format: LogFormat,
 ) -> anyhow::Result<Device> {
@@ -250,10 +276,19 @@ fn make(
             "note: {name} is a clone of an XFS file system: to mount it beside its original, use mount -o nouuid"
         ));
     }
+    if first.starts_with(luks::MAGIC) && key.is_none() {
+        note(&format!(
+            "note: {name} is encrypted, and stays locked without --key-file"
+        ));
+    }
     let local = Local::save(record)?;
     let device = start(&local, export.device_block_bytes(), format);
     // Only now, so that the primary stays where it is.
     nbd::leave(&mut link);
+    let device = device.and_then(|base| {
+        let device = key.map_or(Ok(base), |key| unlock(&local, key))?;
+        finish(&local, device).map(|()| device)
+    });
     device.inspect_err(|_| _ = local.remove(UNUSED_WITHIN))
 }
 
@@ -287,12 +322,37 @@ fn start(local: &Local, block_bytes: u32, format: LogFormat) -> anyhow::Result<D
     let device = local
         .parts()
         .attach(&local.record.volume, block_bytes, Partitions::Shown, launch);
-    let device = device.map_err(|error| {
+    device.map_err(|error| {
         let log = fs::read_to_string(local.log()).unwrap_or_default();
         anyhow!("{error} {}", log.lines().last().unwrap_or_default())
-    })?;
-    finish(local, device)?;
-    Ok(device)
+    })
+}
+
+/// The mapping on top of the attachment's device.
+fn unlock(local: &Local, key: &Key) -> anyhow::Result<Device> {
+    let Record {
+        volume,
+        attachment,
+        places,
+        ..
+    } = &local.record;
+    let how = Unlock {
+        read_only: attachment.read_only,
+        may_format: &|| !attachment.shared,
+        allocation: &|| {
+            // A second connection under the attachment's own name would end the first.
+            let mut plain = places.iter().filter(|it| it.tls_name.is_none());
+            let found = plain
+                .find_map(|it| Allocation::open(&it.address, &format!("{volume}?shared")).ok());
+            if found.is_none() {
+                note(&format!(
+                    "reading all of {volume} to check that it is empty"
+                ));
+            }
+            found
+        },
+    };
+    Ok(local.parts().unlock(volume, key, &how)?)
 }
 
 /// Gives the device its mode and its names.

@@ -38,6 +38,9 @@ pub struct Record {
     pub attachment: Attachment,
     pub home: Home,
     pub places: Vec<Place>,
+    /// Whether it was attached with a key.
+    #[serde(default)]
+    pub is_encrypted: bool,
 }
 
 impl Record {

@@ -2,6 +2,10 @@
 //! test `kernel_nbd`, whose machine runs the cluster, as `csi-guest NBD-PORT API-PORT`.
 //!
 //! `tests/guest/systemd/run` starts it as `csi-guest use LAUNCHER`, which leaves two volumes in use.
+//! The tests of encryption start it as `csi-guest encryption PART PORT...`, with the API's port first.
+
+#[path = "csi_guest/encryption.rs"]
+mod encryption;
 
 use isthmus_csi_interface::v1::volume_capability::access_mode::Mode;
 use isthmus_csi_interface::v1::volume_capability::{AccessType, BlockVolume};
@@ -28,6 +32,11 @@ fn main() {
         && word == "use"
     {
         return leave_in_use(launcher);
+    }
+    if let [_, word, part, ports @ ..] = &Vec::from_iter(std::env::args())[..]
+        && word == "encryption"
+    {
+        return encryption::run(part, ports);
     }
     let ports: Vec<u16> = std::env::args()
         .skip(1)

@@ -12,29 +12,36 @@ use tests::{binaries, turn};
 /// How long the guest may take to its end, in seconds.
 const LIMIT: &str = "420";
 
-/// Kernel and first file system of a guest that runs this program.
-pub fn image(guest: &str) -> [PathBuf; 2] {
+/// Kernel and first file system of a guest that runs this program, and has `more`.
+pub fn image(guest: &str, more: &[PathBuf]) -> [PathBuf; 2] {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(Path::new(guest).file_name().unwrap());
     fs::create_dir_all(&folder).unwrap();
     let make = binaries::workspace().join("tests/guest/make");
     let driver = binaries::isthmus_csi();
     let words = [folder.as_path(), Path::new(guest), &driver].map(|path| path.to_str().unwrap());
-    run(make.to_str().unwrap(), &words);
+    let more = more.iter().map(|path| path.to_str().unwrap());
+    run(
+        make.to_str().unwrap(),
+        &Vec::from_iter(words.into_iter().chain(more)),
+    );
     ["vmlinuz", "initrd"].map(|name| folder.join(name))
 }
 
-fn boot(ports: Ports) -> Child {
-    let [kernel, files] = image(env!("CARGO_BIN_EXE_csi-guest"));
-    let line = format!(
-        "console=ttyS0 quiet panic=-1 -- {} {}",
-        ports.base,
-        ports.base + 5
-    );
+/// Boots a guest that runs `csi-guest` with these arguments.
+pub fn boot(arguments: &str, more: &[PathBuf], disks: &[PathBuf]) -> Child {
+    let [kernel, files] = image(env!("CARGO_BIN_EXE_csi-guest"), more);
+    let line = format!("console=ttyS0 quiet panic=-1 -- {arguments}");
     Command::new("timeout")
         .args([LIMIT, "qemu-system-x86_64", "-accel", "tcg", "-m", "1024"])
         .args(["-display", "none", "-monitor", "none", "-serial", "stdio"])
         .args(["-no-reboot", "-nic", "user,model=virtio-net-pci"])
         .args(["-append", &line])
+        .args(disks.iter().flat_map(|it| {
+            [
+                "-drive".to_owned(),
+                format!("file={},format=raw,if=virtio,cache=unsafe", it.display()),
+            ]
+        }))
         .arg("-kernel")
         .arg(kernel)
         .arg("-initrd")
@@ -52,7 +59,8 @@ fn the_kernels_nbd_client_formats_mounts_waits_through_a_restart_and_grows() {
     let data = folder.path().join("data");
     let quickstart = Quickstart::start(&data, &[]);
     quickstart.until("Ctrl-C");
-    let mut guest = boot(Ports::own());
+    let base = Ports::own().base;
+    let mut guest = boot(&format!("{base} {}", base + 5), &[], &[]);
     let mut console = guest.stdin.take().unwrap();
     let lines = BufReader::new(guest.stdout.take().unwrap()).lines();
     let mut node = None;

@@ -116,7 +116,7 @@ impl Guest {
 
 #[test]
 fn a_guest_is_migrated_to_the_other_site_while_it_writes() {
-    let image = image(env!("CARGO_BIN_EXE_disk-guest"));
+    let image = image(env!("CARGO_BIN_EXE_disk-guest"), &[]);
     let cluster = Cluster::start(&Options::with_volume(1 << 20).as_in_production());
     let [(a, at_a), (b, at_b)] = on_both_sites(&cluster);
     let (sender, lines) = mpsc::channel();

@@ -176,7 +176,11 @@ impl Mapping {
         for field in ["fsType", "readOnly", "volumeAttributes"] {
             set(&["spec", "csi", field], &spec["csi"][field]);
         }
-        for field in ["nodeStageSecretRef", "nodeExpandSecretRef"] {
+        for field in [
+            "nodeStageSecretRef",
+            "nodePublishSecretRef",
+            "nodeExpandSecretRef",
+        ] {
             if let Value::Object(mut secret) = spec["csi"][field].clone() {
                 move_reference(&mut secret, &self.namespaces);
                 if !is_admin {

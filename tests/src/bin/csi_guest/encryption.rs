@@ -1,0 +1,164 @@
+//! Encrypted volumes by the CSI driver. The other parts are in the script `tests/guest/encryption`.
+
+use super::*;
+use std::collections::HashMap;
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::process::Command;
+use tonic::Status;
+
+const KEY: &str = "correct horse";
+
+pub fn run(part: &str, ports: &[String]) {
+    for port in ports {
+        pass_on(port.parse().expect("a port"));
+    }
+    let api = format!(
+        "http://127.0.0.1:{}",
+        ports.first().map_or("9440", String::as_str)
+    );
+    if part == "claims" {
+        let driver = Driver::start_in(Path::new("/run"), "guest", &["--api", &api]);
+        file_system(&driver);
+        devices(&driver);
+        assert!(!driver.logged().contains(KEY));
+        assert!(!Path::new("/sys/block/dm-0").exists());
+    } else {
+        let status = Command::new("encryption")
+            .arg(part)
+            .env("ISTHMUS_API", api)
+            .status();
+        assert!(status.expect("the script is there").success());
+    }
+    println!("all is well");
+}
+
+fn entry(key: &str, value: &str) -> HashMap<String, String> {
+    HashMap::from([(key.to_owned(), value.to_owned())])
+}
+
+fn stage(driver: &Driver, used: &Used, key: &str) -> Result<(), Status> {
+    driver.done(
+        driver
+            .controller()
+            .controller_publish_volume(ControllerPublishVolumeRequest {
+                volume_id: used.id.to_owned(),
+                node_id: NODE.to_owned(),
+                volume_capability: Some(used.capability.clone()),
+                ..Default::default()
+            }),
+    );
+    let request = NodeStageVolumeRequest {
+        volume_id: used.id.to_owned(),
+        staging_target_path: STAGING.to_owned(),
+        volume_capability: Some(used.capability.clone()),
+        volume_context: entry("encrypted", "true"),
+        secrets: entry("encryptionPassphrase", key),
+        ..Default::default()
+    };
+    driver
+        .run(driver.node().node_stage_volume(request))
+        .map(drop)
+}
+
+fn publish(driver: &Driver, used: &Used) {
+    driver.done(driver.node().node_publish_volume(NodePublishVolumeRequest {
+        volume_id: used.id.to_owned(),
+        staging_target_path: STAGING.to_owned(),
+        target_path: TARGET.to_owned(),
+        volume_capability: Some(used.capability.clone()),
+        volume_context: entry("encrypted", "true"),
+        secrets: entry("encryptionPassphrase", KEY),
+        ..Default::default()
+    }));
+}
+
+fn up(driver: &Driver, used: &Used) {
+    for _ in 0..2 {
+        stage(driver, used, KEY).expect("it is staged");
+    }
+    publish(driver, used);
+}
+
+#[track_caller]
+fn refused(driver: &Driver, used: &Used, key: &str, words: &str) {
+    let status = stage(driver, used, key).expect_err("it is refused");
+    assert!(status.message().contains(words), "{status:?}");
+    assert!(driver.devices().is_empty());
+}
+
+fn put(path: &str, bytes: &[u8]) {
+    let file = File::create(path).expect("it opens");
+    file.write_all_at(bytes, 0)
+        .and_then(|()| file.sync_all())
+        .expect("it is written");
+}
+
+fn file_system(driver: &Driver) {
+    let used = Used {
+        id: "secret",
+        capability: csi::mounted("ext4"),
+    };
+    used.create(driver, 48 * MIB);
+    // A failed mkfs is cleaned up behind the header.
+    let mkfs = driver.programs().join("mkfs.ext4");
+    fs::create_dir_all(driver.programs()).expect("a folder");
+    fs::write(
+        &mkfs,
+        "#!/bin/sh\nfor device; do :; done\necho half >$device\nexit 1\n",
+    )
+    .expect("a file");
+    fs::set_permissions(&mkfs, fs::Permissions::from_mode(0o755)).expect("a program");
+    refused(driver, &used, KEY, "mkfs.ext4 ended with 1");
+    fs::remove_file(mkfs).expect("it is there");
+    refused(driver, &used, "wrong", "the key is wrong");
+
+    up(driver, &used);
+    put(
+        &format!("{TARGET}/text"),
+        &b"PLAINTEXT-SECRET\n".repeat(4096),
+    );
+    write(1);
+    used.expand(driver, 80 * MIB);
+    assert!(used.stats(driver).usage[0].total > 50 * MIB);
+    used.down(driver);
+    refused(driver, &used, "wrong", "the key is wrong");
+
+    // A replacement pod gets a new mapping after the attachment has died.
+    stage(driver, &used, KEY).expect("it is staged");
+    for id in driver.attach_processes() {
+        kill_process(Pid::from_raw(id).expect("a process id"), Signal::KILL).expect("it runs");
+    }
+    patience::wait_until("it has died", Duration::from_secs(20), || {
+        File::open("/run/csi-guest/secret.lock")
+            .ok()?
+            .try_lock_shared()
+            .ok()
+    });
+    publish(driver, &used);
+    check(1..2);
+    write(2);
+    used.down(driver);
+}
+
+fn devices(driver: &Driver) {
+    let [raw, control] = ["raw", "control"].map(|id| Used {
+        id,
+        capability: csi::block(),
+    });
+    raw.create(driver, 32 * MIB);
+    up(driver, &raw);
+    assert_eq!(raw.stats(driver).usage[0].total, 16 * MIB);
+    put(TARGET, &b"PLAINTEXT-SECRET\n".repeat(4096));
+    raw.down(driver);
+    let as_files = Used {
+        capability: csi::mounted("ext4"),
+        ..raw
+    };
+    refused(driver, &as_files, KEY, "Nothing was changed");
+
+    control.create(driver, 32 * MIB);
+    control.up(driver);
+    put(TARGET, &b"PLAINTEXT-CONTROL\n".repeat(4096));
+    control.down(driver);
+    refused(driver, &control, KEY, "no readable LUKS2 header");
+}
