@@ -49,6 +49,7 @@ mod support;
 mod survivors;
 pub mod tokens;
 mod upgrade;
+mod upkeep;
 pub mod visitors;
 
 #[cfg(test)]

@@ -87,6 +87,7 @@ pub fn shown(facts: &Facts, old: NodeId, planned: &Move) -> ReplicaMove {
     };
     ReplicaMove {
         volume: volume_name(&facts.whole_catalog, id),
+        from: None,
         to: planned.to.map(|node| facts.node_name(node)),
         state,
         bytes: planned.bytes,
@@ -100,6 +101,7 @@ pub fn shown(facts: &Facts, old: NodeId, planned: &Move) -> ReplicaMove {
 pub fn done(facts: &Facts, moved: &MovedReplica) -> ReplicaMove {
     ReplicaMove {
         volume: volume_name(&facts.whole_catalog, moved.volume),
+        from: None,
         to: Some(facts.node_name(moved.to)),
         state: MoveState::Done,
         bytes: moved.bytes,
@@ -156,6 +158,12 @@ fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (Str
             explain,
         ),
         Obstacle::Refused(why) => (why.clone(), explain),
+        Obstacle::Suspended => (
+            format!("its policy is suspend, so it waits for {old}"),
+            format!(
+                "start {old}, or cut its power and run: domain-ctl fence node {old} --i-know-it-is-off"
+            ),
+        ),
         Obstacle::NoSource => (
             "no in-sync replica is available to copy".to_owned(),
             explain,
@@ -196,6 +204,8 @@ fn unfitness(facts: &Facts, node: NodeId, why: Unfit) -> String {
                 .to_owned()
         }
         Unfit::Evacuating => "it is being evacuated".to_owned(),
+        Unfit::Maintenance => "it is in maintenance".to_owned(),
+        Unfit::Misfit(why) => why.to_string(),
         Unfit::Silent => "it does not answer".to_owned(),
         Unfit::AtLimit => {
             let mut problems = causes::of_node(facts, node).into_iter();

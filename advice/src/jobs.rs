@@ -8,11 +8,11 @@ use crate::snapshots::names::volume_name;
 use crate::{backups, evacuation};
 use isthmus_api::{
     ApiError, Finding, Job, JobKind, JobList, JobState, MoveState, ObservedJob, Progress,
-    VerdictLevel,
+    ReplicaMove, VerdictLevel,
 };
 use isthmus_catalog::{
     Catalog, EvacuationJob, Intake, JobId, JobKind as Kind, JobOutcome, JobRecord, JobStage, Level,
-    Refusal,
+    Purpose, Refusal,
 };
 use isthmus_control::Reports;
 use isthmus_control::jobs::evacuation::moves_left;
@@ -93,7 +93,11 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
 pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
     let kind = match &job.kind {
         Kind::Export(_) => JobKind::Export,
-        Kind::Evacuation(_) => JobKind::Evacuation,
+        Kind::Evacuation(it) => match it.purpose {
+            Purpose::Evacuate => JobKind::Evacuation,
+            Purpose::Rebuild => JobKind::Rebuild,
+            Purpose::Rebalance(_) => JobKind::Rebalance,
+        },
         Kind::Flatten { .. } => JobKind::Flatten,
         Kind::Repository(it) => backups::jobs::kind(it),
         Kind::Restore { .. } => JobKind::Restore,
@@ -191,8 +195,11 @@ fn add_evacuation(
     job: &mut Job,
 ) {
     let catalog = &facts.whole_catalog;
-    job.moves
-        .extend(it.moved.iter().map(|moved| evacuation::done(facts, moved)));
+    let source = |node| it.purpose.is_rebalance().then(|| facts.node_name(node));
+    job.moves.extend(it.moved.iter().map(|moved| ReplicaMove {
+        from: source(moved.from),
+        ..evacuation::done(facts, moved)
+    }));
     if record.end.is_some() {
         if !it.kept.is_empty() {
             let named = Vec::from_iter(
@@ -214,11 +221,11 @@ fn add_evacuation(
         }
         return;
     }
-    let left = moves_left(catalog, reports, record, it.node);
-    job.moves.extend(
-        left.iter()
-            .map(|planned| evacuation::shown(facts, it.node, planned)),
-    );
+    let left = moves_left(catalog, reports, record, it);
+    job.moves.extend(left.iter().map(|planned| ReplicaMove {
+        from: source(planned.from),
+        ..evacuation::shown(facts, planned.from, planned)
+    }));
     let left = &job.moves[it.moved.len()..];
     let blocked = left.iter().find(|it| it.state == MoveState::Blocked);
     let stalled = left

@@ -47,6 +47,7 @@ mod space;
 pub mod streams;
 pub mod telemetry;
 pub mod timeline;
+pub mod upkeep;
 pub mod verdict;
 pub mod versions;
 pub mod volume_recovery;

@@ -51,13 +51,13 @@ pub fn is_filled_by_snapshots(facts: &Facts, node: NodeId, free_bytes: u64) -> b
     sum(&snapshot_bytes) > free_bytes && sum(&shared) > free_bytes
 }
 
-fn replicas(facts: &Facts, node: NodeId) -> impl Iterator<Item = &VolumeRuntime> {
+pub(crate) fn replicas(facts: &Facts, node: NodeId) -> impl Iterator<Item = &VolumeRuntime> {
     let said = facts.observations.get(&node).and_then(|it| it.said());
     said.into_iter().flat_map(|it| &it.volumes)
 }
 
 /// The data that only snapshots refer to.
-fn snapshot_bytes(said: &VolumeRuntime) -> Option<u64> {
+pub(crate) fn snapshot_bytes(said: &VolumeRuntime) -> Option<u64> {
     let images = said.images.filter(|it| it.held > 0)?;
     Some(said.used_bytes?.saturating_sub(images.used_bytes?))
 }

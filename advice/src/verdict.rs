@@ -63,6 +63,8 @@ pub fn status(facts: &Facts) -> Status {
                 .count(),
         ),
         protections: crate::far::view::protections(facts),
+        capacity: crate::upkeep::capacity::list(facts).items,
+        maintenance: crate::upkeep::maintenance::list(facts).items,
         node_problems: causes::all(facts),
         nodes_silent: facts
             .catalog

@@ -259,6 +259,22 @@ endpoints! {
     /// For a peer: hashes of a part of one volume of a point
     peering_digests: Peer POST "/v1/peering/digests" body(Object) => Object [200 "OK"] or [404 "No such point"];
 
+    /// The settings of the whole cluster
+    get_settings: Viewer GET "/v1/settings" => ClusterSettings [200 "OK"];
+    /// Changes the settings of the whole cluster
+    change_settings: Admin POST "/v1/settings" body(ChangeSettings) => ClusterSettings [200 "The new settings"];
+    /// The provisioned, used and free space of each site, and its growth
+    get_capacity: Viewer GET "/v1/capacity" query(CapacityQuery) => CapacityList [200 "OK"];
+    /// The nodes in maintenance
+    list_maintenance: Viewer GET "/v1/maintenance" => MaintenanceList [200 "OK"];
+    /// Begins, extends or ends a maintenance
+    /// Primaries move away, and the nodes are not rebuilt until it expires.
+    change_maintenance: Operator POST "/v1/maintenance" body(ChangeMaintenance)
+        => MaintenanceList [200 "All nodes in maintenance"] or [404 "No such node or machine"];
+    /// Begins a job that evens out how full the disks of each site are
+    rebalance: Admin POST "/v1/rebalance" body(BeginRebalance)
+        => Rebalance [200 "The planned moves"] or [409 "Another job is moving replicas, or the cluster is below level 3"];
+
     /// The running jobs, and the last ones that ended
     list_jobs: Viewer GET "/v1/jobs" => JobList [200 "OK"] or [409 "The cluster is below level 3"];
     /// One job

@@ -40,6 +40,9 @@ pub enum MoveState {
 pub struct ReplicaMove {
     /// The volume's name.
     pub volume: String,
+    /// The node that the replica leaves; only in a rebalancing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
     /// The node that takes the replica; null if no node can.
     pub to: Option<String>,
     /// The move's progress.

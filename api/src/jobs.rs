@@ -28,6 +28,10 @@ pub enum JobKind {
     Forget,
     /// Makes this cluster the writer of a backup set.
     Takeover,
+    /// Replaces the replicas of a node that is gone.
+    Rebuild,
+    /// Moves replicas from fuller disks to emptier ones.
+    Rebalance,
 }
 
 /// The state of a job.
@@ -130,7 +134,7 @@ pub struct FlattenVolume {
 
 impl JobKind {
     /// All kinds.
-    pub const ALL: [JobKind; 9] = [
+    pub const ALL: [JobKind; 11] = [
         JobKind::Evacuation,
         JobKind::Restore,
         JobKind::Flatten,
@@ -140,6 +144,8 @@ impl JobKind {
         JobKind::Forget,
         JobKind::Takeover,
         JobKind::Export,
+        JobKind::Rebuild,
+        JobKind::Rebalance,
     ];
 }
 

@@ -212,6 +212,12 @@ pub struct Status {
     /// The groups of volumes that are copied to or from peers, with their RPOs, in the order of their names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protections: Vec<crate::Protection>,
+    /// The space of each data site.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub capacity: Vec<crate::SiteCapacity>,
+    /// The nodes in maintenance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub maintenance: Vec<crate::Maintenance>,
     /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }

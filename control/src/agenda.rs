@@ -27,6 +27,7 @@ use crate::returns::Returns;
 use crate::rotation::Rotator;
 use crate::schedules::Scheduler;
 use crate::time::Agreement;
+use crate::upkeep::{maintenance::Expiry, rebuilds::Rebuilds, usage::Sampler};
 use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::Time;
 use std::collections::BTreeMap;
@@ -83,11 +84,17 @@ pub enum Topic {
     Bases,
     /// [`Points`].
     Points,
+    /// [`Rebuilds`].
+    Rebuilds,
+    /// [`Expiry`].
+    Maintenance,
+    /// [`Sampler`].
+    Usage,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 17] = [
+    pub const ALL: [Topic; 20] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -105,6 +112,9 @@ impl Topic {
         Topic::Clones,
         Topic::Bases,
         Topic::Points,
+        Topic::Rebuilds,
+        Topic::Maintenance,
+        Topic::Usage,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -126,6 +136,9 @@ impl Topic {
             Topic::Clones => Box::new(Flattener::default()),
             Topic::Bases => Box::new(Bases),
             Topic::Points => Box::new(Points::default()),
+            Topic::Rebuilds => Box::new(Rebuilds::default()),
+            Topic::Maintenance => Box::new(Expiry),
+            Topic::Usage => Box::new(Sampler::default()),
         }
     }
 }

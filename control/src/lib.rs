@@ -4,7 +4,7 @@
 //! Reading order: [`controller`] (the one shape), [`report`] (what nodes say), [`agenda`] (whose turn it is); then the controllers:
 //! [`domains`] (updates and fences), [`policy`] (lost sites), [`moves`], [`returns`], [`positions`] (of failovers), [`level`], [`members`] (of kvdb),
 //! [`time`] (by which certificates expire), [`rotation`] (of their authority), [`deletions`] (of volumes that are kept), [`cuts`] (snapshots that take too long),
-//! [`schedules`], [`far`] (the points of protections), [`jobs`], [`clones`] (that need flattening).
+//! [`schedules`], [`far`] (the points of protections), [`jobs`], [`upkeep`], [`clones`] (that need flattening).
 //! [`bare`] runs [`members`] without a node. [`places`] makes an operator's command from the reports.
 
 pub mod agenda;
@@ -28,6 +28,7 @@ pub mod returns;
 pub mod rotation;
 pub mod schedules;
 pub mod time;
+pub mod upkeep;
 
 pub use agenda::{Agenda, Settings, Topic, Turn};
 pub use bare::BareAgenda;

@@ -195,3 +195,15 @@ pub fn answering(catalog: &Catalog, reports: &Reports) -> BTreeSet<NodeId> {
         .filter(|(node, report)| report.process.takes_part(catalog, **node));
     counted.map(|(node, _)| *node).collect()
 }
+
+/// Whether the node's disk has failed, or it is silent and no node has a session with it.
+pub fn is_gone(reports: &Reports, node: NodeId) -> bool {
+    match reports.get(&node) {
+        Some(report) => !report.process.has_kvdb,
+        None => reports.values().all(|it| {
+            it.sessions
+                .as_ref()
+                .is_some_and(|peers| !peers.contains(&node))
+        }),
+    }
+}

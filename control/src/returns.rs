@@ -89,6 +89,7 @@ fn candidates(
         let is_there = |it: &NodeRecord| it.domain == home && !it.is_evacuated;
         catalog.nodes.get(node).is_some_and(is_there)
             && catalog.in_active_domain(*node)
+            && !catalog.is_in_maintenance(*node)
             && published.is_none_or(|it| it == *node || catalog.forwards(record, it))
     }));
     nodes.sort_by_key(|node| {

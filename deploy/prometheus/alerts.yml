@@ -19,7 +19,7 @@ groups:
           description: "Requests to {{ $labels.volume }} on {{ $labels.node }} have not been answered for {{ $value | humanizeDuration }}."
           runbook: docs/runbook.md#isthmusvolumefrozen
       - alert: IsthmusVolumeUnprotected
-        expr: max by (volume) (isthmus_volume_unprotected_seconds) > 60
+        expr: max by (volume) (isthmus_volume_unprotected_seconds unless isthmus_volume_maintenance == 1) > 60
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -115,9 +115,11 @@ groups:
       - alert: IsthmusNodeDown
         # A target is a node if it said so within a week, or if its job's name does.
         expr: >-
-          (up == 0 and on (job, instance) max_over_time(isthmus_node_info[7d]))
-          or up{job=~".*isthmus.*"} == 0
-          or max by (peer) (isthmus_link_up) == 0
+          ((up == 0 and on (job, instance) max_over_time(isthmus_node_info[7d]))
+          or up{job=~".*isthmus.*"} == 0)
+          unless on (job, instance)
+          (max_over_time(isthmus_node_info[7d]) and on (node) label_replace(isthmus_maintenance, "node", "$1", "peer", "(.*)"))
+          or max by (peer) (isthmus_link_up) == 0 unless on (peer) isthmus_maintenance
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -151,7 +153,7 @@ groups:
   - name: isthmus-links
     rules:
       - alert: IsthmusLinkDown
-        expr: isthmus_link_up == 0
+        expr: isthmus_link_up == 0 unless on (peer) isthmus_maintenance
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -181,7 +183,7 @@ groups:
           description: "The link is, or recently was, slower than max_rtt_ms. New writes are stored at only one site."
           runbook: docs/runbook.md#isthmusreplicaskeptout
       - alert: IsthmusLinkLossy
-        expr: rate(isthmus_link_probes_lost_total[5m]) > 0.02 or rate(isthmus_link_retransmits_total[5m]) > 5
+        expr: (rate(isthmus_link_probes_lost_total[5m]) > 0.02 or rate(isthmus_link_retransmits_total[5m]) > 5) unless on (peer) max_over_time(isthmus_maintenance[5m])
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -3,6 +3,7 @@
 mod access;
 pub mod applications;
 pub mod backups;
+pub mod cluster;
 mod drill;
 mod flatten;
 mod jobs;

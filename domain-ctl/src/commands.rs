@@ -2,6 +2,7 @@
 
 mod applications;
 mod backups;
+mod capacity;
 mod changed_blocks;
 mod client_certificate;
 mod clients;
@@ -25,17 +26,20 @@ mod latencies;
 mod links;
 mod listing;
 mod login;
+mod maintenance;
 mod manual;
 mod members;
 mod nodes;
 mod peers;
 mod places;
 mod protections;
+mod rebalance;
 mod recovery;
 mod repositories;
 mod restores;
 mod rotation;
 mod schedules;
+mod settings;
 mod snapshots;
 mod status;
 mod support;
@@ -102,6 +106,8 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Backups(wanted) => backups::get(&client, wanted),
             Get::Peers(wanted) => peers::get(&client, &wanted),
             Get::Protections(wanted) => protections::get(&client, &wanted),
+            Get::Capacity => capacity::get(&client),
+            Get::Settings => settings::get(&client),
             Get::Links => links::get(&client),
             Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
             Get::Events { follow } => events::get(&client, follow),
@@ -208,6 +214,8 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Export { what } => export::run(&client, what),
         Command::Import { what } => import::run(&client, what),
         Command::Flatten { what } => flatten::run(&client, what),
+        Command::Rebalance(wanted) => rebalance::run(&client, wanted),
+        Command::Maintenance { what } => maintenance::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),
         Command::Evacuate { what } => evacuation::run(&client, &what),

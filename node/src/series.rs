@@ -158,6 +158,11 @@ series! {
     PROTECTION_TRANSFERRED = Counter "isthmus_protection_transferred_bytes_total" ["node", "protection", "direction"], "Bytes of finished transfers on the link, since the protection was created. The direction is sent or received. All nodes report the same.";
     PEER_REACHABLE = Gauge "isthmus_peer_reachable" ["node", "peer"], "1 while a paired cluster answers this one. All nodes report the same.";
 
+    STORE_PROVISIONED = Gauge "isthmus_store_provisioned_bytes" NODE, "Sum of the sizes of the volumes that have a replica on the node.";
+    SITE_GROWTH = Gauge "isthmus_site_daily_growth_bytes" ["node", "domain"], "Mean daily growth of the data at the node's site, over the last week at most. Absent until an hour has been measured.";
+    MAINTENANCE = Gauge "isthmus_maintenance" ["node", "peer"], "1 while the node named by peer is in maintenance. All nodes report the same.";
+    VOLUME_MAINTENANCE = Gauge "isthmus_volume_maintenance" VOLUME, "1 while the volume lacks a site, and all its missing replicas are on nodes in maintenance.";
+
     JOBS = Gauge "isthmus_jobs" ["node", "kind", "state"], "Jobs that run or are among the last that ended, by state: running, blocked, cancelling, succeeded, cancelled or failed. All nodes report the same.";
     JOB_DONE = Gauge "isthmus_job_done_bytes" ["node", "id", "kind"], "Bytes that a running job has done. Only kvdb's leader reports it.";
     JOB_TOTAL = Gauge "isthmus_job_size_bytes" ["node", "id", "kind"], "Bytes that a running job has to do in all. Only kvdb's leader reports it.";

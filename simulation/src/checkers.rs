@@ -24,6 +24,7 @@ mod merging;
 mod moments;
 mod older_copies;
 mod progress;
+pub mod rebuilds;
 mod replicas;
 mod rewinding;
 pub mod schedules;

@@ -34,6 +34,7 @@ mod settling;
 mod snapshots;
 mod starvation;
 mod streams;
+mod upkeep;
 mod verdicts;
 mod versions;
 mod waiting;
@@ -202,6 +203,10 @@ pub struct Summary {
     pub kvdb_restored: u64,
     /// Replicas that evacuations moved.
     pub evacuated: u64,
+    /// Of these, the ones that rebuilds moved.
+    pub rebuilt: u64,
+    /// Of these, the ones that rebalancing moved.
+    pub rebalanced: u64,
     /// Jobs that ended as cancelled.
     pub jobs_cancelled: u64,
     /// Clones that were made independent.
@@ -257,6 +262,8 @@ impl Summary {
             (&mut self.pruned, other.pruned),
             (&mut self.kvdb_restored, other.kvdb_restored),
             (&mut self.evacuated, other.evacuated),
+            (&mut self.rebuilt, other.rebuilt),
+            (&mut self.rebalanced, other.rebalanced),
             (&mut self.jobs_cancelled, other.jobs_cancelled),
             (&mut self.flattened, other.flattened),
             (&mut self.received, other.received),

@@ -16,6 +16,7 @@ mod snapshots;
 mod streams;
 mod text;
 mod troubles;
+mod upkeep;
 mod versions;
 
 use crate::checkers::Kind;
@@ -33,6 +34,7 @@ pub use drawing::{Style, UNPINNED_FROM};
 pub use operations::SchedulePlan;
 pub use snapshots::Age;
 pub use text::TextError;
+pub use upkeep::UPKEEP_SEEDS;
 pub use versions::VersionsPlan;
 
 /// Microseconds of true time since the beginning.
@@ -571,6 +573,12 @@ pub enum Wish {
     EvacuateNode { node: usize },
     /// `domain-ctl cancel job`, of the node's running evacuation.
     CancelEvacuation { node: usize },
+    /// `domain-ctl set cluster --rebuild-after`.
+    RebuildAfter { seconds: u32 },
+    /// `domain-ctl maintenance node`.
+    Maintain { node: usize, seconds: u32 },
+    /// `domain-ctl rebalance`.
+    Rebalance,
     /// The volume's clients are stopped, and `domain-ctl delete volume` keeps it for so long.
     DiscardVolume { volume: usize, keep_ms: u64 },
     /// `domain-ctl undelete volume`; its clients are started again.

@@ -234,6 +234,21 @@ fn seeds_with_jobs_schedules_undeletions_and_restores_of_kvdb_break_no_rule() {
 }
 
 #[test]
+fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
+    use simulation::scenario::{UPKEEP_SEEDS, Wish};
+    let scenarios: Vec<(String, Scenario)> = UPKEEP_SEEDS
+        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
+        .filter(|(_, scenario)| scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })))
+        .filter(|(_, scenario)| scenario.length() < short_or_long(800, usize::MAX))
+        .take(short_or_long(3, 60))
+        .collect();
+    let totals = run_all(&scenarios);
+    println!("{totals:?}");
+    assert!(totals.rebuilt > 0, "{totals:?}");
+    assert!(totals.rebalanced >= short_or_long(0, 1), "{totals:?}");
+}
+
+#[test]
 fn seeds_with_backups_break_no_rule() {
     let scenarios: Vec<(String, Scenario)> = (OPERATIONS_FROM..)
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))

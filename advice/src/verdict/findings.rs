@@ -61,6 +61,12 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
             far::of_single_site(facts, volumes).unwrap_or_else(|| unsafe_sites(status).collect());
     }
     findings.extend(full_disks(facts, status));
+    findings.extend(
+        status
+            .capacity
+            .iter()
+            .filter_map(crate::upkeep::capacity::finding),
+    );
     findings.extend(jobs::findings(facts));
     let peers = crate::far::view::peers(&facts.catalog, facts.now_ms);
     findings.extend(far::findings(&status.protections, &peers));
@@ -157,12 +163,14 @@ fn silent_nodes(facts: &Facts, silences: &Silences) -> Vec<Finding> {
             continue;
         }
         let name = facts.node_name(*node);
-        let is_site = silence.is_whole_site && domain.role == DomainRole::Data;
+        let is_planned = facts.catalog.is_in_maintenance(*node);
+        let is_site = silence.is_whole_site && !is_planned && domain.role == DomainRole::Data;
         let text = match (&silence.heard_by, domain.role) {
             (Some(other), _) => {
                 let here = facts.node_name(facts.this_node);
                 format!("{name} answers {other}, but is cut off from {here}")
             }
+            (None, _) if is_planned => format!("node {name} is down for maintenance"),
             (None, DomainRole::Witness) => format!("the witness {name} does not answer"),
             (None, DomainRole::Data) if is_site => format!("{} does not answer", domain.name),
             (None, DomainRole::Data) if silence.is_whole_machine => format!(

@@ -63,6 +63,8 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
         format!("{name} runs in another cluster with the same id: decide which one to keep")
     } else if !facts.confirmed {
         majority::next(facts)
+    } else if facts.catalog.is_in_maintenance(node) && !serves(facts, node) {
+        format!("start {name} when its maintenance is done")
     } else if is_whole_machine
         && !is_whole_site
         && stores().any(|it| facts.catalog.volumes.replicas_on(it) > 0)
@@ -81,6 +83,14 @@ fn silence(facts: &Facts, node: NodeId, domain: DomainId) -> Silence {
         is_whole_machine,
         next,
     }
+}
+
+fn serves(facts: &Facts, node: NodeId) -> bool {
+    facts
+        .catalog
+        .volumes
+        .values()
+        .any(|it| it.primary.is_some_and(|it| it.node == node))
 }
 
 /// For a node that seems to be off, while kvdb has its majority. Nothing is advised that would be refused.

@@ -1,4 +1,4 @@
-//! Moving all replicas off a node (decision 47).
+//! Moving replicas off a node: an evacuation (decision 47), a rebuild or a rebalancing (decision 79).
 //!
 //! ```text
 //! Waiting ──Begin──▶ Copying ──in sync──▶ Switching ──HandOver, Finish──▶ moved
@@ -9,8 +9,9 @@
 //! The old replica goes only in a commit that finds its successor in the in-sync set. A clone reads its origin on the same node, so it
 //! follows it there once that is in sync, and leaves the old node before it.
 //!
-//! Reading order: [`moves`] (what a plan consists of), `targets`, `case` (one replica), [`plan`], [`withdrawal`] (a cancelled job), [`switches`].
+//! Reading order: [`moves`] (what a plan consists of), `targets`, `case` (one replica), [`plan`], [`withdrawal`] (a cancelled job), [`switches`], [`balance`].
 
+pub mod balance;
 mod case;
 pub mod moves;
 pub mod plan;
@@ -20,8 +21,7 @@ pub mod withdrawal;
 
 use super::survey::Survey;
 use crate::report::{Progress, Reports, replica};
-use isthmus_catalog::{Catalog, EvacuationJob, JobCommand, JobId, JobRecord};
-use isthmus_engine::NodeId;
+use isthmus_catalog::{Catalog, EvacuationJob, JobCommand, JobId, JobRecord, Purpose};
 use moves::{Move, Obstacle, State};
 
 /// The moves that a running job has left: forwards, or back if it was cancelled.
@@ -29,10 +29,11 @@ pub fn moves_left(
     catalog: &Catalog,
     reports: &Reports,
     job: &JobRecord,
-    node: NodeId,
+    evacuation: &EvacuationJob,
 ) -> Vec<Move> {
+    let (node, purpose) = (evacuation.node, &evacuation.purpose);
     let mut moves = match job.cancelled_by {
-        None => plan::moves(catalog, reports, node),
+        None => plan::moves_for(catalog, reports, node, purpose),
         Some(_) => withdrawal::moves(catalog, reports, node),
     };
     for one in &mut moves {
@@ -40,6 +41,9 @@ pub fn moves_left(
             one.state = State::Blocked(Obstacle::Refused(refusal.to_string()));
             one.steps.clear();
         }
+    }
+    if let (Purpose::Rebalance(plan), None) = (purpose, &job.cancelled_by) {
+        moves.extend(balance::waiting(catalog, reports, plan).filter(|it| it.from > node));
     }
     moves
 }
@@ -50,7 +54,7 @@ pub(super) fn survey(
     (id, job): (JobId, &JobRecord),
     evacuation: &EvacuationJob,
 ) -> Survey {
-    let left = moves_left(catalog, reports, job, evacuation.node);
+    let left = moves_left(catalog, reports, job, evacuation);
     let moved = (evacuation.moved.iter()).fold(0, |sum, it| it.bytes.saturating_add(sum));
     let sum = |of: &dyn Fn(&Move) -> u64| left.iter().fold(0, |sum, it| of(it).saturating_add(sum));
     let resynced = |one: &Move| {
@@ -76,7 +80,7 @@ pub(super) fn survey(
             .saturating_add(Catalog::VOLUMES_MAX.saturating_sub(left.len()) as u64),
         is_obstructed: left.iter().any(|it| matches!(it.state, State::Blocked(_))),
         steps: steps.collect(),
-        is_finished: left.is_empty(),
+        is_finished: left.iter().all(|it| it.from != evacuation.node),
         ..Survey::unchanged(job)
     }
 }

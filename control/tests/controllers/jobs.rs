@@ -1,5 +1,7 @@
 //! Evacuations and restores, driven by the runner. The tests stand in for the replicas.
 
+mod upkeep;
+
 use crate::cluster::{done, look, report, with_volumes};
 use isthmus_catalog::{
     Catalog, Command, Cut, JobCommand, JobId, JobOutcome, JobRecord, JobStage, NodeCommand,

@@ -18,3 +18,16 @@ tests:
               summary: a1 is not responding
               description: No other node can reach it, or it can't be scraped.
               runbook: docs/runbook.md#isthmusnodedown
+  - name: a node in maintenance raises no alert until that expires
+    interval: 1m
+    input_series:
+      - {series: 'up{job="isthmus", instance="a1:9100"}', values: 1 1 0+0x60}
+      - {series: 'isthmus_node_info{job="isthmus", instance="a1:9100", node="a1"}', values: 1 1 stale}
+      - {series: 'isthmus_maintenance{job="isthmus", instance="b1:9100", node="b1", peer="a1"}', values: 1+0x30 stale}
+      - {series: 'isthmus_link_up{node="b1", peer="a1"}', values: 1 1 0+0x60}
+      - {series: 'isthmus_link_probes_lost_total{node="b1", peer="a1"}', values: 0+60x60}
+      - {series: 'isthmus_volume_unprotected_seconds{node="b1", volume="db"}', values: 0+60x60}
+      - {series: 'isthmus_volume_maintenance{node="b1", volume="db"}', values: 1+0x30 0+0x30}
+    promql_expr_test:
+      - {expr: count(ALERTS), eval_time: 30m, exp_samples: []}
+      - {expr: count(ALERTS), eval_time: 1h, exp_samples: [{labels: '{}', value: 5}]}

@@ -255,6 +255,9 @@ pub enum Set {
         #[command(flatten)]
         settings: Box<super::backups::RepositorySettings>,
     },
+    /// When lost nodes are rebuilt, and how far sites may be overcommitted
+    #[command(display_order = 12)]
+    Cluster(super::cluster::SetCluster),
     /// A peer's rate limits, addresses, or what it may do here
     #[command(display_order = 10)]
     Peer(Box<super::peers::SetPeer>),

@@ -120,6 +120,14 @@ pub enum Command {
         #[command(subcommand)]
         what: Evacuate,
     },
+    /// Move replicas from the fuller disks of each site to the emptier ones
+    Rebalance(cluster::Rebalance),
+    /// Prepare for a planned stop: move primaries away, and suppress rebuilds and alerts
+    Maintenance {
+        /// What to maintain.
+        #[command(subcommand)]
+        what: cluster::Maintain,
+    },
     /// Delete a volume, a snapshot, or a policy, migration or schedule in Kubernetes
     Delete {
         /// What to delete.
@@ -246,7 +254,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Mend,
     },
-    /// Change the settings of a volume, a repository, a peer or a protection
+    /// Change the settings of the cluster, a volume, a repository, a peer or a protection
     Set {
         /// What to change.
         #[command(subcommand)]
@@ -422,6 +430,12 @@ pub enum Get {
     /// Nodes
     #[command(alias = "node", after_help = "Example:\n  domain-ctl get nodes")]
     Nodes(Wanted),
+    /// Provisioned, used and free space of each site, its growth, and the days left
+    #[command(after_help = "Example:\n  domain-ctl get capacity")]
+    Capacity,
+    /// The settings of the whole cluster
+    #[command(after_help = "Example:\n  domain-ctl get settings")]
+    Settings,
     /// NBD connections that have a volume open: who, from where, since when
     #[command(
         alias = "client",

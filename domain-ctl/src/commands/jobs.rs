@@ -247,6 +247,10 @@ fn description(ObservedJob { job, .. }: &ObservedJob) -> String {
     }
     let rows = job.moves.iter().map(|one| {
         let to = one.to.clone().unwrap_or_else(|| "-".to_owned());
+        let to = match &one.from {
+            Some(from) => format!("{to} (from {from})"),
+            None => to,
+        };
         vec![
             one.volume.clone(),
             size::format(one.bytes),

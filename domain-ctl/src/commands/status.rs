@@ -2,7 +2,7 @@
 
 use crate::arguments::Format;
 use crate::client::Client;
-use crate::commands::{domains, links, recovery, verdict, volumes};
+use crate::commands::{capacity, domains, links, maintenance, recovery, verdict, volumes};
 use crate::failure::Failure;
 use crate::output::{self, Colour, coloured};
 use crate::timestamp;
@@ -137,6 +137,12 @@ fn details(status: &Status) -> String {
     let lines = shown.iter();
     let lines = lines.map(|link| links::line(link, status.observed.at_ms));
     text.push_str(&first_of(lines, "links: domain-ctl get links"));
+    text.extend(status.capacity.iter().filter_map(capacity::line));
+    let lines = status.maintenance.iter().map(maintenance::line);
+    text.push_str(&first_of(
+        lines,
+        "nodes in maintenance: domain-ctl status -o json",
+    ));
     let states = status.volumes_by_state.iter();
     let states: Vec<String> = states
         .map(|(state, count)| format!("{count} {state}"))

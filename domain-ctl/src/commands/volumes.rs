@@ -117,6 +117,7 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
             made.name
         )));
     }
+    super::capacity::warn(client);
     output::print(&made, |made| {
         format!("Volume {} created successfully\n", made.name)
     })
@@ -130,6 +131,7 @@ pub fn expand(client: &Client, what: Expand) -> Result<(), Failure> {
         reason,
     };
     let volume = client.call(&endpoints::expand_volume(&name, &wanted))?;
+    super::capacity::warn(client);
     output::print(&volume, |volume| {
         format!(
             "Volume {} is now {}\n",
@@ -159,6 +161,7 @@ pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
         Set::Repository { name, settings } => {
             return super::repositories::change(client, &name, *settings);
         }
+        Set::Cluster(wanted) => return super::settings::change(client, wanted),
         Set::Peer(wanted) => return super::peers::change(client, *wanted),
         Set::Protection(wanted) => return super::protections::change(client, *wanted),
         Set::Volume {

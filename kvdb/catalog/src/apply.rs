@@ -5,12 +5,13 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `losses` (members that lost their caches), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `far`, `jobs`, `access` (credentials, the authority), and `audit`.
+//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `far`, `jobs`, `upkeep`, `capacity`, `access` (credentials, the authority), and `audit`.
 
 mod access;
 mod adoption;
 mod attachments;
 mod audit;
+mod capacity;
 mod clones;
 mod cluster;
 mod configuration;
@@ -41,6 +42,7 @@ mod saved;
 mod schedules;
 mod sets;
 mod snapshots;
+mod upkeep;
 mod volumes;
 
 pub use saved::Differences;
@@ -147,6 +149,7 @@ impl Catalog {
             Command::Job(command) => self.on_job(command, &request.cause),
             Command::Repository(command) => self.on_repository(command, &request.cause),
             Command::Far(command) => self.on_far(command, &request.cause),
+            Command::Upkeep(command) => self.on_upkeep(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

@@ -10,6 +10,7 @@ mod replica;
 mod repository;
 mod schedule;
 mod snapshot;
+mod upkeep;
 mod volume;
 
 pub use access::AccessCommand;
@@ -22,6 +23,7 @@ pub use replica::{ReplicaCommand, Sighting};
 pub use repository::{RepositoryCommand, TaskResult};
 pub use schedule::{DueRun, ScheduleCommand};
 pub use snapshot::SnapshotCommand;
+pub use upkeep::UpkeepCommand;
 pub use volume::VolumeCommand;
 
 use crate::answer::RequestId;
@@ -75,6 +77,14 @@ pub enum Command {
     Repository(Box<RepositoryCommand>),
     /// About a peer or a protection.
     Far(Box<FarCommand>),
+    /// About rebuilds, rebalancing, maintenance or capacity.
+    Upkeep(Box<UpkeepCommand>),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
+}
+
+impl From<UpkeepCommand> for Command {
+    fn from(command: UpkeepCommand) -> Command {
+        Command::Upkeep(Box::new(command))
+    }
 }

@@ -34,6 +34,7 @@ impl Catalog {
             schedules: _,
             repositories: _,
             far: _,
+            upkeep: _,
             jobs,
             cluster_name: _,
             revision: _,

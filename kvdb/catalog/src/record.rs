@@ -23,6 +23,7 @@ mod snapshot;
 mod snapshots;
 mod standing;
 mod unheard;
+mod upkeep;
 mod volume;
 mod volumes;
 
@@ -43,7 +44,7 @@ pub use intake::{
 };
 pub use job::{
     EvacuationJob, ExportJob, JobEnd, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica,
-    Switch,
+    Purpose, RebalancePlan, Switch,
 };
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
@@ -65,6 +66,7 @@ pub use snapshot::{Cut, Hold, Origin, SnapshotMember, SnapshotRecord, SnapshotSt
 pub use snapshots::Snapshots;
 pub use standing::{Direction, Relation, Role, Standing};
 pub use unheard::{Inventory, UnheardImages};
+pub use upkeep::Upkeep;
 pub use volume::{
     Deletion, Durability, Handover, IoLimits, OnPeerLoss, Publication, Relocation, VolumePolicy,
     VolumeRecord,

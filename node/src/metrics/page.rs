@@ -133,6 +133,13 @@ impl Page {
             self.bytes(series::STORE_TOTAL, &[node], space.total_bytes);
             self.bytes(series::STORE_FREE, &[node], space.free_bytes);
         }
+        self.bytes(series::STORE_PROVISIONED, &[node], sample.provisioned_bytes);
+        if let Some(growth) = sample.growth_bytes_per_day {
+            self.gauge(series::SITE_GROWTH, &[node, &sample.domain], growth as f64);
+        }
+        for peer in &sample.maintenance {
+            self.gauge(series::MAINTENANCE, &[node, peer], 1.0);
+        }
         for (role, count) in &sample.roles {
             self.gauge(series::VOLUMES, &[node, role], *count as f64);
         }
@@ -198,6 +205,10 @@ impl Page {
             (series::DIFFERING, row.differing_bytes),
             (series::OVERWRITTEN, row.overwritten_writes),
             (series::FAULT, row.faults),
+            (
+                series::VOLUME_MAINTENANCE,
+                u64::from(!row.unprotected.is_zero() && !row.is_outage_unplanned),
+            ),
             (series::SHORT_OF_SPACE, row.short_of_space),
         ] {
             self.bytes(series, &labels, value);

@@ -5,6 +5,7 @@ use crate::certificates::report;
 use crate::links::LinkFigures;
 use crate::own_state::OwnState;
 use crate::store::space::Space;
+use isthmus_advice::upkeep::maintenance::explains_absence;
 use isthmus_api::{JobKind, JobState, Peer, Protection};
 use isthmus_catalog::{Catalog, JobId, ScheduleRecord, VolumeRecord};
 use isthmus_control::Progress;
@@ -55,6 +56,12 @@ pub struct Sample {
     pub protections: Vec<Protection>,
     /// The clusters that it is paired with.
     pub peers: Vec<Peer>,
+    /// The sizes of the volumes on this node.
+    pub provisioned_bytes: u64,
+    /// The growth of the data at its site.
+    pub growth_bytes_per_day: Option<i64>,
+    /// The names of the nodes in maintenance.
+    pub maintenance: Vec<String>,
     /// The cluster's jobs, with their progress if this node knows it.
     pub jobs: Vec<(JobId, (JobKind, JobState), Option<Progress>)>,
 }
@@ -86,6 +93,8 @@ pub struct Row {
     pub restore_left_bytes: u64,
     /// For how long its set has lacked a domain.
     pub unprotected: Duration,
+    /// Whether it lacks one for another reason than maintenance.
+    pub is_outage_unplanned: bool,
     /// When it may last have lost acknowledged writes, since 1970; zero if never.
     pub last_loss: Duration,
     /// What would be lost with this site; none from who is not primary.
@@ -126,6 +135,7 @@ impl Row {
         self.reclaim_left_bytes += other.reclaim_left_bytes;
         self.restore_left_bytes += other.restore_left_bytes;
         self.unprotected = self.unprotected.max(other.unprotected);
+        self.is_outage_unplanned |= other.is_outage_unplanned;
         self.last_loss = self.last_loss.max(other.last_loss);
         if let Some(bytes) = other.at_risk_bytes {
             *self.at_risk_bytes.get_or_insert(0) += bytes;
@@ -166,6 +176,19 @@ pub async fn take(
         kvdb: own.kvdb.metrics(),
         revision: catalog.revision,
         certificates: report::figures(&own.keeper),
+        provisioned_bytes: catalog
+            .provisioned_bytes()
+            .remove(&own.store.node)
+            .unwrap_or(0),
+        growth_bytes_per_day: catalog
+            .domain_of(own.store.node)
+            .and_then(|it| catalog.upkeep.growth_bytes_per_day(it)),
+        maintenance: catalog
+            .upkeep
+            .maintenance
+            .keys()
+            .map(|it| catalog.node_name(*it))
+            .collect(),
         jobs: {
             let progress = own.job_progress.lock();
             let jobs = catalog.jobs.iter();
@@ -316,6 +339,8 @@ fn row(catalog: &Catalog, measured: VolumeFigures, now_ms: u64) -> Row {
         reclaim_left_bytes: status.images.merging.map_or(0, |it| it.left_bytes),
         restore_left_bytes: status.images.restoring.map_or(0, |it| it.left_bytes),
         unprotected: Duration::from_millis(since.map_or(0, |since| now_ms.saturating_sub(since))),
+        is_outage_unplanned: since.is_some()
+            && !record.is_some_and(|it| explains_absence(catalog, it)),
         last_loss: Duration::from_millis(loss.map_or(0, |loss| loss.at_ms)),
         at_risk_bytes: is_primary.then(|| at_risk.unwrap_or(0)),
         dirty,

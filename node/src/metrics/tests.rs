@@ -99,6 +99,8 @@ fn sample() -> Sample {
         }],
         protections: vec![protection()],
         peers: vec![unreachable_peer()],
+        growth_bytes_per_day: Some(1),
+        maintenance: vec!["b1".to_owned()],
         jobs: vec![(
             JobId(1),
             (JobKind::Restore, JobState::Running),

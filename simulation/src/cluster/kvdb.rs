@@ -196,6 +196,7 @@ impl Simulation {
         self.follow_rollbacks(before, after);
         self.follow_deletions(before, after);
         self.follow_schedule(before, after);
+        self.follow_upkeep(before, after);
         self.follow_jobs(before, after);
         self.follow_backups(after);
         let newest = |catalog: &Catalog| catalog.failovers.back().cloned();

@@ -128,6 +128,9 @@ impl Simulation {
                 let volume = self.volume_numbered(volume);
                 self.operator.cancels_halfway.extend(volume);
             }
+            Wish::RebuildAfter { seconds } => self.wish_rebuilds(seconds),
+            Wish::Maintain { node, seconds } => self.wish_maintenance(node, seconds),
+            Wish::Rebalance => self.wish_rebalance(),
             Wish::EvacuateNode { node } => self.wish_evacuation(node),
             Wish::CancelEvacuation { node } => self.cancel_evacuation(node),
             Wish::DiscardVolume { volume, keep_ms } => self.wish_discard(volume, keep_ms),

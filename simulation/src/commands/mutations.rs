@@ -178,6 +178,7 @@ mod searching {
     fn kind_of_seeds(mutation: Mutation) -> Option<&'static str> {
         Some(match mutation {
             Mutation::FinishMoveEarly => "evacuations",
+            Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => "rebuilds",
             Mutation::AdmitStaleWorker => "intakes",
             Mutation::AdvanceBaseAlone
             | Mutation::ReleaseNewestBase
@@ -206,6 +207,9 @@ mod searching {
             | Mutation::KeepRoleOnHungDisk
             | Mutation::LoseRecordsToBadBlock
             | Mutation::OvertakeDeadClient => options.from.max(simulation::scenario::UNPINNED_FROM),
+            Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => {
+                options.from.max(simulation::scenario::UPKEEP_SEEDS.start)
+            }
             _ if kind_of_seeds(mutation).is_some() => {
                 options.from.max(simulation::scenario::UNPINNED_FROM)
             }

@@ -65,6 +65,8 @@ pub enum Only {
     FullQueue,
     /// Disks that go back in time.
     Rollbacks,
+    /// Automatic rebuilds, maintenance and rebalancing; only in the seeds from 4300000000.
+    Rebuilds,
     /// Any of the following seven.
     Operations,
     /// Evacuations of nodes.
@@ -87,6 +89,7 @@ impl Only {
     fn is_in(self, scenario: &Scenario) -> bool {
         match self {
             Only::Rollbacks => scenario.has_rollbacks(),
+            Only::Rebuilds => scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })),
             Only::Operations => scenario.has_operations(),
             Only::Evacuations => scenario.has_wish(|it| matches!(it, Wish::EvacuateNode { .. })),
             Only::CancelledRestores => {

@@ -96,6 +96,7 @@ impl Scenario {
     fn with_operations(mut self) -> Scenario {
         let mut random = Random::new(self.seed ^ 0x6a6f_6273);
         operations::add(&mut self, &mut random);
+        super::upkeep::add(&mut self);
         self
     }
 

@@ -46,5 +46,6 @@ mod salvage;
 mod schedules;
 mod service;
 mod snapshots;
+mod upkeep;
 mod verdict;
 mod walkthrough;

@@ -2,9 +2,10 @@
 
 use super::moves::{Move, State};
 use super::targets::bytes_of;
-use crate::report::{ReplicaReport, Reports, can_serve, replica};
+use crate::report::{ReplicaReport, Reports, can_serve, is_gone, replica};
 use isthmus_catalog::{Catalog, MoveStep, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
+use std::collections::BTreeSet;
 
 /// The replica of a volume on `old`, with the facts about it.
 pub struct Case<'a> {
@@ -14,6 +15,8 @@ pub struct Case<'a> {
     pub record: &'a VolumeRecord,
     pub old: NodeId,
     pub bytes: u64,
+    /// Whether the old node is being rebuilt, and is still gone.
+    pub is_lost: bool,
 }
 
 impl<'a> Case<'a> {
@@ -23,6 +26,7 @@ impl<'a> Case<'a> {
         reports: &'a Reports,
         old: NodeId,
     ) -> impl Iterator<Item = Case<'a>> {
+        let is_lost = catalog.upkeep.lost.contains(&old) && is_gone(reports, old);
         let held = catalog.volumes.iter();
         let held = held.filter(move |(_, record)| record.replicas.contains(&old));
         held.map(move |(id, record)| Case {
@@ -31,6 +35,7 @@ impl<'a> Case<'a> {
             id: *id,
             record,
             old,
+            is_lost,
             bytes: bytes_of(reports, *id, record),
         })
     }
@@ -66,6 +71,17 @@ impl<'a> Case<'a> {
         holders.find(|it| *it != node && domain(*it) == domain(node) && self.is_sound(*it))
     }
 
+    /// The sites, and the replicas, that protect the volume without the old node.
+    pub fn protection(&self) -> (usize, usize) {
+        let sound = self
+            .record
+            .replicas
+            .iter()
+            .filter(|it| **it != self.old && self.is_sound(**it));
+        let sites = BTreeSet::from_iter(sound.clone().map(|it| self.catalog.domain_of(*it)));
+        (sites.len(), sound.count())
+    }
+
     /// Whether some replica says that it differs from another.
     pub fn do_replicas_differ(&self) -> bool {
         (self.record.replicas.iter()).any(|node| self.said(*node).is_some_and(|it| it.differs))
@@ -90,6 +106,7 @@ impl<'a> Case<'a> {
     pub fn at(&self, state: State, to: Option<NodeId>, step: Option<MoveStep>) -> Move {
         Move {
             volume: self.id,
+            from: self.old,
             to,
             state,
             bytes: self.bytes,

@@ -1,6 +1,6 @@
 //! The move of one replica, as a plan reports it.
 
-use isthmus_catalog::MoveStep;
+use isthmus_catalog::{Misfit, MoveStep};
 use isthmus_engine::{NodeId, VolumeId};
 
 /// The move of one replica.
@@ -8,6 +8,8 @@ use isthmus_engine::{NodeId, VolumeId};
 pub struct Move {
     /// Its volume.
     pub volume: VolumeId,
+    /// The node that it leaves.
+    pub from: NodeId,
     /// The node that takes it, if there is one.
     pub to: Option<NodeId>,
     /// How far it is.
@@ -23,7 +25,7 @@ pub struct Move {
 /// How far a move is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It can't go on. While one move is blocked, no other family begins.
+    /// It can't go on. While one move is blocked, no other family of an evacuation begins.
     Blocked(Obstacle),
     /// It has not begun, or is being withdrawn.
     Waiting,
@@ -53,6 +55,8 @@ pub enum Obstacle {
     SilentPrimary(NodeId),
     /// No in-sync replica can serve.
     NoSource,
+    /// The policy `suspend` keeps the volume waiting for the lost node, so it can't be copied.
+    Suspended,
     /// No node of the site can take the replica.
     NoTarget {
         /// Why each of the site's other data nodes can't.
@@ -86,6 +90,10 @@ pub enum Unfit {
     Failed,
     /// It is being evacuated itself.
     Evacuating,
+    /// It is in maintenance.
+    Maintenance,
+    /// A rule of placement is against it.
+    Misfit(Misfit),
     /// It does not answer.
     Silent,
     /// It has reached a limit of its machine.

@@ -6,13 +6,15 @@ use super::case::Case;
 use super::moves::{Move, Obstacle, State};
 use super::targets::Targets;
 use crate::report::Reports;
-use isthmus_catalog::{Catalog, MoveStep};
+use isthmus_catalog::{Catalog, MoveStep, OnPeerLoss, Purpose};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
 
 /// Moves under way at once. They share the targets' pace of resync, so more would only make each take longer.
 pub const UNDER_WAY_MAX: usize = 8;
+/// The same for all rebuilds of a site together, but each may have one. With fewer, the least protected volumes are done sooner.
+pub const REBUILDS_UNDER_WAY_MAX: usize = 4;
 
 /// Where a replica goes, as its clones need to know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,19 +33,53 @@ type Planned = (Move, Lead);
 
 /// The moves of all replicas on `old`, the largest families first: those are the hardest to place. A clone comes after its origin.
 pub fn moves(catalog: &Catalog, reports: &Reports, old: NodeId) -> Vec<Move> {
-    let cases = Case::all(catalog, reports, old);
-    let mut cases = Vec::from_iter(cases.filter(|case| catalog.is_worth_moving(case.id)));
+    moves_for(catalog, reports, old, &Purpose::Evacuate)
+}
+
+/// The same for any purpose. A rebuild takes the least protected families first, and a rebalancing only those of its plan.
+pub fn moves_for(
+    catalog: &Catalog,
+    reports: &Reports,
+    old: NodeId,
+    purpose: &Purpose,
+) -> Vec<Move> {
+    let mut targets = Targets::of(catalog, reports, old, purpose);
     let root = |case: &Case<'_>| catalog.root_of(case.id);
+    let is_moving = |id| {
+        catalog
+            .volumes
+            .get(&id)
+            .is_some_and(|it| it.successors.contains_key(&old))
+    };
+    let mut cases = Vec::from_iter(
+        Case::all(catalog, reports, old).filter(|case| match purpose {
+            // The node stays, so every move that has begun must end, a deleted volume's too.
+            Purpose::Rebalance(_) if is_moving(case.id) || is_moving(root(case)) => true,
+            Purpose::Rebalance(_) if !targets.planned.contains_key(&root(case)) => false,
+            _ => catalog.is_worth_moving(case.id),
+        }),
+    );
+    let mut protection = BTreeMap::new();
+    for case in cases.iter().filter(|_| *purpose == Purpose::Rebuild) {
+        let least = protection.entry(root(case)).or_insert((usize::MAX, 0));
+        *least = case.protection().min(*least);
+    }
     let mut family_bytes: BTreeMap<VolumeId, u64> = BTreeMap::new();
     for case in &cases {
         let sum = family_bytes.entry(root(case)).or_default();
         *sum = sum.saturating_add(case.bytes);
     }
-    cases.sort_by_cached_key(|case| (std::cmp::Reverse(family_bytes[&root(case)]), root(case)));
-    let mut targets = Targets::of(catalog, reports, old);
+    cases.sort_by_cached_key(|case| {
+        (
+            protection.get(&root(case)),
+            std::cmp::Reverse(family_bytes[&root(case)]),
+            root(case),
+        )
+    });
     let (mut moves, mut leads) = (Vec::<Move>::new(), BTreeMap::new());
     for case in &cases {
         let (planned, lead) = match case.record.origin.and_then(|it| leads.get(&it.volume)) {
+            _ if !catalog.is_worth_moving(case.id) => case.abandon(),
             Some(lead) => case.follow(*lead),
             None => case.plan(&mut targets, family_bytes[&root(case)]),
         };
@@ -52,15 +88,21 @@ pub fn moves(catalog: &Catalog, reports: &Reports, old: NodeId) -> Vec<Move> {
     }
 
     // An origin that only waits for its clones must not take their turns.
-    let under_way = cases.iter().filter(|case| {
+    let under_way = cases.iter().zip(&moves).filter(|(case, one)| {
+        let is_stuck = *purpose != Purpose::Evacuate && matches!(one.state, State::Blocked(_));
         let is_waiting = matches!(leads[&case.id], Lead::At(_)) && case.has_clones_on(old);
-        case.successor().is_some() && !is_waiting
+        case.successor().is_some() && !is_waiting && !is_stuck
     });
-    let mut may_begin = UNDER_WAY_MAX.saturating_sub(under_way.count());
+    let mut may_begin = under_way_max(catalog, old, purpose).saturating_sub(under_way.count());
     let is_blocked = moves.iter().any(|it| matches!(it.state, State::Blocked(_)));
     for (one, case) in moves.iter_mut().zip(&cases) {
         // A clone follows its origin even then: another evacuation may be waiting for that family.
-        let is_held = is_blocked && case.record.origin.is_none();
+        let is_held = case.record.origin.is_none()
+            && match purpose {
+                Purpose::Evacuate => is_blocked,
+                Purpose::Rebuild => !case.is_lost,
+                Purpose::Rebalance(_) => false,
+            };
         match one.steps[..] {
             [MoveStep::Begin(_)] if is_held || may_begin == 0 => one.steps.clear(),
             [MoveStep::Begin(_)] => may_begin -= 1,
@@ -70,9 +112,28 @@ pub fn moves(catalog: &Catalog, reports: &Reports, old: NodeId) -> Vec<Move> {
     moves
 }
 
+fn under_way_max(catalog: &Catalog, old: NodeId, purpose: &Purpose) -> usize {
+    if *purpose != Purpose::Rebuild {
+        return UNDER_WAY_MAX;
+    }
+    let jobs = catalog.jobs.running().filter_map(|(_, it)| it.evacuation());
+    let rebuilds = jobs.filter(|it| {
+        it.purpose == *purpose && catalog.domain_of(it.node) == catalog.domain_of(old)
+    });
+    (REBUILDS_UNDER_WAY_MAX / rebuilds.count().max(1)).max(1)
+}
+
 impl Case<'_> {
+    /// For a volume whose family was deleted during its move.
+    fn abandon(&self) -> Planned {
+        match self.successor() {
+            Some(new) => (self.withdraw(new), Lead::Back),
+            None => self.waiting(None, None),
+        }
+    }
+
     /// For a volume that is no clone. Its target must have room for `family_bytes`.
-    fn plan(&self, targets: &mut Targets, family_bytes: u64) -> Planned {
+    fn plan(&self, targets: &mut Targets<'_>, family_bytes: u64) -> Planned {
         if let Some(obstacle) = self.obstacle() {
             return self.blocked(obstacle);
         }
@@ -118,7 +179,7 @@ impl Case<'_> {
     }
 
     fn under_way(&self, new: NodeId) -> Planned {
-        if !self.is_sound(new) && !Mutation::FinishMoveEarly.is_on() {
+        if !self.is_sound(new) && !Mutation::FinishMoveEarly.is_on() && !self.skips_copy() {
             return self.copying(new);
         }
         let waits_for_clones = self.has_clones_on(self.old);
@@ -131,6 +192,10 @@ impl Case<'_> {
         let mut planned = self.at(State::Switching { waits_for_clones }, Some(new), step);
         planned.copied_bytes = self.bytes;
         (planned, Lead::At(new))
+    }
+
+    fn skips_copy(&self) -> bool {
+        Mutation::RebuildWithoutSource.is_on() && self.is_lost && self.protection() == (0, 0)
     }
 
     /// What keeps the replica where it is, wherever it would go.
@@ -156,15 +221,21 @@ impl Case<'_> {
             Obstacle::OtherMove(*other)
         } else if let Some(primary) = silent {
             Obstacle::SilentPrimary(primary.node)
-        } else if !members.any(|it| self.can_serve(it.node)) {
+        } else if !members.any(|it| self.can_serve(it.node)) && !self.skips_copy() {
             Obstacle::NoSource
+        } else if self.is_lost
+            && record.policy.on_peer_loss == OnPeerLoss::Suspend
+            && record.in_sync.iter().any(|it| it.node == self.old)
+            && self.mate(self.old).is_none()
+        {
+            Obstacle::Suspended
         } else {
             return None;
         })
     }
 
     /// The successor does not answer, or can't use its replica. The old replica stays, whatever comes of it.
-    fn failing(&self, new: NodeId, targets: &mut Targets, family_bytes: u64) -> Planned {
+    fn failing(&self, new: NodeId, targets: &mut Targets<'_>, family_bytes: u64) -> Planned {
         // One late answer is no death: a silent target has failed once no node has a session with it.
         let mut sessions = self.reports.values().map(|it| it.sessions.as_ref());
         let has_failed = self.reports.contains_key(&new)

@@ -2,7 +2,7 @@
 
 use super::moves::Unfit;
 use crate::report::{Reports, replica};
-use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_catalog::{Catalog, Purpose, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,11 @@ const RESERVE_BYTES: (u64, u64) = (32 << 20, 1 << 30);
 const REPLICA_WEIGHT_BYTES: i128 = 256 << 20;
 
 /// The other nodes with a store in the same site.
-pub struct Targets {
+pub struct Targets<'a> {
+    catalog: &'a Catalog,
+    old: NodeId,
+    /// A rebalancing has chosen its targets beforehand.
+    pub planned: BTreeMap<VolumeId, NodeId>,
     able: BTreeMap<NodeId, Room>,
     /// Why the others are not.
     unable: Vec<(NodeId, Unfit)>,
@@ -34,9 +38,14 @@ pub fn bytes_of(reports: &Reports, id: VolumeId, record: &VolumeRecord) -> u64 {
     used.max().unwrap_or(record.bytes)
 }
 
-impl Targets {
+impl<'a> Targets<'a> {
     /// Those for the replicas of `old`, less the room that copies under way will still take.
-    pub fn of(catalog: &Catalog, reports: &Reports, old: NodeId) -> Targets {
+    pub fn of(
+        catalog: &'a Catalog,
+        reports: &Reports,
+        old: NodeId,
+        purpose: &Purpose,
+    ) -> Targets<'a> {
         let mut owed: BTreeMap<NodeId, u64> = BTreeMap::new();
         let jobs = catalog.jobs.running().map(|(_, job)| job);
         let jobs = jobs.filter(|job| job.cancelled_by.is_none());
@@ -71,12 +80,17 @@ impl Targets {
                 }
             }
         }
-        let job = catalog.jobs.evacuation_of(old).map(|(_, job)| job);
-        let job = job
-            .filter(|it| it.end.is_none())
-            .and_then(|it| it.evacuation());
+        let job = catalog.jobs.moving_off(old).map(|(_, job)| job);
+        let job = job.filter(|it| it.purpose == *purpose);
+        let planned = match purpose {
+            Purpose::Rebalance(plan) => plan.get(&old).cloned().unwrap_or_default(),
+            Purpose::Evacuate | Purpose::Rebuild => BTreeMap::new(),
+        };
         let failed = job.map(|it| it.failed.clone()).unwrap_or_default();
         Targets {
+            catalog,
+            old,
+            planned,
             able,
             unable,
             failed,
@@ -92,13 +106,18 @@ impl Targets {
         (id, volume): (VolumeId, &VolumeRecord),
         bytes: u64,
     ) -> Result<NodeId, Vec<(NodeId, Unfit)>> {
-        let is_free = |node: &NodeId| {
-            !volume.replicas.contains(node) && volume.published.is_none_or(|it| it.node != *node)
-        };
-        let has_failed = |node: &NodeId| self.failed.contains(&(id, *node));
-        let fitting = (self.able.iter_mut())
-            .filter(|(node, room)| is_free(node) && !has_failed(node) && room.bytes >= bytes);
-        let best = fitting.max_by_key(|(node, room)| {
+        let (mut fitting, mut unfit) = (Vec::new(), Vec::new());
+        let is_wanted = |node: &NodeId| self.planned.get(&id).is_none_or(|it| it == node);
+        for (node, room) in self.able.iter_mut().filter(|(node, _)| is_wanted(node)) {
+            let why = unfitness(self.catalog, (id, volume), self.old, *node)
+                .or(self.failed.contains(&(id, *node)).then_some(Unfit::Failed))
+                .or((room.bytes < bytes).then_some(Unfit::Room(room.bytes)));
+            match why {
+                Some(why) => unfit.push((*node, why)),
+                None => fitting.push((node, room)),
+            }
+        }
+        let best = fitting.into_iter().max_by_key(|(node, room)| {
             let weight = REPLICA_WEIGHT_BYTES * room.replicas as i128;
             (
                 !room.is_avoided,
@@ -111,25 +130,36 @@ impl Targets {
             room.replicas += 1;
             return Ok(*node);
         }
-        let refusing = self.able.iter().map(|(node, room)| {
-            let why = match (volume.replicas.contains(node), is_free(node)) {
-                (true, _) => Unfit::HasReplica,
-                (false, false) => Unfit::Published,
-                (false, true) if has_failed(node) => Unfit::Failed,
-                (false, true) => Unfit::Room(room.bytes),
-            };
-            (*node, why)
-        });
-        Err(refusing.chain(self.unable.iter().copied()).collect())
+        unfit.extend(self.unable.iter().filter(|(node, _)| is_wanted(node)));
+        Err(unfit)
+    }
+}
+
+/// Why `node` can't take over the replica on `old`, however much room it has.
+pub fn unfitness(
+    catalog: &Catalog,
+    (id, volume): (VolumeId, &VolumeRecord),
+    old: NodeId,
+    node: NodeId,
+) -> Option<Unfit> {
+    if volume.replicas.contains(&node) {
+        Some(Unfit::HasReplica)
+    } else if volume.published.is_some_and(|it| it.node == node) {
+        Some(Unfit::Published)
+    } else {
+        catalog.misfit(id, node, Some(old)).map(Unfit::Misfit)
     }
 }
 
 /// What a node may fill, or why it takes no replica.
-fn free_bytes(catalog: &Catalog, reports: &Reports, node: NodeId) -> Result<u64, Unfit> {
+pub fn free_bytes(catalog: &Catalog, reports: &Reports, node: NodeId) -> Result<u64, Unfit> {
     let said = reports.get(&node);
     let said = said.filter(|it| it.process.is_registered(catalog, node));
     let said = said.filter(|_| !catalog.is_declared_off(node));
     let said = said.ok_or(Unfit::Silent)?;
+    if catalog.is_in_maintenance(node) {
+        return Err(Unfit::Maintenance);
+    }
     if said.is_at_limit {
         return Err(Unfit::AtLimit);
     }

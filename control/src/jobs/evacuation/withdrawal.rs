@@ -21,7 +21,7 @@ pub fn moves(catalog: &Catalog, reports: &Reports, old: NodeId) -> Vec<Move> {
 }
 
 impl Case<'_> {
-    fn withdraw(&self, new: NodeId) -> Move {
+    pub(super) fn withdraw(&self, new: NodeId) -> Move {
         if self.catalog.is_unproven(self.id) {
             return self.at(State::Blocked(Obstacle::Unproven), Some(new), None);
         }

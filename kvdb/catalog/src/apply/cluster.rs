@@ -165,6 +165,7 @@ impl Catalog {
             .collect();
         self.purge_for(&mut what, held);
         self.nodes.remove(&id);
+        self.upkeep.forget(id);
         if self.level > Level::FIRST {
             self.access.removed.insert(id);
         }

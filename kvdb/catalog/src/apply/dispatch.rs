@@ -28,6 +28,9 @@ impl Catalog {
                 let outcome = self.form(cluster_name, *cluster_id, domains, nodes, at_ms)?;
                 if !matches!(outcome, Outcome::Unchanged(_)) {
                     self.level = Level::FIRST.max(*level);
+                    // A cluster that rises to this level keeps rebuilds off.
+                    self.upkeep.rebuild_after_seconds = (self.level >= Level::THIRD)
+                        .then_some(crate::Upkeep::REBUILD_AFTER_SECONDS_DEFAULT);
                 }
                 Ok(outcome)
             }

@@ -12,6 +12,7 @@ mod evacuations;
 mod exports;
 mod flattening;
 mod intakes;
+mod purposes;
 mod repositories;
 mod restores;
 
@@ -22,7 +23,9 @@ use crate::command::{
     VolumeCommand,
 };
 use crate::level::Level;
-use crate::record::{Catalog, JobEnd, JobId, JobKind, JobOutcome, JobRecord, JobStage, Jobs};
+use crate::record::{
+    Catalog, JobEnd, JobId, JobKind, JobOutcome, JobRecord, JobStage, Jobs, Purpose,
+};
 use isthmus_engine::NodeId;
 use std::sync::Arc;
 
@@ -270,7 +273,13 @@ impl Catalog {
                 JobOutcome::Failed(it.to_owned())
             }),
             (JobKind::Evacuation(_), Some(why)) => JobOutcome::Failed(why.to_owned()),
-            (JobKind::Evacuation(it), None) => self.finish_evacuation(it.node, completed(job))?,
+            (JobKind::Evacuation(it), None) => {
+                let outcome = self.finish_evacuation(it.node, completed(job))?;
+                if self.take_next_source(id) {
+                    return Ok(Outcome::done(true));
+                }
+                outcome
+            }
             (JobKind::Flatten { .. }, Some(why)) => JobOutcome::Failed(why.to_owned()),
             (&JobKind::Flatten { volume }, None) => return self.finish_flatten(id, volume, at_ms),
         };
@@ -291,7 +300,11 @@ impl Catalog {
         let mut what = format!("cancels job {id} ({})", job.title);
         let undone = match job.kind {
             JobKind::Export(_) => true,
-            JobKind::Evacuation(_) => false,
+            JobKind::Evacuation(ref it) => {
+                let spared = (it.purpose == Purpose::Rebuild).then_some(it.node);
+                self.upkeep.spared.extend(spared);
+                false
+            }
             JobKind::Restore {
                 intake: Some(_), ..
             } => self.cancel_intake(id, cause.at_ms),

@@ -88,6 +88,9 @@ impl Catalog {
                 volume.name, domain.name
             )));
         }
+        if replaced.is_none() {
+            self.check_provisioning([node].into_iter(), volume.bytes)?;
+        }
         let mut what = format!(
             "added a replica of volume {} on {}",
             volume.name, record.name
@@ -178,6 +181,7 @@ impl Catalog {
                 && !self.is_rebooted(id, **replica)
         };
         let is_covered = volume.in_sync.iter().any(|replica| stays(&replica))
+            || (Mutation::RebuildWithoutSource.is_on() && self.upkeep.lost.contains(&node))
             || (Mutation::FinishMoveEarly.is_on() && volume.successors.contains_key(&node));
         let others = domain.map_or(0, |domain| self.holders_in(volume, domain).count() - 1);
         if others == 0 || (holds_something && !is_covered) {

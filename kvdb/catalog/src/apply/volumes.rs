@@ -60,6 +60,7 @@ impl Catalog {
         volume: VolumeRecord,
         at_ms: u64,
     ) -> Result<VolumeId, Refusal> {
+        self.check_provisioning(volume.lasting_replicas(), volume.bytes)?;
         let id = VolumeId(self.next_volume);
         self.next_volume = (id.0.checked_add(1))
             .ok_or_else(|| Refusal::Invalid("all volume ids are used up".to_owned()))?;
@@ -132,6 +133,7 @@ impl Catalog {
         if bytes == volume.bytes {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
+        self.check_provisioning(volume.lasting_replicas(), bytes - volume.bytes)?;
         let volume = self.volume_mut(id)?;
         let what = format!(
             "expanded volume {} from {} to {bytes} bytes",

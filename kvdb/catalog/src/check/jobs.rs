@@ -20,7 +20,7 @@ impl Catalog {
                 JobKind::Export(_) => rule(job.worker.is_some(), "an export has a worker"),
                 JobKind::Evacuation(it) => rule(
                     self.nodes.contains_key(&it.node)
-                        && self.jobs.evacuation_of(it.node).map(|it| it.0) == Some(id),
+                        && self.jobs.moving_off(it.node).map(|it| it.0) == Some(id),
                     "an evacuation is the only one of a member",
                 ),
                 JobKind::Flatten { volume } => rule(

@@ -70,6 +70,7 @@ struct ThirdLevel {
     protections: BTreeMap<String, crate::ProtectionRecord>,
     standby: BTreeMap<VolumeId, ()>,
     io_limits: BTreeMap<VolumeId, crate::IoLimits>,
+    upkeep: Option<crate::Upkeep>,
 }
 
 impl Additions {
@@ -147,6 +148,7 @@ impl Additions {
                     (!it.provenances.is_empty()).then(|| it.provenances.clone())
                 }),
                 repositories: catalog.repositories.clone().into_iter().collect(),
+                upkeep: Some(catalog.upkeep.clone()).filter(|it| *it != crate::Upkeep::default()),
                 adopted_sets: (catalog.schedules.iter())
                     .filter(|(_, it)| it.has_adopted_set)
                     .map(|(name, _)| name.clone())
@@ -176,6 +178,7 @@ impl Additions {
         catalog.unheard_images.heard = self.third.heard_images;
         catalog.jobs = Jobs::of(self.third.jobs, self.third.last_job);
         catalog.repositories = self.third.repositories.into_iter().collect();
+        catalog.upkeep = self.third.upkeep.unwrap_or_default();
         catalog.far = crate::Far {
             invitations: self.third.invitations.into_iter().collect(),
             peers: self.third.peers.into_iter().collect(),

@@ -306,6 +306,7 @@ forms! {
             = [Volume(V::CreatePlaced { name, bytes, block_bytes, policy, placement })];
         LimitVolume(volume: VolumeId, iops: Option<u64>, bytes_per_second: Option<u64>, burst_seconds: Option<u64>)
             = [Volume(V::Limit { volume, iops, bytes_per_second, burst_seconds })];
+        AboutUpkeep(command: Box<crate::UpkeepCommand>) = [Command::Upkeep(command)];
     }
 }
 

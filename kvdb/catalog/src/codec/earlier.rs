@@ -15,7 +15,7 @@ const SECOND_LEVEL: u16 = 11;
 /// Bytes that schemas 3 to 11 appended, when their fields are empty: one for each field.
 const UP_TO_SECOND_LEVEL: usize = 37;
 /// Fields that schema 12 appended.
-const THIRD_LEVEL_FIELDS: usize = 23;
+const THIRD_LEVEL_FIELDS: usize = 24;
 /// The fields added since the oldest schema, all empty. Only the level, the first field of schema 7, is not zero.
 const ADDED: [u8; UP_TO_SECOND_LEVEL + THIRD_LEVEL_FIELDS] = {
     let mut added = [0; _];

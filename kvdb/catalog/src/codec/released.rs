@@ -103,6 +103,7 @@ impl Released {
             schedules: imbl::OrdMap::new(),
             repositories: Default::default(),
             far: crate::Far::default(),
+            upkeep: crate::Upkeep::default(),
             jobs: crate::Jobs::default(),
             generation: self.generation,
             lineage: self.lineage,

@@ -102,7 +102,7 @@ pub enum MoveStep {
     },
     /// Removes the old replica, which the successor on this node replaces.
     Finish(NodeId),
-    /// Ends the move and keeps both replicas. Only a cancelled job does this.
+    /// Ends the move and keeps both replicas. Only for a cancelled job, or a deleted volume.
     Keep,
 }
 

@@ -56,6 +56,8 @@ pub struct Catalog {
     pub far: super::Far,
     /// Running jobs, and the last ones that ended.
     pub jobs: super::Jobs,
+    /// Rebuilds, maintenance and capacity.
+    pub upkeep: super::Upkeep,
     /// Who may reach the cluster.
     pub access: Access,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].

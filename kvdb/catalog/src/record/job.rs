@@ -38,7 +38,7 @@ pub struct JobRecord {
 /// The kinds of jobs, each with its arguments and its own state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobKind {
-    /// Moves all replicas off a node.
+    /// Moves replicas off a node.
     Evacuation(EvacuationJob),
     /// Holds snapshots while its worker sends a difference stream to a client.
     Export(ExportJob),
@@ -63,8 +63,10 @@ pub enum JobKind {
 /// The state of an evacuation. The moves under way are in [`crate::VolumeRecord::successors`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuationJob {
-    /// The node to empty.
+    /// The node that the replicas leave.
     pub node: NodeId,
+    /// Why they leave.
+    pub purpose: Purpose,
     /// Volumes whose primary is being relocated to the successor, for as long as that relocation lasts.
     pub switching: BTreeMap<VolumeId, Switch>,
     /// The finished moves, oldest first; at most [`crate::Catalog::VOLUMES_MAX`].
@@ -73,6 +75,28 @@ pub struct EvacuationJob {
     pub kept: Vec<VolumeId>,
     /// Targets that have failed for a volume. The job does not try them again, so two failing nodes can't take turns forever.
     pub failed: BTreeSet<(VolumeId, NodeId)>,
+}
+
+/// Why replicas leave a node (decision 79).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Purpose {
+    /// An operator empties it.
+    Evacuate,
+    /// It is gone.
+    Rebuild,
+    /// It is fuller than others. The job takes the plan's sources one after the other.
+    Rebalance(RebalancePlan),
+}
+
+/// For each source, the volumes that leave it and their targets. Clones are not listed: they follow their origin.
+pub type RebalancePlan = BTreeMap<NodeId, BTreeMap<VolumeId, NodeId>>;
+
+impl Purpose {
+    /// Whether only some replicas leave.
+    #[must_use]
+    pub fn is_rebalance(&self) -> bool {
+        matches!(self, Purpose::Rebalance(_))
+    }
 }
 
 /// What an export reads.
@@ -102,6 +126,8 @@ pub struct Switch {
 pub struct MovedReplica {
     /// Its volume.
     pub volume: VolumeId,
+    /// Its old node.
+    pub from: NodeId,
     /// Its new node.
     pub to: NodeId,
     /// The space that it took.

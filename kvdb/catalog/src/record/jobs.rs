@@ -1,6 +1,6 @@
 //! The running jobs, and a bounded history of ended ones.
 
-use super::job::{JobKind, JobRecord};
+use super::job::{EvacuationJob, JobKind, JobRecord, Purpose};
 use super::repository::{BackupTask, RepositoryJob};
 use crate::job_id::JobId;
 use imbl::{OrdMap, Vector};
@@ -43,10 +43,20 @@ impl Jobs {
         ended.chain(self.running())
     }
 
-    /// The node's newest evacuation.
+    /// The node's newest evacuation by an operator.
     #[must_use]
     pub fn evacuation_of(&self, node: NodeId) -> Option<(JobId, &JobRecord)> {
-        (self.iter()).rfind(|(_, job)| job.evacuation().is_some_and(|it| it.node == node))
+        (self.iter()).rfind(|(_, job)| {
+            job.evacuation()
+                .is_some_and(|it| it.node == node && it.purpose == Purpose::Evacuate)
+        })
+    }
+
+    /// The running job that moves replicas off the node, for any purpose.
+    #[must_use]
+    pub fn moving_off(&self, node: NodeId) -> Option<(JobId, &EvacuationJob)> {
+        self.running()
+            .find_map(|(id, job)| Some((id, job.evacuation().filter(|it| it.node == node)?)))
     }
 
     /// The volume's newest restore.

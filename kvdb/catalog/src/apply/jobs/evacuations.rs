@@ -3,12 +3,11 @@
 use super::completed;
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
-use crate::command::{Cause, MoveStep};
+use crate::command::MoveStep;
 use crate::record::{
-    Catalog, EvacuationJob, JobId, JobKind, JobOutcome, JobRecord, JobStage, MovedReplica, Switch,
+    Catalog, EvacuationJob, JobId, JobKind, JobOutcome, JobRecord, MovedReplica, Purpose, Switch,
 };
 use isthmus_engine::{NodeId, VolumeId};
-use std::collections::{BTreeMap, BTreeSet};
 
 impl Catalog {
     /// Whether an evacuation moves the volume. A deleted one moves only if a live volume is of its family; the others are erased when
@@ -48,28 +47,6 @@ impl Catalog {
         })
     }
 
-    pub(super) fn begin_evacuation(
-        &mut self,
-        node: NodeId,
-        cause: &Cause,
-    ) -> Result<Outcome, Refusal> {
-        let record = self.nodes.get(&node).ok_or(Refusal::UnknownNode(node))?;
-        if (self.jobs.evacuation_of(node)).is_some_and(|(_, job)| job.end.is_none()) {
-            return Ok(Outcome::done(false));
-        }
-        self.check_room_for_job()?;
-        let title = format!("evacuate node {}", record.name);
-        let kind = JobKind::Evacuation(EvacuationJob {
-            node,
-            switching: BTreeMap::new(),
-            moved: Vec::new(),
-            kept: Vec::new(),
-            failed: BTreeSet::new(),
-        });
-        let what = self.begin_job(kind, title, JobStage::Moving, cause);
-        Ok(Outcome::Audited(Answer::Done, what))
-    }
-
     pub(super) fn move_replica(
         &mut self,
         (id, fence): (JobId, u64),
@@ -85,6 +62,13 @@ impl Catalog {
         let (record, is_cancelled) = (self.volume(volume)?, job.cancelled_by.is_some());
         let successor = record.successors.get(&old).copied();
         match step {
+            MoveStep::Begin(new) if !is_cancelled && evacuation.purpose.is_rebalance() => {
+                // The source goes on taking new volumes.
+                let was_evacuated = self.node_mut(old)?.is_evacuated;
+                let outcome = self.replace_replica(volume, old, new, at_ms)?;
+                self.node_mut(old)?.is_evacuated = was_evacuated;
+                Ok(outcome)
+            }
             MoveStep::Begin(new) if !is_cancelled => self.replace_replica(volume, old, new, at_ms),
             MoveStep::Withdraw { target, stays } if successor == Some(target) => {
                 let outcome =
@@ -114,14 +98,19 @@ impl Catalog {
                 self.edit_evacuation(id, |it| {
                     it.switching.remove(&volume);
                     it.failed.retain(|(of, _)| *of != volume);
-                    it.moved.push(MovedReplica { volume, to, bytes });
+                    it.moved.push(MovedReplica {
+                        volume,
+                        from: old,
+                        to,
+                        bytes,
+                    });
                     it.moved.truncate(Catalog::VOLUMES_MAX);
                 });
                 Ok(outcome)
             }
             // Two controllers finish moves, and may decide so at the same time.
             MoveStep::Finish(_) if !record.replicas.contains(&old) => Ok(Outcome::done(false)),
-            MoveStep::Keep if is_cancelled => {
+            MoveStep::Keep if is_cancelled || self.is_deleted(volume) => {
                 let new = self.node_name(successor.ok_or_else(refusal)?);
                 let (name, on) = (&record.name, self.node_name(old));
                 let what = format!("volume {name} keeps its replicas on both {on} and {new}");
@@ -143,16 +132,21 @@ impl Catalog {
         outcome: JobOutcome,
     ) -> Result<JobOutcome, Refusal> {
         let is_cancelled = outcome == JobOutcome::Cancelled;
-        let left = self.volumes.iter().find(|(id, volume)| match is_cancelled {
-            true => volume.successors.contains_key(&node),
-            false => volume.replicas.contains(&node) && self.is_worth_moving(**id),
-        });
+        let is_rebalance =
+            (self.jobs.moving_off(node)).is_some_and(|(_, it)| it.purpose.is_rebalance());
+        let left = self
+            .volumes
+            .iter()
+            .find(|(id, volume)| match is_cancelled || is_rebalance {
+                true => volume.successors.contains_key(&node),
+                false => volume.replicas.contains(&node) && self.is_worth_moving(**id),
+            });
         if let Some((_, volume)) = left {
             let (name, node) = (&volume.name, self.node_name(node));
             let why = format!("the evacuation of {node} has yet to deal with volume {name}");
             return Err(Refusal::Invalid(why));
         }
-        if is_cancelled {
+        if is_cancelled && !is_rebalance {
             self.node_mut(node)?.is_evacuated = false;
         }
         Ok(outcome)
@@ -181,8 +175,11 @@ impl Catalog {
         // The forced catalog may have missed that the job was cancelled.
         is_forced.then(|| {
             JobOutcome::Failed(format!(
-                "a generation was forced; recover the volumes, then run domain-ctl evacuate node {} again, or undo the moves that had begun with domain-ctl remove replica",
-                self.node_name(evacuation.node)
+                "a generation was forced; recover the volumes, then run domain-ctl {} again, or undo the moves that had begun with domain-ctl remove replica",
+match evacuation.purpose {
+Purpose::Rebalance(_) => "rebalance".to_owned(),
+Purpose::Evacuate | Purpose::Rebuild => format!("evacuate node {}", self.node_name(evacuation.node)),
+}
             ))
         })
     }

@@ -1,0 +1,74 @@
+//! The handlers for settings, capacity, maintenance and rebalancing.
+
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::context::{Api, earlier, propose};
+use crate::gather::{self, facts, facts_of_nodes};
+use crate::handler::{Call, Handler, Reply};
+use isthmus_advice::jobs;
+use isthmus_advice::upkeep::{capacity, maintenance, rebalance, settings};
+use isthmus_api::{Rebalance, endpoints};
+use std::sync::Arc;
+
+impl Handler for endpoints::get_settings {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
+        Ok(settings::shown(&catalog, observed))
+    }
+}
+
+impl Handler for endpoints::change_settings {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
+        let command = settings::change(&facts_of_nodes(cluster).await, &self.body)?;
+        propose(&api, call.id, cause, command).await?;
+        let (catalog, observed) = gather::catalog(cluster).await;
+        Ok(settings::shown(&catalog, observed))
+    }
+}
+
+impl Handler for endpoints::get_capacity {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        Ok(capacity::list(&match self.query.brief {
+            true => facts_of_nodes(api.cluster.as_ref()).await,
+            false => facts(api.cluster.as_ref()).await,
+        }))
+    }
+}
+
+impl Handler for endpoints::list_maintenance {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+        Ok(maintenance::list(&facts(api.cluster.as_ref()).await))
+    }
+}
+
+impl Handler for endpoints::change_maintenance {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
+        cluster.confirmed(DECIDED_WITHIN).await?;
+        let command = maintenance::change(&facts(cluster).await, &self.body)?;
+        propose(&api, call.id, cause, command).await?;
+        Ok(maintenance::list(&facts(cluster).await))
+    }
+}
+
+impl Handler for endpoints::rebalance {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
+        let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
+        let facts = facts(cluster).await;
+        let mut job = earlier(&catalog, call.id).and_then(|_| rebalance::newest_job(&catalog));
+        let (moves, command) = match &job {
+            Some(id) => (jobs::one(&facts, id)?.job.moves, None),
+            None => rebalance::plan(&facts)?,
+        };
+        if let Some(command) = command.filter(|_| !self.body.dry_run) {
+            propose(&api, call.id, cause, command).await?;
+            job = rebalance::newest_job(&*cluster.confirmed(DECIDED_WITHIN).await?);
+        }
+        Ok(Rebalance {
+            moves,
+            job,
+            observed: facts.observed(),
+        })
+    }
+}

@@ -1,0 +1,6 @@
+//! Views and plans for looking after a cluster (decision 79): [`settings`], [`maintenance`], [`rebalance`] and [`capacity`].
+
+pub mod capacity;
+pub mod maintenance;
+pub mod rebalance;
+pub mod settings;

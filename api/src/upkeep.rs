@@ -1,0 +1,90 @@
+//! The cluster's settings, maintenance, and rebalancing.
+
+use crate::evacuation::ReplicaMove;
+use crate::observed::Observed;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The settings of the whole cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ClusterSettings {
+    /// The replicas of a node that has been gone for this long are rebuilt on other nodes; 0 for never.
+    pub rebuild_after_seconds: u32,
+    /// The most that a site may have provisioned, in percent of its disks; 0 for no limit.
+    pub overcommit_limit_percent: u32,
+    /// When this was observed, and whether a majority confirmed it.
+    pub observed: Observed,
+}
+
+/// Changes the settings that are given.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct ChangeSettings {
+    /// From 5 seconds to 30 days; 0 turns rebuilds off.
+    pub rebuild_after_seconds: Option<u32>,
+    /// From 10 to 100,000; 0 removes the limit.
+    pub overcommit_limit_percent: Option<u32>,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
+/// Begins, extends or ends the maintenance of a node or a machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeMaintenance {
+    /// The name of the node or the machine.
+    pub name: String,
+    /// Whether the name is a machine's.
+    #[serde(default)]
+    pub machine: bool,
+    /// How long the maintenance lasts from now, at most 7 days; 0 ends it.
+    pub seconds: u32,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A node in maintenance. It can be stopped once nothing is moving and there is no obstacle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Maintenance {
+    /// The node's name.
+    pub node: String,
+    /// The name of its machine.
+    pub machine: String,
+    /// When the maintenance expires, in ms since 1970.
+    pub until_ms: u64,
+    /// The number of primaries that are still moving away.
+    pub moving: u32,
+    /// The harm that stopping the node would do, and how to avoid it; at most 10.
+    pub obstacles: Vec<String>,
+}
+
+/// The nodes in maintenance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MaintenanceList {
+    /// The nodes.
+    pub items: Vec<Maintenance>,
+    /// When this was observed, and whether a majority confirmed it.
+    pub observed: Observed,
+}
+
+/// Evens out how full the disks of each site are.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct BeginRebalance {
+    /// Show the plan, and change nothing.
+    pub dry_run: bool,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
+/// The plan of a rebalancing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Rebalance {
+    /// The moves; empty if none would help.
+    pub moves: Vec<ReplicaMove>,
+    /// The job that makes them; null for a dry run, or without moves.
+    pub job: Option<String>,
+    /// When this was observed, and whether a majority confirmed it.
+    pub observed: Observed,
+}

@@ -1,0 +1,7 @@
+//! The controllers by which a cluster looks after itself (decision 79). The jobs that move the replicas are in [`crate::jobs::evacuation`].
+//!
+//! Reading order: [`rebuilds`], [`maintenance`], [`usage`].
+
+pub mod maintenance;
+pub mod rebuilds;
+pub mod usage;

@@ -1,0 +1,48 @@
+//! Commands about rebuilds, rebalancing, maintenance and capacity.
+
+use crate::record::RebalancePlan;
+use isthmus_engine::{DomainId, NodeId, VolumeId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// About the cluster's [`crate::Upkeep`]. Stored as it is, so new variants go last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UpkeepCommand {
+    /// Changes the settings that are given. Zero turns one off.
+    Configure {
+        /// See [`crate::Upkeep::rebuild_after_seconds`].
+        rebuild_after_seconds: Option<u32>,
+        /// See [`crate::Upkeep::overcommit_percent_max`].
+        overcommit_percent_max: Option<u32>,
+        /// The sizes of the disks that answer.
+        disk_bytes: BTreeMap<NodeId, u64>,
+    },
+    /// Begins the rebuild of a node that is gone, if it [may be rebuilt](crate::Catalog::may_rebuild).
+    Rebuild(NodeId),
+    /// A lost node is back: cancels its rebuild, and lets it take new replicas.
+    Returned(NodeId),
+    /// Begins a job that makes these moves.
+    Rebalance(RebalancePlan),
+    /// Begins or extends a maintenance.
+    BeginMaintenance {
+        /// Its nodes.
+        nodes: BTreeSet<NodeId>,
+        /// When it expires, in ms since 1970.
+        until_ms: u64,
+        /// The new primaries of the volumes that these nodes serve.
+        primaries: BTreeMap<VolumeId, NodeId>,
+    },
+    /// Ends the maintenance of these nodes.
+    EndMaintenance(BTreeSet<NodeId>),
+    /// Ends each maintenance that expires by this time, in ms since 1970.
+    ExpireMaintenance(u64),
+    /// Records the sizes of disks.
+    NoteDisks(BTreeMap<NodeId, u64>),
+    /// Records the bytes of data at each site.
+    NoteUsage {
+        /// When they were measured, in ms since 1970.
+        at_ms: u64,
+        /// The bytes.
+        sites: BTreeMap<DomainId, u64>,
+    },
+}
