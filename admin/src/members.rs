@@ -10,7 +10,7 @@ use crate::snapshots::origins;
 use crate::{gather, room};
 use isthmus_advice::facts::{node_named, volume_named};
 use isthmus_advice::observation::reports;
-use isthmus_advice::{links, nodes};
+use isthmus_advice::{links, nodes, placement};
 use isthmus_api::{ApiError, LinkAction, NodeFenced, NodeRemoved, endpoints};
 use isthmus_catalog::{Answer, Command, NodeCommand, ReplicaCommand};
 use isthmus_control::places::removal;
@@ -86,6 +86,7 @@ impl Handler for endpoints::label_node {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        placement::check_level(&catalog)?;
         let (node, changes) = (node_named(&catalog, &self.name)?, self.body.labels);
         propose(
             &api,

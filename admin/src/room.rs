@@ -1,11 +1,11 @@
 //! A new replica goes only where there is room, and is reported only if it could be made. A node that is silent, or of the first release,
 //! objects to nothing: volumes can be created while a site is down.
 
-use crate::access::{ClusterAccess, Objections, Question};
+use crate::access::{ClusterAccess, DECIDED_WITHIN, Objections, Question};
 use crate::context::earlier;
 use crate::errors::HttpError;
 use isthmus_advice::facts::volume_named;
-use isthmus_advice::placement::{disks, has_choice};
+use isthmus_advice::placement::{check_level, disks, has_choice};
 use isthmus_api::{ApiError, CreateVolume};
 use isthmus_catalog::{Catalog, DomainRole, DomainState, Placement, RequestId, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
@@ -21,6 +21,9 @@ pub async fn placement(
     placement
         .selector()
         .map_err(|cure| HttpError::field("disk_selector", cure))?;
+    if placement.disk_selector.is_some() {
+        check_level(&*cluster.confirmed(DECIDED_WITHIN).await?)?;
+    }
     if has_choice(&cluster.local()) {
         let observations = cluster.observe_some(Span::NONE).await;
         placement.disks = disks(&cluster.local(), &observations);

@@ -70,8 +70,8 @@ fn a_machine_spreads_volumes_over_its_disks_and_is_evacuated_as_one() {
     refused(&cluster, "evacuate machine a1", "of the same machine");
     add_store(&mut cluster);
     refused(&cluster, "evacuate machine a1", "disk selector");
+    assert_eq!(holders(&cluster, DEMO), ["a1", "b1"], "nothing has begun");
     cluster.done(&words("label node store-3 tier=nvme"));
-    println!("{}", cluster.done(&words("get nodes")));
     println!("{}", cluster.done(&words("evacuate machine a1")));
     for volume in [DEMO, "second", "fast"] {
         assert_eq!(holders(&cluster, volume), ["b1", "store-3"]);
