@@ -1,6 +1,6 @@
 //! I/O limits, from classes and the command line to real clients. `node/nbd/tests/throttle.rs` checks the rates on simulated time.
 
-use crate::requests::{MIB, fill, map};
+use crate::requests::{MIB, SOON, fill, map};
 use crate::used::Used;
 use isthmus_api::IoLimits;
 use isthmus_csi_interface::v1::ControllerModifyVolumeRequest;
@@ -118,7 +118,7 @@ fn long_fio_stays_within_the_limits_and_its_backlog_is_not_reported() {
                 serde_json::from_str(&control("status -o json")).unwrap();
             let findings = status.verdict.unwrap().findings;
             assert!(
-                findings.iter().all(|it| it.volumes.is_empty()),
+                findings.iter().all(|it| !it.text.contains("I/O waits for")),
                 "{findings:?}"
             );
         }
@@ -129,4 +129,19 @@ fn long_fio_stays_within_the_limits_and_its_backlog_is_not_reported() {
         println!("{limits}: {iops} of {expected} IOPS");
         assert!(iops <= expected * 1.05);
     }
+
+    // This ends before fio is killed only if a connected client gets the new limit.
+    control("create volume slow --size 16MiB --max-iops 10");
+    let line = format!(
+        "--name=job --ioengine=nbd --uri=nbd://127.0.0.1:{}/slow --size=16m --rw=write --iodepth=32",
+        ports.base
+    );
+    let fio = thread::spawn(move || run("fio", &words(&line)));
+    tests::patience::wait_until("fio writes", SOON, || {
+        let volume: isthmus_api::Volume =
+            serde_json::from_str(&control("describe volume slow -o json")).unwrap();
+        volume.used_bytes.filter(|it| *it > 0)
+    });
+    control("set volume slow --max-iops none");
+    fio.join().unwrap();
 }
