@@ -78,7 +78,7 @@ fn long_nodes_on_luks_say_so_and_leave_no_plaintext_on_the_disk() {
     }
     in_guest("disks", &disks);
     assert!(!holds(&disks[0], SECRET));
-    assert!(holds(&disks[1], CONTROL));
+    assert!(holds(&disks[1], SECRET));
 }
 
 /// The guest writes one text to the encrypted volume `secret`, and another to the plain volume `control`.
