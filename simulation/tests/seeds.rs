@@ -240,7 +240,7 @@ fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .filter(|(_, scenario)| scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })))
         .filter(|(_, scenario)| scenario.length() < short_or_long(800, usize::MAX))
-        .take(short_or_long(3, 60))
+        .take(short_or_long(8, 60))
         .collect();
     let totals = run_all(&scenarios);
     println!("{totals:?}");

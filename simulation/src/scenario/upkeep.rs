@@ -33,13 +33,15 @@ pub fn add(scenario: &mut Scenario) {
     if !scenario.has_snapshots() && random.chance(1, 3) {
         snapshots::add(scenario, random);
     }
+    let quiet_site = random.chance(2, 3).then(|| quiet_a_site(scenario, random));
     let seconds = 1 + random.below(3) as u32;
     let mut wishes =
         Vec::from([SECOND / 10, 2 * SECOND].map(|at| (at, Wish::RebuildAfter { seconds })));
     for _ in 0..1 + random.below(2) {
         let (site, at_us) = (random.below(2) as usize, random.below(end - 10 * SECOND));
+        let site = quiet_site.unwrap_or(site);
         let (node, for_us) = (
-            site + 3 * random.below(2) as usize,
+            site + 3 * usize::from(random.chance(1, 4)),
             (4 + random.below(6)) * SECOND,
         );
         let mut kill = |node, at_us, for_us| {
@@ -73,4 +75,16 @@ pub fn add(scenario: &mut Scenario) {
     scenario.wishes.retain(|planned| planned.at_us < end);
     scenario.wishes.sort_by_key(|planned| planned.at_us);
     scenario.faults.sort_by_key(|planned| planned.at_us);
+}
+
+/// A rebuild ends only if the lost node is no primary and kvdb works. So this takes one site's clients and most faults away.
+fn quiet_a_site(scenario: &mut Scenario, random: &mut Random) -> usize {
+    let site = random.below(2) as usize;
+    let visits = scenario.clients.iter_mut().flat_map(|it| &mut it.visits);
+    for visit in visits.filter(|it| it.node % 3 == site) {
+        visit.node = visit.node - site + (1 - site);
+    }
+    (scenario.volumes.iter_mut()).for_each(|volume| volume.degrade = true);
+    scenario.faults.retain(|_| random.chance(1, 8));
+    site
 }
