@@ -6,6 +6,7 @@
 mod proposer;
 
 use crate::job_progress::JobProgress;
+use crate::links::FEW_PEERS;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_advice::observation::reports;
 use isthmus_catalog::Catalog;
@@ -128,10 +129,12 @@ async fn see<A: ClusterAccess>(cluster: Arc<A>, turn: Turn) -> Progress {
         Detail::Nodes => Some(Span::NONE),
         Detail::Replicas => Some(Span::ALL),
     };
+    // In a small cluster the links cost little, and `status` shows them as a silent node's last report.
+    let has_links = cluster.local().nodes.len() <= FEW_PEERS;
     let observed = async {
         match span {
             None => BTreeMap::new(),
-            Some(span) => cluster.observe_some(span).await,
+            Some(span) => cluster.observe_some(Span { has_links, ..span }).await,
         }
     };
     let (catalog, observations) = tokio::join!(cluster.confirmed(SHOWN_WITHIN), observed);

@@ -1,4 +1,4 @@
-//! The links to the other nodes: each is probed once a second, by a call that goes the way of all others, and judged by what the last probes say.
+//! The links to the other nodes: each is probed once a second (a healthy one of many less often), by a call that goes the way of all others, and judged by what the last probes say.
 //!
 //! A link that is too slow is reported: its state, with the reason and since when, here, in the API and in the metrics, and one line in the log
 //! when it changes. What else is done about it the configuration says (`docs/decisions/0022-latency-fence.md`): `refuse-new` is up to whoever
@@ -25,7 +25,7 @@ use history::History;
 use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState, PathFault, SeenKind};
 use isthmus_catalog::Level;
 use isthmus_engine::NodeId;
-use isthmus_kvdb::Kvdb;
+use isthmus_kvdb::{Kvdb, to_beat};
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
 use isthmusd_data_path::peers::Known;
@@ -42,8 +42,13 @@ use window::Window;
 
 /// How often a link is probed; for so long, too, an answer is waited for.
 const PERIOD: Duration = Duration::from_secs(1);
-/// How often the paths of a healthy link are probed. A node with more than ten peers probes one link a second.
+/// How often the paths of a healthy link are probed.
 const PATHS_PERIOD: Duration = Duration::from_secs(10);
+
+/// With more peers than this, a node spends less on each: its idle cost must not grow with the cluster (docs/machines.md).
+pub const FEW_PEERS: usize = 8;
+/// Such a node probes about so many healthy links each second.
+const PROBES_PER_PERIOD: usize = 2;
 
 /// What is done about links that are too slow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -228,6 +233,7 @@ impl Links {
     /// The same, as a node says it.
     pub fn runtime(&self, outlet: &Outlet) -> Vec<LinkRuntime> {
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let spacing = self.spacing();
         let links = self.list().into_iter().map(|(peer, figures)| LinkRuntime {
             peer: peer.0,
             state: figures.state,
@@ -245,7 +251,7 @@ impl Links {
             max_rtt_us: microseconds(self.limits.round_trip_max),
             action: self.actions.action,
             kept_out: figures.kept_out,
-            history: figures.history.points(),
+            history: figures.history.last_points(spacing),
             changes: figures.history.changes(),
             fault: figures.fault,
         });
@@ -270,10 +276,8 @@ impl Links {
             };
             let fault = findings.probe(&paths, &self.name, name).await;
             self.note_fault(peer, fault);
-            let peers = u32::try_from(self.probed.lock().len()).unwrap_or(u32::MAX);
-            findings
-                .pause(&paths, PATHS_PERIOD.max(PERIOD * peers))
-                .await;
+
+            findings.pause(&paths, PATHS_PERIOD * self.spacing()).await;
         }
     }
 
@@ -313,7 +317,35 @@ impl Links {
                 .await;
             let took = answer.ok().map(|_| sent.elapsed());
             self.note(&mut probed, sent.duration_since(begun), took);
+            if probed.window.is_calm() && !probed.fence.keeps_out() && self.rest(peer).await {
+                probed.window.interrupt();
+                period.reset_immediately();
+            }
         }
+    }
+
+    /// The periods between two probes of a healthy link.
+    fn spacing(&self) -> u32 {
+        match self.probed.lock().len() {
+            ..=FEW_PEERS => 1,
+            peers => u32::try_from(peers / PROBES_PER_PERIOD).unwrap_or(u32::MAX),
+        }
+    }
+
+    /// With many peers, waits for this link's next turn or the end of its session. Returns whether there are that many.
+    async fn rest(&self, peer: NodeId) -> bool {
+        let spacing = self.spacing();
+        let Some(transport) = self.outlet.transport().filter(|_| spacing > 1) else {
+            return false;
+        };
+        let session = transport.connected(peer);
+        for _ in 0..spacing {
+            tokio::time::sleep(to_beat(PERIOD)).await;
+            if transport.connected(peer) != session {
+                break;
+            }
+        }
+        true
     }
 
     fn note(&self, probed: &mut Probed, at: Duration, took: Option<Duration>) {

@@ -122,7 +122,10 @@ impl OwnState {
             store_bytes_total: space.map(|space| space.total_bytes),
             store_bytes_free: space.map(|space| space.free_bytes),
             store_bytes_used: space.map(|space| space.used_bytes),
-            links: self.links.runtime(&self.outlet),
+            links: match span.has_links {
+                true => self.links.runtime(&self.outlet),
+                false => Vec::new(),
+            },
             certificates: Some(Box::new(report::runtime(&self.keeper))),
             problems: self.problems(state.disk_hangs_for),
             terms: Some(isthmus_api::Terms {

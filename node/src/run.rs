@@ -459,6 +459,9 @@ fn start_transport(
     settings.founding = own.founding.mark();
     settings.address = Some(config.this_member().peer_address.to_string());
     settings.peers = others(config).collect();
+    if own.neighbours.now().len().max(settings.peers.len()) > crate::links::FEW_PEERS {
+        settings.spare_keep_alives();
+    }
     settings.bulk = match config.link.bulk {
         isthmus_config::Bulk::Tls => isthmus_transport::Bulk::Tls,
         isthmus_config::Bulk::Quic => isthmus_transport::Bulk::Quic,

@@ -661,6 +661,22 @@ impl Cluster {
             .id()
     }
 
+    /// The names and process ids of all nodes that run.
+    #[must_use]
+    pub fn process_ids(&self) -> Vec<(&str, u32)> {
+        let workers = self
+            .workers
+            .iter()
+            .map(|(worker, it)| (worker.name.as_str(), it));
+        let all = Node::ALL
+            .map(Node::name)
+            .into_iter()
+            .zip(&self.processes)
+            .chain(workers);
+        all.filter_map(|(name, it)| Some((name, it.as_ref()?.id())))
+            .collect()
+    }
+
     fn print_logs(&self) {
         let workers = self.workers.iter().map(|(worker, _)| worker.name.as_str());
         for name in Node::ALL.map(Node::name).into_iter().chain(workers) {

@@ -1,7 +1,7 @@
 //! What a node says of its replicas comes in pages, so that no answer, and no pause of its data thread, grows with their number.
 //!
 //! ```text
-//! first volume u64 | count u32
+//! first volume u64 | count u32 | optionally 1 u8: without the links
 //! ```
 //! An empty question asks for all. The first release asks so, and answers any question with all.
 
@@ -15,6 +15,8 @@ pub struct Span {
     pub first: VolumeId,
     /// So many at most.
     pub count: usize,
+    /// Whether the answer has the node's links. Across a cluster, those grow with the square of its nodes.
+    pub has_links: bool,
 }
 
 impl Span {
@@ -22,11 +24,13 @@ impl Span {
     pub const ALL: Span = Span {
         first: VolumeId(0),
         count: 1 << 16,
+        has_links: true,
     };
     /// Only what the node says of itself.
     pub const NONE: Span = Span {
         first: VolumeId(0),
         count: 0,
+        has_links: true,
     };
 
     /// That of one volume, if the node holds it.
@@ -34,13 +38,15 @@ impl Span {
         Span {
             first: volume,
             count: 1,
+            has_links: true,
         }
     }
 
     /// As a question to a peer.
     pub fn encode(self) -> Bytes {
         let count = u32::try_from(self.count).unwrap_or(u32::MAX);
-        [&self.first.0.to_le_bytes()[..], &count.to_le_bytes()]
+        let flag: &[u8] = if self.has_links { &[] } else { &[1] };
+        [&self.first.0.to_le_bytes()[..], &count.to_le_bytes(), flag]
             .concat()
             .into()
     }
@@ -51,6 +57,7 @@ impl Span {
             Some(Span {
                 first: VolumeId(u64::from_le_bytes(*first)),
                 count: u32::from_le_bytes(*rest.first_chunk()?) as usize,
+                has_links: rest.get(4) != Some(&1),
             })
         });
         span.unwrap_or(Span::ALL)

@@ -54,6 +54,15 @@ impl History {
         self.points.iter().copied().collect()
     }
 
+    /// The newest points: all of them for a `spacing` of 1, and as many fewer as the probes are further apart.
+    pub fn last_points(&self, spacing: u32) -> Vec<RoundTrip> {
+        let older = self
+            .points
+            .len()
+            .saturating_sub(POINTS_MAX.div_ceil(spacing as usize));
+        self.points.iter().skip(older).copied().collect()
+    }
+
     /// The changes, oldest first.
     pub fn changes(&self) -> Vec<LinkChange> {
         self.changes.iter().cloned().collect()

@@ -106,7 +106,7 @@ impl Findings {
             (None, present) => {
                 let begun = Instant::now();
                 while begun.elapsed() < period && session() == present {
-                    sleep(SESSION_CHECK).await;
+                    sleep(isthmus_kvdb::to_beat(SESSION_CHECK)).await;
                 }
             }
         }

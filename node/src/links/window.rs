@@ -59,6 +59,19 @@ impl Window {
         std::mem::replace(&mut self.state, state) != state
     }
 
+    /// Whether the link is good, and its last few probes were all answered in time.
+    pub fn is_calm(&self) -> bool {
+        let recent = self.probes.iter().rev().take(LOST_IN_A_ROW);
+        let quick =
+            recent.filter(|(_, took)| took.is_some_and(|it| it <= self.limits.round_trip_max));
+        self.state == LinkState::Good && quick.count() == LOST_IN_A_ROW
+    }
+
+    /// Probing has paused. The link counts as too slow only after a whole window without a pause.
+    pub fn interrupt(&mut self) {
+        self.first = None;
+    }
+
     fn judge(&self, now: Duration) -> (LinkState, String) {
         let recent = self.probes.iter().rev().take(LOST_IN_A_ROW);
         let lost = recent.filter(|(_, took)| took.is_none()).count();
@@ -175,6 +188,20 @@ mod tests {
             "once half of the window is good"
         );
         assert_eq!(window.state().1, "");
+    }
+
+    #[test]
+    fn after_a_pause_one_slow_answer_only_ends_the_calm() {
+        let mut window = Window::new(LIMITS);
+        probe(&mut window, 0, 3, Some(ms(2)));
+        assert!(window.is_calm());
+        window.interrupt();
+        assert_eq!(probe(&mut window, 40, 1, Some(ms(50))), []);
+        assert!(!window.is_calm());
+        assert_eq!(
+            probe(&mut window, 41, 40, Some(ms(50))),
+            [(70, LinkState::LatencyExceeded)]
+        );
     }
 
     #[test]

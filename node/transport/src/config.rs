@@ -52,6 +52,12 @@ pub struct Config {
 }
 
 impl Config {
+    /// For a node with many peers: a fifth of the keep-alives. A peer may still stall for as long, so its loss is noticed later.
+    pub fn spare_keep_alives(&mut self) {
+        self.idle_timeout += self.keep_alive * 4;
+        self.keep_alive *= 5;
+    }
+
     /// A configuration without peers, with bulk over TLS, an idle time-out of 2 s, a keep-alive of 300 ms, 64 MiB for each
     /// queue, and 2 GiB for that of mirrored writes.
     #[must_use]

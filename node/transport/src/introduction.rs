@@ -49,6 +49,9 @@ pub(crate) async fn repeat(shared: Arc<Shared>, peer: Arc<Peer>) {
     let Some(own) = &shared.address else { return };
     shared.admitted_by(&peer).await;
     while !peer.is_forgotten() {
+        if let Some(over) = peer.session().map(|it| it.over()) {
+            over.await;
+        }
         sleep(shared.shortened(PERIOD)).await;
         if peer.session().is_some() {
             continue;

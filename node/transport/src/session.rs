@@ -156,7 +156,7 @@ impl Session {
     }
 
     /// Done when the session is over.
-    pub(crate) fn over(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub(crate) fn over(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut over = self.over.subscribe();
         async move {
             // An error means that the session was dropped, which is its end, too.
