@@ -183,7 +183,7 @@ groups:
           description: "The link is, or recently was, slower than max_rtt_ms. New writes are stored at only one site."
           runbook: docs/runbook.md#isthmusreplicaskeptout
       - alert: IsthmusLinkLossy
-        expr: (rate(isthmus_link_probes_lost_total[5m]) > 0.02 or rate(isthmus_link_retransmits_total[5m]) > 5) unless on (peer) max_over_time(isthmus_maintenance[5m])
+        expr: (rate(isthmus_link_probes_lost_total[5m]) / rate(isthmus_link_probes_total[5m]) > 0.02 or rate(isthmus_link_retransmits_total[5m]) > 5) unless on (peer) max_over_time(isthmus_maintenance[5m])
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -72,7 +72,9 @@ pub async fn join(
         // A start names only the id, and would replace the store of the node that owns it. Older peers have not checked the claim.
         add(&kvdb, &config).await?;
     }
-    if !is_member && config.machine.is_some() {
+    let is_waiting =
+        (kvdb.catalog().nodes.get(&store.node)).is_some_and(|it| it.incarnation.is_none());
+    if (!is_member || is_waiting) && config.machine.is_some() {
         // Before the start, which makes the node a place for replicas. Below level 3, the node waits here.
         propose(
             &kvdb,

@@ -116,7 +116,7 @@ series! {
     LINK_HOLD_DOWN = Gauge "isthmus_link_hold_down_seconds_left" LINK, "How much longer the link must stay healthy before excluded replicas rejoin; 0 if none are excluded. Absent while the link is unhealthy.";
     LINK_RTT = Gauge "isthmus_link_rtt_seconds" ["node", "peer", "quantile"], "Median and 99th percentile of probe round-trip time over the last 60 s.";
     LINK_TRANSPORT_RTT = Gauge "isthmus_link_transport_rtt_seconds" LINK, "Round-trip time estimated by the control connection.";
-    LINK_PROBES = Counter "isthmus_link_probes_total" LINK, "Probes sent, one a second.";
+    LINK_PROBES = Counter "isthmus_link_probes_total" LINK, "Probes sent: one a second, or fewer to a healthy one of many peers.";
     LINK_PROBES_LOST = Counter "isthmus_link_probes_lost_total" LINK, "Probes not answered within a second.";
     LINK_LOST_PACKETS = Counter "isthmus_link_lost_packets_total" LINK, "QUIC packets retransmitted in the current session.";
     LINK_RETRANSMITS = Counter "isthmus_link_retransmits_total" LINK, "TCP segments retransmitted in the current session.";

@@ -50,7 +50,8 @@ pub(crate) async fn attend<R: Runtime>(shared: Weak<Shared<R>>) {
             Admission::Calling | Admission::CatchingUp => {
                 let tally = kvdb.shared.call_the_roll().await;
                 rounds.count(&kvdb.shared, &tally);
-                heartbeat / 2
+                // After a power cut, every node calls all others.
+                heartbeat / 2 * (kvdb.shared.config.nodes.len() as u32 / 4).max(1)
             }
             Admission::Current => {
                 if metrics

@@ -20,6 +20,8 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 /// Between two rounds of questions.
 const PERIOD: Duration = Duration::from_millis(50);
+/// The longest pause of a large cluster, in periods.
+const PERIODS_MAX: usize = 200;
 /// A promise is written to a disk before it is given.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// For so long a node that would found alone listens whether others know it: they introduce themselves once a second.
@@ -160,7 +162,9 @@ impl Founding {
             // Who has just found out that it founds asks for promises at once.
             if founded_before || !founds {
                 self.wait_for(&missing);
-                tokio::time::sleep(PERIOD).await;
+                // Every node sends the list of all members to all others, so many nodes would crowd out their own answers.
+                let crowd = (heard.len().pow(2) / 12).clamp(1, PERIODS_MAX);
+                tokio::time::sleep(PERIOD * crowd as u32).await;
             }
         }
         self.wait_for("");

@@ -59,12 +59,14 @@ impl Window {
         std::mem::replace(&mut self.state, state) != state
     }
 
-    /// Whether the link is good, and its last few probes were all answered in time.
+    /// Whether the link is good, and its median and its last few probes are within the limit.
     pub fn is_calm(&self) -> bool {
         let recent = self.probes.iter().rev().take(LOST_IN_A_ROW);
         let quick =
             recent.filter(|(_, took)| took.is_some_and(|it| it <= self.limits.round_trip_max));
-        self.state == LinkState::Good && quick.count() == LOST_IN_A_ROW
+        self.state == LinkState::Good
+            && quick.count() == LOST_IN_A_ROW
+            && self.median_of_the_last(self.limits.window) <= Some(self.limits.round_trip_max)
     }
 
     /// Probing has paused. The link counts as too slow only after a whole window without a pause.

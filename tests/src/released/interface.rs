@@ -68,7 +68,18 @@ fn said(program: &Path, arguments: &[&str]) -> String {
 fn commands(program: &Path, words: &mut Vec<String>, lines: &mut BTreeSet<String>) {
     let mut arguments: Vec<&str> = words[1..].iter().map(String::as_str).collect();
     arguments.push("--help");
-    let help = said(program, &arguments);
+    let mut help = said(program, &arguments);
+    // A list of aliases may be wrapped onto the next line.
+    if let Some((head, tail)) = help.split_once("\nOptions:") {
+        let lines = head.lines().map(|it| {
+            if it.starts_with("    ") {
+                format!(" {}", it.trim())
+            } else {
+                format!("\n{it}")
+            }
+        });
+        help = format!("{}\nOptions:{tail}", String::from_iter(lines));
+    }
     let name = words.join(" ");
     lines.insert(name.clone());
     let (mut below, mut flag) = (Vec::new(), String::new());
