@@ -5,7 +5,7 @@ pub use super::case::is_served_by;
 use super::case::Case;
 use super::moves::{Move, Obstacle, State};
 use super::targets::Targets;
-use crate::report::Reports;
+use crate::report::{Reports, is_gone};
 use isthmus_catalog::{Catalog, MoveStep, OnPeerLoss, Purpose};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -87,9 +87,11 @@ pub fn moves_for(
         moves.push(planned);
     }
 
+    let is_dead = is_gone(reports, old);
     // An origin that only waits for its clones must not take their turns.
     let under_way = cases.iter().zip(&moves).filter(|(case, one)| {
-        let is_stuck = *purpose != Purpose::Evacuate && matches!(one.state, State::Blocked(_));
+        let is_stuck =
+            (*purpose != Purpose::Evacuate || is_dead) && matches!(one.state, State::Blocked(_));
         let is_waiting = matches!(leads[&case.id], Lead::At(_)) && case.has_clones_on(old);
         case.successor().is_some() && !is_waiting && !is_stuck
     });
@@ -99,7 +101,8 @@ pub fn moves_for(
         // A clone follows its origin even then: another evacuation may be waiting for that family.
         let is_held = case.record.origin.is_none()
             && match purpose {
-                Purpose::Evacuate => is_blocked,
+                // No rebuild can begin beside an evacuation, so that of a dead node must save what it can.
+                Purpose::Evacuate => is_blocked && !is_dead,
                 Purpose::Rebuild => !case.is_lost,
                 Purpose::Rebalance(_) => false,
             };
@@ -185,6 +188,8 @@ impl Case<'_> {
         let waits_for_clones = self.has_clones_on(self.old);
         let step = match (self.record.primary, self.record.relocation) {
             _ if waits_for_clones => None,
+            // The successor is about to be stopped.
+            _ if self.catalog.is_in_maintenance(new) => None,
             (_, Some(relocation)) if !is_served_by(self.record, relocation.to) => None,
             (Some(primary), _) if primary.node == self.old => self.handover(new),
             (Some(_) | None, _) => Some(MoveStep::Finish(new)),

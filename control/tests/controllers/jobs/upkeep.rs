@@ -288,3 +288,28 @@ fn the_limit_holds_to_the_byte_at_the_smaller_site() {
     world.configure(None, Some(0));
     world.done(creation("more", 4096));
 }
+
+#[test]
+fn a_move_keeps_its_old_replica_while_the_target_is_in_maintenance() {
+    let mut world = World::new();
+    world.evacuate();
+    let (nodes, primaries) = ([NodeId(4)].into(), [].into());
+    world.done(Command::from(UpkeepCommand::BeginMaintenance {
+        nodes,
+        until_ms: u64::MAX,
+        primaries,
+    }));
+    world.copy_all();
+    assert_eq!(world.holders(DEMO), [1, 2, 4]);
+    world.done(UpkeepCommand::EndMaintenance([NodeId(4)].into()).into());
+    world.copy_all();
+    assert_eq!(world.holders(DEMO), [2, 4]);
+}
+
+#[test]
+fn the_evacuation_of_a_dead_node_goes_on_beside_a_blocked_volume() {
+    let (mut world, _) = World::without(&[1, 2]);
+    let other = world.add(&[1, 2, 4]);
+    world.evacuate();
+    assert_eq!(world.moving(), [(other, NodeId(5))]);
+}

@@ -36,34 +36,12 @@ pub fn start(storage: &Storage, node: Node) -> Site {
     let rights = fs::read_to_string(rights).unwrap();
     site.cluster.apply(&rights).unwrap();
     for (group, version, kind) in KINDS {
-        let plural = format!("{}s", kind.to_lowercase());
-        let name = format!("{plural}.{group}");
-        let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-        let small = json!({
-            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": name},
-            "spec": {
-                "group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
-                "versions": [{"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
-            },
-        });
         site.cluster
-            .apply_object(&real_definition(&name).unwrap_or(small))
+            .apply_object(&crate::definitions::of(group, version, kind, "Namespaced"))
             .unwrap();
     }
     site.restart_operator(&PATIENT);
     site
-}
-
-fn real_definition(name: &str) -> Option<Value> {
-    let files = fs::read_dir(std::env::var_os("ISTHMUS_REAL_CRDS")?).unwrap();
-    let mut texts = files.filter_map(|it| fs::read_to_string(it.unwrap().path()).ok());
-    let text = texts.find(|it| it.contains(&format!("\n  name: {name}\n")));
-    let text = text.unwrap_or_else(|| panic!("ISTHMUS_REAL_CRDS has no file for {name}"));
-    let mut definition: Value = serde_saphyr::from_str(&text).unwrap();
-    // The other versions need a conversion webhook.
-    let versions = definition["spec"]["versions"].as_array_mut().unwrap();
-    versions.retain(|it| it["storage"] == true);
-    Some(definition)
 }
 
 /// Creates a hosted cluster whose API server gets these files.
