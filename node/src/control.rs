@@ -6,7 +6,6 @@
 mod proposer;
 
 use crate::job_progress::JobProgress;
-use crate::links::FEW_PEERS;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_advice::observation::reports;
 use isthmus_catalog::Catalog;
@@ -14,6 +13,7 @@ use isthmus_catalog::members::Step;
 use isthmus_control::agenda::PAUSE_MAX;
 use isthmus_control::{Agenda, Detail, Reports, Settings, Topic, Turn, View};
 use isthmus_kvdb::{Kvdb, to_beat};
+use isthmus_transport::FEW_PEERS;
 use isthmusd_admin::access::{ClusterAccess, SHOWN_WITHIN};
 use isthmusd_data_path::clock;
 use isthmusd_data_path::clock::now_ms;

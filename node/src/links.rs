@@ -26,6 +26,7 @@ use isthmus_api::{KeptOut, LinkAction, LinkChange, LinkRuntime, LinkState, PathF
 use isthmus_catalog::Level;
 use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, to_beat};
+use isthmus_transport::FEW_PEERS;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
 use isthmusd_data_path::peers::Known;
@@ -45,9 +46,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// How often the paths of a healthy link are probed.
 const PATHS_PERIOD: Duration = Duration::from_secs(10);
 
-/// With more peers than this, a node spends less on each: its idle cost must not grow with the cluster (docs/machines.md).
-pub const FEW_PEERS: usize = 8;
-/// Such a node probes about so many healthy links each second.
+/// A node with many peers probes about so many healthy links each second.
 const PROBES_PER_PERIOD: usize = 2;
 
 /// What is done about links that are too slow.
@@ -274,6 +273,10 @@ impl Links {
                 tokio::time::sleep(PERIOD).await;
                 continue;
             };
+            // A probe is a handshake, and must not crowd out those of many sessions that are just starting.
+            if self.spacing() > 1 && paths.transport.connected(peer).is_none() {
+                tokio::time::sleep(PERIOD * (self.spacing() + peer.0 % self.spacing())).await;
+            }
             let fault = findings.probe(&paths, &self.name, name).await;
             self.note_fault(peer, fault);
 

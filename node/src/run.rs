@@ -459,7 +459,7 @@ fn start_transport(
     settings.founding = own.founding.mark();
     settings.address = Some(config.this_member().peer_address.to_string());
     settings.peers = others(config).collect();
-    if own.neighbours.now().len().max(settings.peers.len()) > crate::links::FEW_PEERS {
+    if own.neighbours.now().len().max(settings.peers.len()) > isthmus_transport::FEW_PEERS {
         settings.spare_keep_alives();
     }
     settings.bulk = match config.link.bulk {

@@ -319,7 +319,7 @@ impl Cluster {
         }
         patience::wait_until(
             "the nodes with a store have registered",
-            READY_WITHIN,
+            READY_WITHIN * (1 + workers.len() as u32 / 8),
             || {
                 if !missing.is_empty() {
                     let nodes: NodeList = self.get(&["get", "nodes"])?;

@@ -45,7 +45,7 @@ pub(crate) async fn request(shared: Arc<Shared>, peer: Arc<Peer>) {
                 Err(_) => tracing::debug!(peer = %peer.node, address, "asking to join timed out"),
             }
         }
-        sleep(shared.shortened(RETRY_PAUSE)).await;
+        sleep(shared.retry_pause(RETRY_PAUSE)).await;
     }
     // Ends the tasks that wait for this peer. A forgotten peer gets no session.
     peer.has_admitted.send_replace(true);

@@ -64,7 +64,7 @@ pub(crate) async fn dial_forever(shared: Arc<Shared>, peer: Arc<Peer>) {
         if since.elapsed() > GOOD_SESSION {
             pause = PAUSE_MIN;
         }
-        sleep(shared.shortened(pause)).await;
+        sleep(shared.retry_pause(pause)).await;
         pause = (pause * 2).min(PAUSE_MAX);
     }
 }

@@ -52,7 +52,7 @@ pub(crate) async fn repeat(shared: Arc<Shared>, peer: Arc<Peer>) {
         if let Some(over) = peer.session().map(|it| it.over()) {
             over.await;
         }
-        sleep(shared.shortened(PERIOD)).await;
+        sleep(shared.retry_pause(PERIOD)).await;
         if peer.session().is_some() {
             continue;
         }

@@ -73,6 +73,7 @@ pub mod wire;
 mod x509;
 
 pub use certificates::{Authority, CertificateFiles, NODE_LIFETIME};
+pub use config::FEW_PEERS;
 pub use contact::UdpContact;
 pub use credentials::Contents;
 pub use generation::LINEAGE_MAX;

@@ -52,7 +52,25 @@ pub(crate) struct Shared {
     jitter: AtomicU64,
 }
 
+/// How many times longer a pause between handshakes may get.
+const RETRY_FACTOR_MAX: usize = 12;
+
 impl Shared {
+    /// The pause before another handshake. With many peers it grows with those that lack a session: otherwise nodes that start
+    /// together overload each other, until every handshake times out.
+    pub(crate) fn retry_pause(&self, pause: Duration) -> Duration {
+        let peers = self.known.all();
+        let factor = match peers.len() > crate::config::FEW_PEERS {
+            true => peers
+                .iter()
+                .filter(|it| it.session().is_none())
+                .count()
+                .clamp(1, RETRY_FACTOR_MAX),
+            false => 1,
+        };
+        self.shortened(pause * factor as u32)
+    }
+
     /// The next session, over these connections. It is not installed yet.
     pub(crate) fn next_session(
         &self,
