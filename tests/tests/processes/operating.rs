@@ -68,6 +68,7 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
         ],
         SOON,
     );
+    cluster.until_done(&["maintenance", "node", "b1"], SOON);
 
     let history = history(0x0e11);
     let pattern = rounds::steady(8 << 11, 1);
@@ -80,6 +81,8 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
         // The tests of backups check these.
         names.extend(crate::backups::SERIES.map(str::to_owned));
         names.extend(of_far_copies());
+        // It needs an hour of samples; the unit test of the page checks it.
+        names.insert("isthmus_site_daily_growth_bytes".to_owned());
         let missing: BTreeSet<String> = documented().difference(&names).cloned().collect();
         (missing.len() <= 4).then_some(missing)
     });
