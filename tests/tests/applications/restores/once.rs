@@ -1,7 +1,7 @@
 //! A single restore in the cluster that wrote the backup.
 
 use super::rig::{
-    ADMIN, Bucket, RESTORE, Site, create, ended, state, until_status, volume, volume_count,
+    ADMIN, Bucket, RESTORE, Site, create, ctl, ended, state, until_status, volume, volume_count,
 };
 use crate::sites::until;
 use isthmus_api::{OnPeerLoss, VolumeList};
@@ -63,24 +63,22 @@ fn a_restore_follows_its_mappings_and_policy_and_calls_no_partial_result_a_succe
 }
 
 fn into_another_namespace(site: &Site<'_>) {
-    let mut spec = json!({"namespaceMapping": {"blue": "green"}, "storageClassMapping": {"isthmus": "safe"}, "dryRun": true});
+    let spec = json!({"namespaceMapping": {"blue": "green"}, "storageClassMapping": {"isthmus": "safe"}, "dryRun": true});
     assert!(
         restore(site, "blue", "foreign", spec.clone(), "Failed")
             .contains("may not write namespace green")
     );
-    assert!(
-        restore(site, ADMIN, "classless", spec.clone(), "Failed").contains("no StorageClass safe")
-    );
+    assert!(restore(site, ADMIN, "classless", spec, "Failed").contains("no StorageClass safe"));
     let class = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: safe}, provisioner: csi.isthmus.dev, parameters: {onPeerLoss: suspend}}";
     site.kubernetes.apply(class).unwrap();
-    assert!(restore(site, ADMIN, "dry", spec.clone(), "Successful").contains("would restore"));
+    let command = "create applicationrestore mapped -l hub -b first --namespaceMapping blue:green --storageClassMapping isthmus:safe";
+    assert!(ctl(site, &format!("{command} --dry-run")).contains("would restore"));
     assert_eq!(
         (site.get("Namespace", "", "green"), volume_count(site)),
         (Value::Null, 1)
     );
 
-    spec["dryRun"] = false.into();
-    restore(site, ADMIN, "mapped", spec, "Successful");
+    ctl(site, &format!("{command} --wait"));
     assert_eq!(
         [state(site, "blue"), state(site, "green")],
         [(2, 2), (2, 1)]

@@ -5,9 +5,10 @@ pub use crate::volsync::site::Site;
 use isthmus_api::VolumeList;
 use serde_json::{Value, json};
 use std::fs;
+use std::time::Duration;
 use tempfile::TempDir;
 use test_s3::{Faults, KEY_ID, SECRET, Server};
-use tests::{binaries, scratch};
+use tests::{binaries, scratch, tool};
 
 pub const ADMIN: &str = "kube-system";
 pub const RESTORE: &str = "ApplicationRestore";
@@ -48,6 +49,18 @@ impl Bucket {
             json!({"location": location}),
         );
     }
+}
+
+/// Runs `domain-ctl` in the admin namespace, and returns its output.
+#[track_caller]
+pub fn ctl(site: &Site<'_>, line: &str) -> String {
+    let mut command = tool::command(None, Duration::from_secs(120), binaries::domain_ctl());
+    command
+        .args(line.split(' '))
+        .args(["-n", ADMIN, "--kubeconfig"]);
+    let output = command.arg(site.kubernetes.kubeconfig()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 pub fn example(name: &str) -> Value {

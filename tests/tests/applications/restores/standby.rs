@@ -1,7 +1,8 @@
 //! Standby hubs on another storage cluster, with the shipped examples for RHACM.
 
 use super::rig::{
-    ADMIN, Bucket, RESTORE, Site, create, ended, example, state, until_status, volume, volume_count,
+    ADMIN, Bucket, RESTORE, Site, create, ctl, ended, example, state, until_status, volume,
+    volume_count,
 };
 use crate::definitions;
 use crate::sites::{next_second, until};
@@ -107,7 +108,7 @@ fn fail_back(old: &Site<'_>, new: &Site<'_>) {
     until_following(new, "second", &fourth);
     assert_eq!((state(old, "blue"), old.filling("demo")), ((0, 4), 3));
     assert_eq!([state(new, "blue"), state(new, "red")], [(2, 4), (0, 4)]);
-    activate(old);
+    ctl(old, "activate applicationrestore hub --wait");
     ended(old, RESTORE, ADMIN, "hub", "Successful");
     assert_eq!(state(old, "blue"), (2, 4));
     until_status(new, SCHEDULE, ADMIN, "hub", |it| {
