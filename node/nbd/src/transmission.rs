@@ -237,7 +237,7 @@ async fn probe(export: &dyn Export) {
 }
 
 impl Accepted {
-    /// What the request counts against a bandwidth limit; none if it passes all limits.
+    /// The bytes that count against a bandwidth limit; none if it passes all limits.
     fn charged_bytes(&self) -> Option<u32> {
         match self.kind {
             Kind::Read | Kind::Write => Some(self.length),

@@ -39,7 +39,7 @@ pub struct AddDisk {
 /// Sets the node up, unless the directory has one already, and starts it.
 ///
 /// # Errors
-/// What is wrong with the directory or the machine, before anything is written; or why the node did not join.
+/// If the directory or the machine is unfit, before anything is written; or if the node does not join.
 pub fn add(wanted: &AddDisk) -> anyhow::Result<()> {
     let like = std::path::absolute(layout::or_installed(wanted.like.clone())?)?;
     let is_installed = like == Path::new(layout::CONFIG);

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The families that one job moves at one site. This bounds its record.
 const FAMILIES_MAX: usize = 1000;
-/// What a replica weighs beyond its data: about the reserve of a written volume. It spreads empty volumes, too.
+/// A replica's weight beyond its data: about the reserve of a written volume. It spreads empty volumes, too.
 const REPLICA_WEIGHT_BYTES: f64 = (64 << 20) as f64;
 /// A target may become at most this share as full as the source was.
 const GAIN: f64 = 0.95;
