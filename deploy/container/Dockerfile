@@ -1,4 +1,4 @@
-# docker build -f deploy/container/Dockerfile -t isthmus:0.3.0 .
+# docker build -f deploy/container/Dockerfile -t isthmus:0.4.0 .
 # How to run it: docs/start/install.md.
 FROM rust:1.95-bookworm AS build
 WORKDIR /source

@@ -1,5 +1,5 @@
 # The CSI driver and the operator.
-# docker build -f deploy/kubernetes/Dockerfile -t isthmus-csi:0.3.0 .
+# docker build -f deploy/kubernetes/Dockerfile -t isthmus-csi:0.4.0 .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .

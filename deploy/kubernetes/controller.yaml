@@ -31,7 +31,7 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
         - name: isthmus-csi
-          image: isthmus-csi:0.3.0
+          image: isthmus-csi:0.4.0
           args:
             - run
             - --controller

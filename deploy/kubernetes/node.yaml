@@ -27,7 +27,7 @@ spec:
         - operator: Exists
       initContainers:
         - name: program
-          image: isthmus-csi:0.3.0
+          image: isthmus-csi:0.4.0
           # As a whole: what runs keeps the old one.
           command:
             - sh
@@ -37,7 +37,7 @@ spec:
             - {name: program, mountPath: /program}
       containers:
         - name: isthmus-csi
-          image: isthmus-csi:0.3.0
+          image: isthmus-csi:0.4.0
           args:
             - run
             - --node

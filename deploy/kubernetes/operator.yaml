@@ -35,7 +35,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: isthmus-operator
-          image: isthmus-csi:0.3.0
+          image: isthmus-csi:0.4.0
           command: [isthmus-operator]
           args:
             - run
