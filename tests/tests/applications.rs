@@ -1,10 +1,5 @@
 //! Applications fail over between two Kubernetes clusters: checked with the real operator and the real `domain-ctl`.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
 mod backups;
 mod checks;
 mod commands;

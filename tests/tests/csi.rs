@@ -1,10 +1,5 @@
 //! The CSI driver over its socket, with a real cluster behind it.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
 mod attacher;
 mod attachment;
 mod backups;

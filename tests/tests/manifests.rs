@@ -1,10 +1,5 @@
 //! The Kubernetes manifests, the Helm chart and the examples agree with each other and with the programs.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;

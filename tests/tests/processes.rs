@@ -1,10 +1,5 @@
 //! Rules of a whole cluster, checked with real processes.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
 mod access;
 mod attaching;
 mod backups;

@@ -1,15 +1,7 @@
 //! Rules of the source tree: who may depend on whom, and what no file may hold.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "tree/circles.rs"]
 mod circles;
-#[path = "tree/cycles.rs"]
 mod cycles;
-#[path = "tree/links.rs"]
 mod links;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -336,6 +328,44 @@ fn each_row_of_the_fault_table_names_a_test_that_is_there() {
             assert!(test.starts_with(&name), "{test} in row {row}");
             let function = format!("#[test]\nfn {test}(");
             assert!(code.contains(&function), "{file} has no test {test}");
+        }
+    }
+}
+
+/// Each test program costs a link. Tests in a target with `test = false`, or in a file that no root declares, would never run.
+#[test]
+fn each_crate_has_one_integration_test_program_and_no_test_is_left_out() {
+    for folder in members() {
+        let manifest = manifest(&folder);
+        let entries = fs::read_dir(folder.join("tests")).into_iter().flatten();
+        let is_root = |it: &PathBuf| {
+            it.extension().is_some_and(|it| it == "rs") || it.join("main.rs").exists()
+        };
+        let roots = Vec::from_iter(entries.map(|it| it.unwrap().path()).filter(is_root));
+        if manifest["package"].get("autotests").is_some() {
+            let main = folder.join(manifest["test"][0]["path"].as_str().unwrap());
+            let text = fs::read_to_string(&main).unwrap();
+            for root in roots.iter().filter(|it| !main.starts_with(it)) {
+                let line = format!("mod {};", root.file_stem().unwrap().display());
+                assert!(text.contains(&line), "{} lacks {line}", main.display());
+            }
+        } else if name(&manifest) != "simulation" {
+            assert!(roots.len() <= 1, "merge these: {roots:?}");
+        }
+        if manifest
+            .get("lib")
+            .is_some_and(|it| it.get("test").is_some())
+        {
+            let mut found = Vec::new();
+            sources(&folder.join("src"), &mut found);
+            for path in found {
+                let has_tests = fs::read_to_string(&path).unwrap().contains("cfg(test)");
+                assert!(
+                    !has_tests,
+                    "{} has tests: remove `test = false` from its crate",
+                    path.display()
+                );
+            }
         }
     }
 }

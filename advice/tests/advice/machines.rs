@@ -1,5 +1,4 @@
 //! Placement and votes on machines with several nodes.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
 use isthmus_advice::descriptions;
 use isthmus_catalog::*;

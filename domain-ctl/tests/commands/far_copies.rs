@@ -1,20 +1,16 @@
 //! The commands of peers and protections that take several requests: what they send, and when their waits end.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
-#[path = "support/stand_in.rs"]
-mod support;
-
+use crate::stand_in::{StandIn, observed, stand_in};
 use isthmus_api::{PeerToken, Secret};
 use serde_json::{Value, json};
 use std::process::Output;
-use support::{StandIn, observed, stand_in};
 
 const LIST: &str = "GET /v1/protections";
 type Answer = (&'static str, u16, Value);
 
 /// The answer that the transcripts get, with these fields replaced.
 fn answer(request: &'static str, changes: &Value) -> Answer {
-    let all: Value = serde_json::from_str(include_str!("transcripts/answers.json")).unwrap();
+    let all: Value = serde_json::from_str(include_str!("../transcripts/answers.json")).unwrap();
     let mut body = all[request]["body"].clone();
     body.as_object_mut()
         .unwrap()
@@ -37,7 +33,7 @@ fn listed(changes: &Value) -> Answer {
 }
 
 fn run(api: &StandIn, line: &str) -> Output {
-    support::run(&api.address, &Vec::from_iter(line.split(' ')))
+    crate::stand_in::run(&api.address, &Vec::from_iter(line.split(' ')))
 }
 
 fn sent(api: &StandIn) -> Vec<Value> {
@@ -75,7 +71,7 @@ fn a_token_is_printed_alone_and_read_as_powershell_saves_it() {
     let file = std::env::temp_dir().join(format!("domain-ctl-token-{}", std::process::id()));
     let pair = |content: &[u8]| {
         std::fs::write(&file, content).unwrap();
-        support::run(
+        crate::stand_in::run(
             &api.address,
             &[
                 "create",

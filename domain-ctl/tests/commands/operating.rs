@@ -1,13 +1,9 @@
 //! What tells an operator why and what: `explain`, `get events`, `status --watch`, and what is generated from the grammar.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
-#[path = "support/stand_in.rs"]
-mod support;
-
+use crate::stand_in::{expect, observed, run, stand_in};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
-use support::{expect, observed, run, stand_in};
 
 fn explanation() -> Value {
     json!({"subject": "volume db", "state": "Frozen, InSync", "since_ms": Value::Null,

@@ -1,13 +1,9 @@
 //! What `domain-ctl` prints and how it exits, over a stand-in for the admin API that answers with fixed texts.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
-#[path = "support/stand_in.rs"]
-mod support;
-
+use crate::stand_in::{expect, observed, run, stand_in};
 use serde_json::{Value, json};
 use std::io::Read;
 use std::net::TcpListener;
-use support::{expect, observed, run, stand_in};
 
 fn domain(name: &str, role: &str, state: &str, sync: Value) -> Value {
     json!({"name": name, "role": role, "state": state, "since_ms": 1_795_341_840_000_u64, "sync_status": sync,
@@ -304,7 +300,7 @@ fn nobody() -> String {
     format!("http://{}", listener.local_addr().unwrap())
 }
 
-fn changes(api: &support::StandIn) -> Vec<(String, String, String)> {
+fn changes(api: &crate::stand_in::StandIn) -> Vec<(String, String, String)> {
     let mut seen = api.seen.lock().unwrap().clone();
     seen.retain(|(request, ..)| !request.starts_with("GET"));
     seen
@@ -343,7 +339,7 @@ fn the_next_node_is_asked_while_the_first_is_waited_for_and_its_refusal_waits_it
             (slow, 200, status(true)),
         ] {
             let mut answers = vec![(DOMAINS.to_owned(), code, body.to_string())];
-            support::answer(
+            crate::stand_in::answer(
                 listener.accept().unwrap().0,
                 &mut answers,
                 &Default::default(),
@@ -450,7 +446,7 @@ fn a_volume_is_described_with_its_replicas_and_the_next_step() {
 #[test]
 fn wide_backups_have_more_columns_and_their_labels_last() {
     let answers: serde_json::Value =
-        serde_json::from_str(include_str!("transcripts/answers.json")).unwrap();
+        serde_json::from_str(include_str!("../transcripts/answers.json")).unwrap();
     let request = "GET /v1/backups?volume=db";
     let api = stand_in(&[(request, 200, answers[request]["body"].clone())]);
     // No transcript: the ages of backups come from this machine's clock.

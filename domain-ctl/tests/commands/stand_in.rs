@@ -1,5 +1,4 @@
 //! A stand-in for the admin API, and how the program is run against it.
-#![allow(dead_code, reason = "each test program needs a part of it")]
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};

@@ -1,14 +1,11 @@
 //! The whole grammar as transcripts: what each command prints and how it exits, over a stand-in for the admin API.
 //!
-//! In `transcripts/*.txt` a line `$ domain-ctl …` is a command; below it stand `? CODE` where it does not exit with 0, and what it printed: to
+//! In `tests/transcripts/*.txt` a line `$ domain-ctl …` is a command; below it stand `? CODE` where it does not exit with 0, and what it printed: to
 //! standard output, then to standard error. Of a command that goes on without end, ` | head -n LINES` shows the beginning. `TRANSCRIPTS=write` writes them anew: what has changed then is to be looked at.
 //!
 //! What the stand-in answers is in `answers.json`, and what `-o json` prints comes from there: both are what the API's description says.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
-#[path = "support/stand_in.rs"]
-mod support;
-
+use crate::stand_in::{StandIn, stand_in};
 use isthmus_api::client::CHECK_PATH;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -16,7 +13,6 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use support::{StandIn, stand_in};
 use test_openapi::Description;
 
 /// What prints more, or less, than one answer of the API.

@@ -29,6 +29,8 @@ mod restores;
 mod resync;
 mod scattered;
 mod sick;
+#[path = "../sites/main.rs"]
+mod sites;
 mod space;
 mod streams;
 mod thin;

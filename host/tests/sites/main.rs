@@ -5,18 +5,10 @@
 //! What is checked: a read gives what a register may hold (acknowledged writes survive, nothing is stale, nothing read is taken back), the catalog's
 //! rules after each commit, that the scrub never finds the members different, and at the end, when all is healed, that every volume becomes whole and all its replicas hold the same.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
 mod register;
 mod world;
 
-#[path = "../../../tests/src/length.rs"]
-mod length;
-
-use length::short_or_long;
+use crate::length::short_or_long;
 use world::{Counts, World};
 
 fn run(seeds: impl Iterator<Item = u64>) -> Counts {

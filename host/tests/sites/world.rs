@@ -7,7 +7,7 @@ mod faults;
 mod kvdb;
 mod nodes;
 
-use crate::register::{Register, Value};
+use super::register::{Register, Value};
 use bytes::{Bytes, BytesMut};
 use isthmus_catalog::{
     Answer, BootId, Catalog, Cause, ClusterCommand, Command, DomainCommand, DomainRecord,

@@ -3,7 +3,7 @@
 //!     cargo run --release -p isthmus-nbd --example empty_export -- 10899 [null|memory]
 //!     fio --name=m --ioengine=nbd --uri=nbd://127.0.0.1:10899/empty --rw=randwrite --bs=4k --iodepth=32 --time_based --runtime=5
 
-#[path = "../tests/support/memory.rs"]
+#[path = "../tests/server/memory.rs"]
 #[allow(dead_code, reason = "the tests use more of it")]
 mod memory;
 

@@ -1,5 +1,4 @@
 //! What `isthmusd` says before it runs a node, and that `run` says the same.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
 use isthmus_engine::NodeId;
 use isthmus_transport::Authority;

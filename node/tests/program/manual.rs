@@ -1,5 +1,4 @@
 //! What `isthmusd` says of its own grammar.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
 use std::process::{Command, Output};
 

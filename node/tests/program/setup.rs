@@ -1,5 +1,4 @@
 //! `config new-cluster`, `new-node` and `install`, in a temporary folder. Installed nodes run in `tests/tests/processes/installing.rs`.
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
 use isthmus_config::{Config, FailoverPolicy};
 use std::collections::BTreeSet;

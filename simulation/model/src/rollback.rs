@@ -4,7 +4,7 @@
 //! what that model, or Raft, shows to be safe in many.
 //!
 //! Reading order: [`search`] (how both are explored), [`stores`] (rules 1 to 8, on a kvdb that is right), [`voters`] (rules 4 and 9 to 11:
-//! how far kvdb is right). The bounds are in `tests/rollback.rs`.
+//! how far kvdb is right). The bounds are in `tests/models/rollback.rs`.
 
 pub mod search;
 pub mod stores;

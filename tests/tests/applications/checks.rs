@@ -1,6 +1,6 @@
 //! The dry run and the action agree, and an action says what a person should know.
 
-use crate::sites::{SCHEDULE, Sites, Storage};
+use crate::applications::sites::{SCHEDULE, Sites, Storage};
 use serde_json::json;
 use tests::Node;
 
@@ -38,7 +38,7 @@ fn a_pod_that_nothing_stops_refuses_and_a_live_source_is_stopped_before_it_is_fe
         .cluster
         .patch_status("MigrationSchedule", "blue", SCHEDULE, &activated)
         .unwrap();
-    crate::sites::until(|| {
+    crate::applications::sites::until(|| {
         let reason =
             sites.source.get("MigrationSchedule", SCHEDULE)["status"]["reason"].to_string();
         reason

@@ -1,6 +1,6 @@
 //! An application fails over and back, with its source alive, dead, and cut off.
 
-use crate::sites::{PAIR, PATIENT, SCHEDULE, Sites, Storage, until};
+use crate::applications::sites::{PAIR, PATIENT, SCHEDULE, Sites, Storage, until};
 use serde_json::{Value, json};
 use tests::Node;
 use tests::link::Condition;

@@ -1,6 +1,6 @@
 //! Operators that are killed at every stage go on, and call the hook.
 
-use crate::sites::{PATIENT, SCHEDULE, SHELL, Sites, Storage, until};
+use crate::applications::sites::{PATIENT, SCHEDULE, SHELL, Sites, Storage, until};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;

@@ -1,7 +1,7 @@
 //! Asynchronous pairs: each Kubernetes cluster has its own storage cluster, and a round trip between those takes 50 ms.
 
-use crate::killed::perform_with_kills;
-use crate::sites::{
+use crate::applications::killed::perform_with_kills;
+use crate::applications::sites::{
     Judge, Ledger, PAIR, PATIENT, SCHEDULE, Site, Sites, Storage, VOLUMES, next_second, options,
     until,
 };
@@ -293,7 +293,7 @@ fn far_protection_follows_a_failover_between_the_sites_of_a_stretched_cluster() 
         .source
         .pair_with(&region, "farcluster", "--mode async-dr");
     let folder = tempfile::tempdir().unwrap();
-    crate::rules::create_rules(&sites, folder.path());
+    crate::applications::rules::create_rules(&sites, folder.path());
     sites.source.done(&format!("create migrationschedule {FAR} -c farcluster --namespaces blue -i 60 --pre-exec-rule pre --post-exec-rule post --exclude-volumes=false"));
     let bytes = |status: Value| status["summary"]["totalBytesMigrated"].as_u64().unwrap();
     assert!(bytes(until_migrated(&sites.source, FAR)) >= BALLAST_BYTES);

@@ -1,6 +1,6 @@
 //! A migration's rules, with the operator's real rights: the application is always resumed, and no failover waits for them.
 
-use crate::sites::{PAIR, PATIENT, SCHEDULE, Sites, Storage, next_second, until};
+use crate::applications::sites::{PAIR, PATIENT, SCHEDULE, Sites, Storage, next_second, until};
 use serde_json::json;
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! An action that fails leaves the application running where it was.
 
-use crate::sites::{PATIENT, SCHEDULE, SHELL, Site, Sites, Storage, until};
+use crate::applications::sites::{PATIENT, SCHEDULE, SHELL, Site, Sites, Storage, until};
 use isthmus_api::{DomainState, SyncStatus};
 use serde_json::{Value, json};
 use test_kubernetes::Request;

@@ -1,6 +1,8 @@
 //! What the operators do between failovers: they check pairs, run schedules, and show and change cluster domains.
 
-use crate::sites::{PAIR, SCHEDULE, SYSTEM, Site, Sites, Storage, next_second, until};
+use crate::applications::sites::{
+    PAIR, SCHEDULE, SYSTEM, Site, Sites, Storage, next_second, until,
+};
 use isthmus_api::DomainState;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@
 //! * force delete: the same, with the node alive and the volume mounted there
 //! * an API server in the other site: the same, with a node that lives and can't be reached
 
-use crate::used::Used;
+use crate::csi::used::Used;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::thread;

@@ -1,7 +1,9 @@
 //! Snapshots whose class makes them backups.
 
-use crate::requests::{MIB, SOON, delete_volume, deletion, fill, filling, from_source, snapshot};
-use crate::used::Used;
+use crate::csi::requests::{
+    MIB, SOON, delete_volume, deletion, fill, filling, from_source, snapshot,
+};
+use crate::csi::used::Used;
 use isthmus_api::{BackupList, SnapshotList};
 use isthmus_csi_interface::v1::*;
 use std::fs;

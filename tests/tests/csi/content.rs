@@ -1,6 +1,6 @@
 //! A file system is made only on a volume of which all was read, and nothing was found; whatever else is there stays as it is.
 
-use crate::used::{Used, text};
+use crate::csi::used::{Used, text};
 use isthmus_csi_interface::v1::volume_capability::access_mode::Mode;
 use isthmus_csi_interface::v1::volume_capability::{AccessType, MountVolume};
 use rustix::fs::OFlags;

@@ -2,7 +2,7 @@
 
 mod api_server;
 
-use crate::used::Used;
+use crate::csi::used::Used;
 use api_server::ApiServer;
 use isthmus_csi_interface::v1::VolumeCapability;
 use rustix::process::{Pid, Signal, kill_process};

@@ -1,6 +1,6 @@
 //! A pod's volume on a node without a replica: a diskless one, or one of a site with more data nodes than replicas.
 
-use crate::used::Used;
+use crate::csi::used::Used;
 use isthmus_csi_interface::v1::NodeGetInfoRequest;
 use std::fs::{self, File};
 use std::io::Write;

@@ -1,8 +1,8 @@
 //! Encryption at rest. The long tests run in a guest, because this machine's kernel may lack dm-crypt.
 
-use crate::kernel_nbd::boot;
-use crate::requests::{MIB, map};
-use crate::used::{Used, text};
+use crate::csi::kernel_nbd::boot;
+use crate::csi::requests::{MIB, map};
+use crate::csi::used::{Used, text};
 use isthmus_csi_interface::v1::*;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};

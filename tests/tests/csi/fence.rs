@@ -1,7 +1,7 @@
 //! Ramen's Metro-DR: the surviving Kubernetes cluster fences the other's networks, takes the volume, and unfences them later.
 
-use crate::requests::{Direct, MIB, SOON, fill};
-use crate::used::Used;
+use crate::csi::requests::{Direct, MIB, SOON, fill};
+use crate::csi::used::Used;
 use isthmus_api::DomainState;
 use isthmus_csi_interface::addons::fence::fence_controller_client::FenceControllerClient;
 use isthmus_csi_interface::addons::fence::*;

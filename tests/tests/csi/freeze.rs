@@ -1,7 +1,7 @@
 //! What the node service does to a mounted file system: freezes it for a snapshot, and trims it.
 
-use crate::requests::{MIB, SOON, from_source, take};
-use crate::used::Used;
+use crate::csi::requests::{MIB, SOON, from_source, take};
+use crate::csi::used::Used;
 use isthmus_csi_interface::addons::reclaimspace::NodeReclaimSpaceRequest;
 use isthmus_csi_interface::addons::reclaimspace::reclaim_space_node_client::ReclaimSpaceNodeClient;
 use std::fs;

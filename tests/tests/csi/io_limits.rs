@@ -1,7 +1,7 @@
-//! I/O limits, from classes and the command line to real clients. `node/nbd/tests/throttle.rs` checks the rates on simulated time.
+//! I/O limits, from classes and the command line to real clients. `node/nbd/tests/server/throttle.rs` checks the rates on simulated time.
 
-use crate::requests::{MIB, SOON, fill, map};
-use crate::used::Used;
+use crate::csi::requests::{MIB, SOON, fill, map};
+use crate::csi::used::Used;
 use isthmus_api::IoLimits;
 use isthmus_csi_interface::v1::ControllerModifyVolumeRequest;
 use std::thread;

@@ -1,6 +1,6 @@
 //! Mounts that the driver finds beside its living ones: kubelet's own, and those of a device that is gone.
 
-use crate::used::{Used, text};
+use crate::csi::used::{Used, text};
 use isthmus_csi_interface::v1::volume_capability::access_mode::Mode;
 use std::fs;
 use std::os::unix::fs::MetadataExt;

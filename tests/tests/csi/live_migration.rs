@@ -1,8 +1,8 @@
 //! Two QEMU processes migrate a guest from one site to the other, while it writes and verifies its disk (`disk-guest`).
 
-use crate::kernel_nbd::image;
-use crate::requests::{Direct, SOON};
-use crate::sharing::on_both_sites;
+use crate::csi::kernel_nbd::image;
+use crate::csi::requests::{Direct, SOON};
+use crate::csi::sharing::on_both_sites;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};

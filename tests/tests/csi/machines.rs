@@ -1,6 +1,6 @@
 //! A pod on a machine with a node for each disk.
 
-use crate::used::Used;
+use crate::csi::used::Used;
 use isthmus_csi_interface::v1::{ControllerGetVolumeRequest, GetCapacityRequest};
 use std::fs;
 use tests::Node::A1;

@@ -1,8 +1,8 @@
 //! Ramen's Regional-DR against two clusters. [`Resource`] makes the calls that the csi-addons controller makes for a VolumeReplication
 //! (`volumereplication_controller.go` in kubernetes-csi-addons), and the tests change its state in Ramen's order.
 
-use crate::requests::{MIB, SOON, delete_volume, fill, filling, map, strings};
-use crate::used::Used;
+use crate::csi::requests::{MIB, SOON, delete_volume, fill, filling, map, strings};
+use crate::csi::used::Used;
 use isthmus_api::{PeerList, ProtectionRole};
 use isthmus_csi_interface::addons::replication::controller_client::ControllerClient;
 use isthmus_csi_interface::addons::replication::get_volume_replication_info_response::Status as Health;

@@ -1,6 +1,6 @@
 //! Requests about snapshots and sources, and blocks to tell their content by.
 
-use crate::used::Used;
+use crate::csi::used::Used;
 use isthmus_csi_interface::v1::volume_content_source::{SnapshotSource, Type, VolumeSource};
 use isthmus_csi_interface::v1::*;
 use rustix::fs::OFlags;

@@ -1,7 +1,7 @@
 //! A raw block volume on a node of each site at once.
 
-use crate::requests::{Direct, MIB, SOON};
-use crate::used::Used;
+use crate::csi::requests::{Direct, MIB, SOON};
+use crate::csi::used::Used;
 use isthmus_csi_interface::v1::*;
 use tests::Node;
 use tests::cluster::{Cluster, Options};

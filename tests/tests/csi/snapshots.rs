@@ -1,9 +1,9 @@
 //! Snapshots, clones, group snapshots and changed blocks. Calls are repeated at a second controller.
 
-use crate::requests::{
+use crate::csi::requests::{
     MIB, delete_volume, deletion, fill, filling, from_source, map, snapshot, strings, take,
 };
-use crate::used::Used;
+use crate::csi::used::Used;
 use isthmus_api::{DeletedVolumeList, SnapshotList};
 use isthmus_csi_interface::v1::group_controller_client::GroupControllerClient;
 use isthmus_csi_interface::v1::snapshot_metadata_client::SnapshotMetadataClient;

@@ -1,7 +1,7 @@
 //! Two Kubernetes clusters, one at each site, hold the same PersistentVolume. Each has its own controller, and knows nothing of the
 //! other's attachments: so the destination publishes without a detach before it, and the source's calls may come at any time.
 
-use crate::used::Used;
+use crate::csi::used::Used;
 use isthmus_csi_interface::v1::{
     CreateVolumeRequest, DeleteVolumeRequest, NodeGetInfoRequest, Topology, TopologyRequirement,
     Volume,

@@ -1,7 +1,7 @@
 //! Volumes on a node: formatted, mounted, written, made larger, through restarts, and at the other site.
 
-use crate::used::{Used, can_grow_ext4, text};
-use crate::wrong;
+use crate::csi::used::{Used, can_grow_ext4, text};
+use crate::csi::wrong;
 use isthmus_csi_interface::v1::volume_capability::access_mode::Mode;
 use isthmus_csi_interface::v1::volume_capability::{AccessType, MountVolume};
 use isthmus_csi_interface::v1::*;

@@ -1,6 +1,6 @@
 //! Calls of the node service that can't be answered.
 
-use crate::used::{Used, text};
+use crate::csi::used::{Used, text};
 use isthmus_csi_interface::v1::volume_capability::access_mode::Mode;
 use isthmus_csi_interface::v1::volume_capability::{AccessType, MountVolume};
 use isthmus_csi_interface::v1::*;

@@ -6,7 +6,7 @@ mod loopback;
 mod refusals;
 mod roles;
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::credentials::sha256;
 use isthmus_api::{Credential, EventList};
 use isthmus_engine::NodeId;

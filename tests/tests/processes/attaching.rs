@@ -2,7 +2,7 @@
 
 pub mod machine;
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use machine::{Machine, Writer};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};

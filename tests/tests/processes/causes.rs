@@ -1,7 +1,7 @@
 //! `status` and `explain` name the causes that a node can know, and advise nothing that can't help.
 
-use crate::configuration::edit;
-use crate::rounds::SOON;
+use crate::processes::configuration::edit;
+use crate::processes::rounds::SOON;
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::fs;

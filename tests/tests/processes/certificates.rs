@@ -4,9 +4,9 @@ mod machines;
 mod renewal;
 mod rotation;
 
-use crate::causes::until_said;
-use crate::configuration::config;
-use crate::rounds::SOON;
+use crate::processes::causes::until_said;
+use crate::processes::configuration::config;
+use crate::processes::rounds::SOON;
 use isthmus_api::Status;
 use isthmus_transport::{CertificateFiles, Validity};
 use rcgen::{CertificateParams, DnType, Issuer, KeyPair};

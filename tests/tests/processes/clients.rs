@@ -1,6 +1,6 @@
 //! Clients of others: nbdcopy, qemu-img, qemu-io, fio, file systems over nbdfuse.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -1,6 +1,6 @@
 //! Replicas that differ though all checksums fit.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use tests::cluster::{Cluster, Options};

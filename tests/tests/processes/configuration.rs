@@ -1,7 +1,7 @@
 //! Configuration files as people save, edit and derive them.
 
-use crate::causes::until_said;
-use crate::rounds::SOON;
+use crate::processes::causes::until_said;
+use crate::processes::rounds::SOON;
 use std::fs;
 use tests::cluster::{Cluster, Options};
 use tests::{Node, binaries, tool};

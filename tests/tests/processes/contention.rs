@@ -1,6 +1,6 @@
 //! Volumes share a journal and a link, and none can take them from the others (I15).
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use std::fs;
 use std::thread;
 use tests::cluster::{Cluster, Options, config::Timing};

@@ -1,7 +1,7 @@
 //! PostgreSQL with its data on one volume and its WAL on another, and a client that keeps committing.
 
-use crate::attaching::machine::Machine;
-use crate::rounds::SOON;
+use crate::processes::attaching::machine::Machine;
+use crate::processes::rounds::SOON;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};

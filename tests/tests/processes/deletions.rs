@@ -1,6 +1,6 @@
 //! Deleted volumes can be brought back, until their time is over or their room is needed.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{DeletedVolumeList, VolumeList};
 use tests::cluster::{Cluster, Options};
 use tests::nbd::Session;

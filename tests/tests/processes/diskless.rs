@@ -1,6 +1,6 @@
 //! Nodes without a store, and those with one that hold no replica of a volume: clients that come to them are served by its primary, under its rules.
 
-use crate::rounds::{DEMO, SOON, assert_replicas_identical, check_at, history, steady};
+use crate::processes::rounds::{DEMO, SOON, assert_replicas_identical, check_at, history, steady};
 use isthmus_api::{NodeList, NodeRole};
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_transport::forwarding::{Message, RefusedKind};

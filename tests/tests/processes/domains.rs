@@ -1,6 +1,6 @@
 //! What `domain-ctl` says and refuses.
 
-use crate::rounds::{DEMO, SOON, check_at, history, load_at};
+use crate::processes::rounds::{DEMO, SOON, check_at, history, load_at};
 use isthmus_api::{DomainState, Volume};
 use tests::Node;
 use tests::cluster::{Cluster, Options};

@@ -1,6 +1,6 @@
 //! Moving all replicas off a node, and the support bundle.
 
-use crate::rounds::{DEMO, SOON, history, load_at, steady};
+use crate::processes::rounds::{DEMO, SOON, history, load_at, steady};
 use isthmus_api::{Evacuation, NodeList, VolumeList};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! What nodes saw happen, as `get events` tells it.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{EventList, SeenEvent, SeenKind};
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;

@@ -1,6 +1,6 @@
 //! A snapshot leaves as a stream, and comes back as a volume or not at all.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{JobList, JobState, ObservedVolume, SnapshotList};
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};

@@ -1,7 +1,7 @@
 //! One set of configuration files makes one cluster: `bootstrap = true` on all nodes, which are started in any order, killed while they form it,
 //! or lost for good.
 
-use crate::rounds::{SOON, check_at, history, load_at, steady};
+use crate::processes::rounds::{SOON, check_at, history, load_at, steady};
 use isthmus_api::NodeList;
 use std::fs;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! What comes to the API from outside takes bounded room, and stays text.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{EventList, text};
 use std::io::{Read, Write};
 use std::net::TcpStream;

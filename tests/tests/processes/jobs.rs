@@ -1,7 +1,7 @@
 //! Jobs go on without their command, and can be cancelled.
 
-use crate::evacuation::{EVACUATE, add_store, hold_copies, holders, until_copying};
-use crate::rounds::{DEMO, SOON, history, load_at, steady};
+use crate::processes::evacuation::{EVACUATE, add_store, hold_copies, holders, until_copying};
+use crate::processes::rounds::{DEMO, SOON, history, load_at, steady};
 use isthmus_api::{Evacuation, EventList, Job, JobState, ObservedJob, RestoreBegun, Status};
 use tests::cluster::{Cluster, Options};
 use tests::patience::wait_until;

@@ -1,7 +1,7 @@
 //! The `kubectl` on the path against nodes, without Kubernetes. It also runs the commands of docs/kubernetes/kubectl.md.
 
-use crate::access;
-use crate::rounds::SOON;
+use crate::processes::access;
+use crate::processes::rounds::SOON;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -1,7 +1,7 @@
 //! At each limit of its machine a node refuses what is new and names the limit, goes on with what is there, and recovers by itself.
 
-use crate::causes::until_said;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::causes::until_said;
+use crate::processes::rounds::{DEMO, SOON};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

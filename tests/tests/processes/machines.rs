@@ -1,8 +1,8 @@
 //! Machines with a node for each disk.
 
-use crate::attaching::machine::Machine;
-use crate::evacuation::{add_store, holders};
-use crate::rounds::{DEMO, SOON};
+use crate::processes::attaching::machine::Machine;
+use crate::processes::evacuation::{add_store, holders};
+use crate::processes::rounds::{DEMO, SOON};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use tests::Node::{A1, B1};

@@ -1,6 +1,6 @@
 //! Which nodes hold a volume: a second replica in a site, which takes over there by itself, and a node that is replaced.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, check_at, check_volume_at, history, load_at, load_volume_at, steady,
 };
 use isthmus_api::{NodeList, ReplicaState, ServiceState, Volume};

@@ -1,6 +1,6 @@
 //! Planned moves, failovers by policy, and volumes that grow: with real clients under load.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady, until_voters,
 };
 use isthmus_api::{DomainState, FailoverReportList};

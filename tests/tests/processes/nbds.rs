@@ -2,7 +2,7 @@
 
 mod client;
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use client::Client;
 use isthmus_api::{Credential, CredentialList, EventList, NbdClientList, NodeList};
 use isthmus_engine::NodeId;

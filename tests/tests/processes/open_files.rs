@@ -1,6 +1,6 @@
 //! The files of volumes: few are open, they are made aside, and only the node's user may read them.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

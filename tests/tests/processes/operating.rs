@@ -1,6 +1,6 @@
 //! What an operator looks at: figures, links, configuration files, and the runbook's commands as they stand there.
 
-use crate::rounds::{self, DEMO, SOON, history, load_at};
+use crate::processes::rounds::{self, DEMO, SOON, history, load_at};
 use isthmus_api::{LinkState, ProtectionRole, VerdictLevel};
 use std::collections::BTreeSet;
 use std::fs;
@@ -79,7 +79,7 @@ fn a_node_tells_prometheus_every_series_that_is_documented() {
         // Only a running job has these; the tests of jobs check them.
         names.extend(["isthmus_job_done_bytes", "isthmus_job_size_bytes"].map(str::to_owned));
         // The tests of backups check these.
-        names.extend(crate::backups::SERIES.map(str::to_owned));
+        names.extend(crate::processes::backups::SERIES.map(str::to_owned));
         names.extend(of_far_copies());
         // It needs an hour of samples; the unit test of the page checks it.
         names.insert("isthmus_site_daily_growth_bytes".to_owned());

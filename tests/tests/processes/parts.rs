@@ -1,8 +1,8 @@
 //! When kvdb can't write, every node says so, clients are served, and it comes back by itself.
 
-use crate::causes::until_said;
-use crate::limits::{assert_served, client, set_limit};
-use crate::rounds::{SOON, until_voters};
+use crate::processes::causes::until_said;
+use crate::processes::limits::{assert_served, client, set_limit};
+use crate::processes::rounds::{SOON, until_voters};
 use serde_json::{Value, json};
 use std::fs;
 use tests::cluster::{Cluster, Options};

@@ -1,7 +1,7 @@
 //! A network that drops only some packets: `status`, `explain` and `get links` name which, and nobody is told to start a node that runs.
 
-use crate::causes::until_said;
-use crate::rounds::{self, DEMO, SOON, history, load_at};
+use crate::processes::causes::until_said;
+use crate::processes::rounds::{self, DEMO, SOON, history, load_at};
 use std::fs;
 use std::time::Duration;
 use tests::Node::{self, A1, B1, W1};

@@ -1,6 +1,6 @@
 //! `isthmusd quickstart`, as a user runs it.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{Protection, ProtectionRole, SyncBegun};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;

@@ -1,6 +1,6 @@
 //! Going on without the majority of kvdb: a survivor forces a generation, the others follow it as they come back; kvdb saved and restored.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady, until_voters,
 };
 use isthmus_api::{KvdbSnapshot, Status, VolumeRecovery};

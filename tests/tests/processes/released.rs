@@ -1,6 +1,6 @@
 //! What the releases left behind works with this version.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! The last copy of a volume: `isthmusd salvage`, and a sole survivor whose kvdb log is damaged.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;

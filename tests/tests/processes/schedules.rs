@@ -1,6 +1,6 @@
 //! A schedule takes and deletes snapshots, whichever node leads and whatever one clock says.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::schedules::{ObservedSchedule, RunState, Schedule};
 use isthmus_api::{SnapshotList, SnapshotState};
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! A pass of the scrub that an operator starts.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::ScrubOutcome::{Disabled, Started, Unreachable};
 use isthmus_api::{DiskState, ScrubBegun, ScrubVolume};
 use std::fs::File;

@@ -1,6 +1,6 @@
 //! Nothing dies: what is written is read.
 
-use crate::rounds::{DEMO, SOON, check_at, history, load_at, pattern};
+use crate::processes::rounds::{DEMO, SOON, check_at, history, load_at, pattern};
 use tests::Node;
 use tests::cluster::{Cluster, Options};
 use tests::length::short_or_long;

@@ -1,7 +1,7 @@
 //! Rebalancing, automatic rebuilds, maintenance and capacity.
 
-use crate::evacuation::{add_store, holders};
-use crate::rounds::{DEMO, SOON, history, load_at, steady};
+use crate::processes::evacuation::{add_store, holders};
+use crate::processes::rounds::{DEMO, SOON, history, load_at, steady};
 use isthmus_api::{CapacityList, ClusterSettings, Rebalance, Status};
 use tests::cluster::{Cluster, Options};
 use tests::load::Load;

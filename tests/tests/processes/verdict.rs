@@ -1,6 +1,6 @@
 //! The verdict through the loss of a site and its return, following its own advice.
 
-use crate::rounds::{SOON, history, load_at, steady};
+use crate::processes::rounds::{SOON, history, load_at, steady};
 use tests::Node;
 use tests::cluster::{Cluster, Options};
 use tests::link::Condition;

@@ -3,7 +3,7 @@
 //! They run in a scratch folder with `quickstart` beside them; a `cargo` of its own runs the programs under test, so that no
 //! folder of the user's is touched.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;

@@ -1,20 +1,8 @@
 //! Programs that people use, against the server.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "support/memory.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod memory;
-#[path = "support/start.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod start;
-
+use crate::memory::{Memory, MemoryExports};
+use crate::start::start;
 use isthmus_nbd::{Address, Limits, Refusal, RefusalKind, Server};
-use memory::{Memory, MemoryExports};
-use start::start;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

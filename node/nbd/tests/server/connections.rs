@@ -1,25 +1,10 @@
 //! The life of connections: opening, pressure, closing, stopping.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "support/memory.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod memory;
-#[path = "support/raw.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod raw;
-#[path = "support/start.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod start;
-
+use crate::memory::Memory;
+use crate::raw::{ACK, GO, PATIENCE, READ, Raw, Simple, WRITE, info_data, request};
+use crate::start::start;
 use isthmus_nbd::{Errno, Limits};
-use memory::Memory;
 use parking_lot::Mutex;
-use raw::{ACK, GO, PATIENCE, READ, Raw, Simple, WRITE, info_data, request};
-use start::start;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;

@@ -1,29 +1,14 @@
 //! A server that hands its clients on to another one.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "support/memory.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod memory;
-#[path = "support/raw.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod raw;
-#[path = "support/start.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod start;
-
+use crate::memory::{Memory, MemoryExports};
+use crate::raw::{DISC, PATIENCE, READ, Raw, Simple, WRITE, request};
+use crate::start::{Started, start};
 use bytes::Bytes;
 use isthmus_nbd::{
     Address, Adopted, Adopter, Agreement, BoxFuture, Connection, Elsewhere, Export, ExportEntry,
     ExportInfo, Exports, Limits, Refusal, Reply, Request, Server,
 };
-use memory::{Memory, MemoryExports};
 use parking_lot::Mutex;
-use raw::{DISC, PATIENCE, READ, Raw, Simple, WRITE, request};
-use start::{Started, start};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, DuplexStream};

@@ -1,28 +1,13 @@
 //! Clients that talk nonsense, at every stage: they get an error or a closed connection, and others notice nothing.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "support/memory.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod memory;
-#[path = "support/raw.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod raw;
-#[path = "support/start.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod start;
-
-use isthmus_nbd::Limits;
-use memory::Memory;
-use raw::{
+use crate::memory::Memory;
+use crate::raw::{
     ABORT, ACK, DISC, ERR_INVALID, ERR_POLICY, ERR_TOO_BIG, ERR_UNKNOWN, ERR_UNSUP, EXPORT_NAME,
     GO, INFO, LIST, LIST_META_CONTEXT, READ, Raw, SET_META_CONTEXT, STARTTLS, STRUCTURED_REPLY,
     Simple, WRITE, context_data, info_data, request,
 };
-use start::{Started, start};
+use crate::start::{Started, start};
+use isthmus_nbd::Limits;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
@@ -57,7 +42,7 @@ async fn assert_serves(bystander: &mut Raw) {
 async fn assert_alone(started: &Started) {
     let attached = &started.memory("demo").attached;
     tokio::time::timeout(
-        raw::PATIENCE,
+        crate::raw::PATIENCE,
         attached.subscribe().wait_for(|count| *count == 1),
     )
     .await

@@ -1,25 +1,10 @@
 //! Clients that die, and those that come after them.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "support/memory.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod memory;
-#[path = "support/raw.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod raw;
-#[path = "support/start.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod start;
-
+use crate::memory::Memory;
+use crate::raw::{ACK, GO, PATIENCE, READ, Raw, STRUCTURED_REPLY, WRITE, info_data, request};
+use crate::start::{Started, start};
 use isthmus_nbd::Limits;
-use memory::Memory;
 use parking_lot::Mutex;
-use raw::{ACK, GO, PATIENCE, READ, Raw, STRUCTURED_REPLY, WRITE, info_data, request};
-use start::{Started, start};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;

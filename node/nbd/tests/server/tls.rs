@@ -1,29 +1,14 @@
 //! Clients over TLS: what strangers get, and that dead clients are found out as they are without it.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
-#[path = "support/memory.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod memory;
-#[path = "support/raw.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod raw;
-#[path = "support/start.rs"]
-#[allow(dead_code, reason = "each test program uses a part")]
-mod start;
-
-use isthmus_nbd::{Admitted, BoxFuture, Gate, Limits, Visitor};
-use memory::Memory;
-use parking_lot::Mutex;
-use raw::{
+use crate::memory::Memory;
+use crate::raw::{
     ABORT, ACK, ERR_INVALID, ERR_POLICY, EXPORT_NAME, GO, INFO, LIST, PATIENCE, Raw, STARTTLS,
     STRUCTURED_REPLY, WRITE, info_data, request,
 };
+use crate::start::{Started, start};
+use isthmus_nbd::{Admitted, BoxFuture, Gate, Limits, Visitor};
+use parking_lot::Mutex;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use start::{Started, start};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;

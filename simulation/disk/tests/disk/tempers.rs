@@ -1,7 +1,5 @@
 //! A sick disk does all that it is asked for, some of it late, and is well again afterwards.
 
-#![allow(clippy::unwrap_used)] // all of this is a test, but clippy sees no test function around the helpers
-
 use isthmus_journal::{Disk, DiskOp, OpId};
 use isthmus_simulated_disk::{Ailment, Course, SimulatedDisk, Temper};
 

@@ -3,8 +3,8 @@
 use fuzz::released;
 use isthmus_catalog::Level;
 
-const FIRST: &[u8] = include_bytes!("../released/e5612b3");
-const SECOND: &[u8] = include_bytes!("../released/ec19ccc");
+const FIRST: &[u8] = include_bytes!("../../released/e5612b3");
+const SECOND: &[u8] = include_bytes!("../../released/ec19ccc");
 
 #[test]
 fn what_the_first_release_wrote_is_read_and_done_as_it_did() {

@@ -1,7 +1,7 @@
 //! Locations: sharing a repository, outages, shares, mirrors, and the removal of their entries.
 
 use super::rig::{BACKUP, LOCATION, PASSWORD, Rig, Stores, file};
-use crate::sites::until;
+use crate::applications::sites::until;
 use isthmus_api::{JobKind, RepositoryList};
 use serde_json::json;
 use test_s3::{KEY_ID, SECRET};

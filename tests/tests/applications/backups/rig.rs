@@ -1,7 +1,7 @@
 //! A Kubernetes cluster whose namespace blue has the claim `data` and the location `offsite`.
 
-use crate::sites::until;
-use crate::volsync::site::Site;
+use crate::applications::sites::until;
+use crate::applications::volsync::site::Site;
 use isthmus_api::{Backup, BackupList, JobKind, JobList};
 use serde_json::{Value, json};
 use std::fs;

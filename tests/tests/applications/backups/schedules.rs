@@ -1,7 +1,7 @@
 //! Schedules: retention, phases, and two Kubernetes clusters that want one backup set.
 
 use super::rig::{BACKUP, Rig, SCHEDULE, Stores};
-use crate::sites::{next_second, until};
+use crate::applications::sites::{next_second, until};
 use serde_json::{Value, json};
 
 const LONG_AGO: &str = "2020-01-01T00:00:00Z";

@@ -1,7 +1,7 @@
 //! Single backups: their content, their rules, kills of the operator, and their deletion.
 
 use super::rig::{BACKUP, LOCATION, Rig, Stores, file};
-use crate::sites::until;
+use crate::applications::sites::until;
 use isthmus_api::JobKind;
 use serde_json::json;
 use std::fs;

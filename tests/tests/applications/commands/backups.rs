@@ -1,7 +1,7 @@
 //! Application backups, their schedules and locations, and restores.
 
 use super::Site;
-use crate::sites::until;
+use crate::applications::sites::until;
 use serde_json::json;
 
 const RESTORE: &str = "ApplicationRestore";

@@ -2,7 +2,7 @@
 //!
 //! A file stands in for the DNS record of the API's name. Each new connection goes to the site that the file names.
 
-use crate::sites::{SHELL, until};
+use crate::applications::sites::{SHELL, until};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 //! They share one folder, which starts empty. Secrets become files in it, and the real CSI driver mounts the claims there.
 
 use super::management::CONTROL_PLANE;
-use crate::sites::Site;
+use crate::applications::sites::Site;
 use anyhow::Result;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,6 +1,6 @@
 //! A management cluster, and the objects of its hosted clusters.
 
-use crate::sites::{self, PAIR, PATIENT, Site, Storage};
+use crate::applications::sites::{self, PAIR, PATIENT, Site, Storage};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -37,7 +37,12 @@ pub fn start(storage: &Storage, node: Node) -> Site {
     site.cluster.apply(&rights).unwrap();
     for (group, version, kind) in KINDS {
         site.cluster
-            .apply_object(&crate::definitions::of(group, version, kind, "Namespaced"))
+            .apply_object(&crate::applications::definitions::of(
+                group,
+                version,
+                kind,
+                "Namespaced",
+            ))
             .unwrap();
     }
     site.restart_operator(&PATIENT);

@@ -3,7 +3,7 @@
 use super::client::Client;
 use super::kubelet::Kubelet;
 use super::management::{self, CLUSTERS, CONTROL_PLANE, DEACTIVATE, DELETE, FAIL_OVER, VOLUMES};
-use crate::sites::{Site, Storage, until};
+use crate::applications::sites::{Site, Storage, until};
 use serde_json::json;
 use tempfile::TempDir;
 use test_s3::{Faults, KEY_ID, SECRET, Server};

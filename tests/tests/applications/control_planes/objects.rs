@@ -4,7 +4,7 @@ use super::management::{
     self, CLUSTERS, CONTROL_PLANE, DEACTIVATE, DELETE, FAIL_OVER, VOLUMES, running, stopped,
     switches,
 };
-use crate::sites::{Site, Storage};
+use crate::applications::sites::{Site, Storage};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};

@@ -3,7 +3,7 @@
 use super::rig::{
     ADMIN, Bucket, RESTORE, Site, create, ctl, ended, state, until_status, volume, volume_count,
 };
-use crate::sites::until;
+use crate::applications::sites::until;
 use isthmus_api::{OnPeerLoss, VolumeList};
 use serde_json::{Value, json};
 use tests::cluster::{Cluster, Options};

@@ -1,7 +1,7 @@
 //! The steps that the restore tests share.
 
-use crate::sites::until;
-pub use crate::volsync::site::Site;
+use crate::applications::sites::until;
+pub use crate::applications::volsync::site::Site;
 use isthmus_api::VolumeList;
 use serde_json::{Value, json};
 use std::fs;

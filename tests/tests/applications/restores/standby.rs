@@ -4,8 +4,8 @@ use super::rig::{
     ADMIN, Bucket, RESTORE, Site, create, ctl, ended, example, state, until_status, volume,
     volume_count,
 };
-use crate::definitions;
-use crate::sites::{next_second, until};
+use crate::applications::definitions;
+use crate::applications::sites::{next_second, until};
 use isthmus_api::BackupList;
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The provider `isthmus.dev/peer`.
 
 use super::site::{DESTINATION, SOURCE, Site, external, latest_image};
-use crate::sites::until;
+use crate::applications::sites::until;
 use serde_json::json;
 use tests::Node;
 use tests::cluster::Options;

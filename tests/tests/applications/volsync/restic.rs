@@ -1,7 +1,7 @@
 //! The provider `isthmus.dev/restic`.
 
 use super::site::{DESTINATION, SOURCE, Site, external, latest_image};
-use crate::sites::until;
+use crate::applications::sites::until;
 use isthmus_api::{Backup, BackupList, JobKind, JobList, RepositoryList, VolumeList};
 use serde_json::{Value, json};
 use std::fs;

@@ -1,6 +1,6 @@
 //! A Kubernetes cluster with its operator, on one storage cluster. The test stands in for the snapshot controller and the provisioner.
 
-use crate::sites::until;
+use crate::applications::sites::until;
 use isthmus_api::{Snapshot, SnapshotList};
 use isthmus_csi_interface::v1::volume_content_source::{SnapshotSource, Type};
 use isthmus_csi_interface::v1::{CreateVolumeRequest, VolumeContentSource};

@@ -1,7 +1,7 @@
 //! The end of a token is announced, and ends what the token has opened.
 
 use super::*;
-use crate::causes::until_said;
+use crate::processes::causes::until_said;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConnection, StreamOwned};

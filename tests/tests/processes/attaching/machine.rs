@@ -1,6 +1,6 @@
 //! A node's machine, as far as attaching goes, and a load on its file system.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Backups and restores while nodes and the store fail, and with wrong input.
 
 use super::store::*;
-use crate::limits::Mounted;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::limits::Mounted;
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{Job, JobState, ObservedJob};
 use rustix::mount::{MountFlags, mount};
 use std::fs;

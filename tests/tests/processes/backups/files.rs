@@ -1,7 +1,7 @@
 //! A client's files, backup sets and warm restores, all through the witness.
 
 use super::store::*;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::client::{Client, Options as ClientOptions, Route};
 use isthmus_api::endpoint::Request;
 use isthmus_api::*;

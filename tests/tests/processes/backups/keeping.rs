@@ -1,7 +1,7 @@
 //! Which backups count as the newest, and which ones keep rules spare.
 
 use super::store::*;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{Backup, ObservedJob};
 use tests::cluster::{Cluster, Options};
 use tests::{Node, patience::wait_until};

@@ -1,7 +1,7 @@
 //! Many backups in a row, with something else between each two.
 
 use super::store::*;
-use crate::rounds::{DEMO, SOON, history, load_at, steady};
+use crate::processes::rounds::{DEMO, SOON, history, load_at, steady};
 use isthmus_api::ObservedJob;
 use std::time::{Duration, Instant};
 use tests::cluster::{Cluster, Options};

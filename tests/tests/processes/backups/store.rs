@@ -1,6 +1,6 @@
 //! A repository on a real S3 server, and what the tests do with volumes.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{Backup, BackupList, ObservedJob};
 use std::fs;
 use std::path::{Path, PathBuf};

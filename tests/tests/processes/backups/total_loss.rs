@@ -1,7 +1,7 @@
 //! The runbook's steps after a total loss, run as they stand there, while the old cluster turns out to be alive.
 
 use super::store::*;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{Durability, ObservedSchedule, OnPeerLoss};
 use tests::cluster::{Cluster, Options};
 use tests::{Node, binaries, patience::wait_until, tool};

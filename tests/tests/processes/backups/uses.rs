@@ -1,7 +1,7 @@
 //! Backups as they are used when nothing fails.
 
 use super::store::*;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{KvdbSnapshot, SnapshotList};
 use std::fs;
 use tests::cluster::{Cluster, Options};

@@ -1,7 +1,7 @@
 //! A cluster as it is installed: each node has its own files and serves HTTPS, and only data nodes have the authority's key.
 
-use crate::configuration::edit;
-use crate::rounds::SOON;
+use crate::processes::configuration::edit;
+use crate::processes::rounds::SOON;
 use isthmus_api::expiry::{CertificateList, CertificateStatus};
 use std::fs;
 use std::path::PathBuf;

@@ -1,9 +1,9 @@
 //! Certificates change while the nodes run, and some no longer count.
 
 use super::machines::{certificate, file, is_verified, metric, read, start};
-use crate::causes::until_said;
-use crate::configuration::config;
-use crate::rounds::SOON;
+use crate::processes::causes::until_said;
+use crate::processes::configuration::config;
+use crate::processes::rounds::SOON;
 use isthmus_api::{Credential, NodeProblemKind, Status};
 use serde_json::json;
 use std::fs;

@@ -1,8 +1,8 @@
 //! The authority is replaced under load, while nodes die.
 
 use super::machines::{certificate, file, is_verified, list, read, start};
-use crate::causes::until_said;
-use crate::rounds::{DEMO, SOON, check_at, history, steady};
+use crate::processes::causes::until_said;
+use crate::processes::rounds::{DEMO, SOON, check_at, history, steady};
 use isthmus_api::expiry::RotationStep::{self, Done, Reissuing, Retiring, Trusting};
 use isthmus_engine::NodeId;
 use isthmus_transport::{Authority, Certificate, NODE_LIFETIME};

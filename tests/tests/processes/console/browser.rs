@@ -1,6 +1,6 @@
 //! A headless Chromium, driven over WebDriver.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use base64::Engine;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use serde_json::{Value, json};

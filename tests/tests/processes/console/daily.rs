@@ -1,8 +1,8 @@
 //! Daily work on the page of a cluster with a peer and a repository, up to the loss of that cluster.
 
 use super::browser::{Browser, ESCAPE, Screen};
-use crate::backups::store::{self, Store};
-use crate::far::steps::*;
+use crate::processes::backups::store::{self, Store};
+use crate::processes::far::steps::*;
 
 const BYTES: usize = 2 * MIB;
 /// The volume that nothing protects.

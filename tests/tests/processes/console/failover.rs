@@ -1,8 +1,8 @@
 //! Site-a dies under a writing client, and with it the node that served the page.
 
 use super::browser::{Browser, Screen};
-use crate::access::{in_the_trail, start, token, url};
-use crate::rounds::{check_at, history, load_at};
+use crate::processes::access::{in_the_trail, start, token, url};
+use crate::processes::rounds::{check_at, history, load_at};
 use rustix::process::Signal;
 use tests::Node;
 use tests::load::Pattern;
@@ -35,7 +35,7 @@ fn fail_over_and_back(screen: Screen) {
     let history = history(0x22);
     let pattern = |seed| Pattern {
         depth: 1,
-        ..crate::rounds::steady(SECTORS, seed)
+        ..crate::processes::rounds::steady(SECTORS, seed)
     };
     let load = load_at(&cluster, Node::A1, &history, &pattern(1), 50);
     browser.sees("h1", "OK");

@@ -1,6 +1,6 @@
 //! The stream of events, read with curl.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{EventList, SeenKind};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;

@@ -1,8 +1,8 @@
 //! Volumes on the page of a loopback listener: changes, refusals, users' text, long lists; and a page without a cluster.
 
 use super::browser::{Browser, ENTER, ESCAPE, Screen};
-use crate::access::curl;
-use crate::rounds::DEMO;
+use crate::processes::access::curl;
+use crate::processes::rounds::DEMO;
 use isthmus_api::VolumeCreated;
 use serde_json::json;
 use tests::cluster::{Cluster, Options};

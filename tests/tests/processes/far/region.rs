@@ -1,7 +1,7 @@
 //! PostgreSQL loses its region, starts in the far one, and comes back.
 
 use super::steps::*;
-use crate::database::{self, Answered, BYTES, PARTS, Server, commit, mount};
+use crate::processes::database::{self, Answered, BYTES, PARTS, Server, commit, mount};
 use std::time::Duration;
 use tests::bridge::Bridge;
 use tests::length::short_or_long;

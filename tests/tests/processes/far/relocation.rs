@@ -1,7 +1,7 @@
 //! The roles swap without loss, or after a failover with the old source's writes kept.
 
 use super::steps::*;
-use crate::rounds::{check_at, history, steady};
+use crate::processes::rounds::{check_at, history, steady};
 use tests::length::short_or_long;
 use tests::load::Load;
 use tests::verify;

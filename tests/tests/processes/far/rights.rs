@@ -1,7 +1,7 @@
 //! What a peer and its token may do, and what remains when it is removed.
 
 use super::steps::*;
-use crate::access::curl;
+use crate::processes::access::curl;
 use isthmus_api::{PeerList, PeerToken};
 use std::fs;
 

@@ -1,7 +1,7 @@
 //! What the tests of far copies do and check, for the protection [`NAME`].
 
-pub use crate::backups::store::{MIB, assert_says, content, hash_of, write};
-pub use crate::rounds::{DEMO, SOON};
+pub use crate::processes::backups::store::{MIB, assert_says, content, hash_of, write};
+pub use crate::processes::rounds::{DEMO, SOON};
 pub use isthmus_api::{Protection, ProtectionRole as Role};
 pub use tests::Node;
 pub use tests::cluster::{Cluster, Options};

@@ -1,6 +1,6 @@
 //! An NBD client over TLS that does what real ones refuse to: it shows a certificate with any key, and dies with writes under way.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};

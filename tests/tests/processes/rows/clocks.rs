@@ -1,6 +1,8 @@
 //! Rows 17 and 18: wall clocks that jump, and a process that stops for a while.
 
-use crate::rounds::{DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady};
+use crate::processes::rounds::{
+    DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady,
+};
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options, Signal};

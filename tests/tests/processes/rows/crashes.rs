@@ -2,7 +2,9 @@
 //!
 //! The moment is a number of changes of a disk: so many after the step began, from a seed.
 
-use crate::rounds::{SOON, assert_replicas_identical, check_at, history, load_at, steady};
+use crate::processes::rounds::{
+    SOON, assert_replicas_identical, check_at, history, load_at, steady,
+};
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};

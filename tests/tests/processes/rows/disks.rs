@@ -1,6 +1,6 @@
 //! Rows 12, 13 and 14: bits turn over on a disk, a disk fails or is read-only, disks are full.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady, until_voters,
 };
 use isthmus_api::{FaultKind, Replica};

@@ -1,7 +1,7 @@
 //! Rows 1, 2 and 10 for a volume with `--durability flush`: what is acknowledged survives the end of all processes and the loss of power at
 //! either site; what was flushed survives it at both.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_replicas_identical, check_at, history, load_at, pattern, steady,
 };
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Row 14 without a full disk: a volume's file has the largest size that its file system allows.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use tests::cluster::{Cluster, Options};
 use tests::nbd::RequestError;
 use tests::tool::run;

@@ -1,6 +1,8 @@
 //! Row 9: what is done about a link that is too slow, where the configuration says more than to report it.
 
-use crate::rounds::{self, DEMO, SOON, assert_replicas_identical, check_at, history, load_at};
+use crate::processes::rounds::{
+    self, DEMO, SOON, assert_replicas_identical, check_at, history, load_at,
+};
 use isthmus_api::{EventList, Explanation, Link, LinkList, LinkState};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tests::Node;

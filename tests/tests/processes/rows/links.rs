@@ -1,6 +1,6 @@
 //! Rows 4, 6, 7, 8 and 9: links between the nodes are cut, slow or lossy.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     self, DEMO, SOON, assert_frozen, assert_replicas_identical, check_at, history, load_at,
 };
 use std::time::Duration;

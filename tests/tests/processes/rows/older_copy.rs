@@ -1,6 +1,6 @@
 //! Row 23: the source of a resync is lost for good, half way.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::OlderCopy;
 use std::time::Duration;
 use tests::cluster::{Cluster, Options};

@@ -1,6 +1,6 @@
 //! Row 19: peers that talk nonsense: they get an error or a closed connection, and the node goes on serving others.
 
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream, UdpSocket};
 use std::time::Duration;

@@ -1,6 +1,8 @@
 //! Rows 10 and 11: the power goes, and with it what was not synced.
 
-use crate::rounds::{SOON, assert_replicas_identical, check_at, history, load_at, pattern, steady};
+use crate::processes::rounds::{
+    SOON, assert_replicas_identical, check_at, history, load_at, pattern, steady,
+};
 use std::time::Duration;
 use tests::Node;
 use tests::cluster::{Cluster, Options};

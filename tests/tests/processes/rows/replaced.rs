@@ -1,6 +1,6 @@
 //! Row 24: a node's disk is emptied, replaced or rolled back.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady, until_voters,
 };
 use std::fs;

@@ -1,6 +1,6 @@
 //! Rows 21 and 22: nodes are restarted one after another, kvdb loses its leader or its quorum.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_frozen, assert_replicas_identical, check_at, history, load_at, steady,
 };
 use std::sync::atomic::{AtomicBool, Ordering};

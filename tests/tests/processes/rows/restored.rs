@@ -1,6 +1,6 @@
 //! Row 24: disks go back to a copy that was taken while their nodes ran, or are cloned.
 
-use crate::rounds::{DEMO, SOON, assert_replicas_identical, until_voters};
+use crate::processes::rounds::{DEMO, SOON, assert_replicas_identical, until_voters};
 use isthmus_api::{DiskNotice, DiskNoticeKind, FailoverReportList, VolumeRecovery};
 use rustix::process::Signal;
 use std::fs;

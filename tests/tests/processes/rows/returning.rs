@@ -1,6 +1,6 @@
 //! Rows 16 and 23: a dead site returns.
 
-use crate::rounds::{DEMO, SOON, assert_replicas_identical, check_at, history, load_at};
+use crate::processes::rounds::{DEMO, SOON, assert_replicas_identical, check_at, history, load_at};
 use std::time::{Duration, Instant};
 use tests::Node;
 use tests::cluster::{Cluster, Options, Signal};

@@ -1,6 +1,6 @@
 //! Rows 1, 2, 3 and 5: nodes and sites die under load, the others go on.
 
-use crate::rounds::{
+use crate::processes::rounds::{
     DEMO, SOON, assert_frozen, assert_replicas_identical, check_at, check_volume_at, history,
     load_at, load_volume_at, pattern, steady, until_voters,
 };

@@ -1,6 +1,6 @@
 //! Row 25: a client dies with requests under way while I/O is frozen, and another one comes.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::NodeRuntime;
 use tests::cluster::{Cluster, Options, Signal};
 use tests::nbd::endpoint::Endpoint;

@@ -1,8 +1,8 @@
 //! `domain-ctl drill`.
 
 use super::twin::Twin;
-use crate::attaching::machine::Machine;
-use crate::rounds::{DEMO, SOON, check_at, history, load_at, steady};
+use crate::processes::attaching::machine::Machine;
+use crate::processes::rounds::{DEMO, SOON, check_at, history, load_at, steady};
 use isthmus_api::{DeletedVolumeList, SnapshotList, VolumeList};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

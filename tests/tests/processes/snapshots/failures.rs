@@ -3,7 +3,7 @@
 use super::ledger::{Ledger, Writer};
 use super::taker::{Points, Taker};
 use super::twin::assert_equal;
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use isthmus_api::{ImageState, SnapshotList};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;

@@ -1,7 +1,7 @@
 //! `flatten volume` with real clients, while one site is away.
 
 use super::twin::Twin;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{JobState, ObservedJob, SnapshotList};
 use tests::Node::{self, A1, B1};
 use tests::cluster::{Cluster, Options};

@@ -1,7 +1,7 @@
 //! A group's restore, holds, a schedule's budget and its readers, and names that can't be confirmed.
 
 use super::twin::Twin;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{ObservedSchedule, SnapshotHolds, SnapshotList};
 use tests::Node::{A1, B1, W1};
 use tests::cluster::{Cluster, Options};

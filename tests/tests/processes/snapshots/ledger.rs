@@ -1,7 +1,7 @@
 //! A client that writes, zeroes and trims several volumes, one request at a time. So the volumes together pass through one row of states, and a
 //! snapshot of them must be exactly one of those.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use std::ops::{Range, RangeInclusive};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,7 @@
 //! PostgreSQL with its data on one volume and its WAL on another, served at different sites.
 
-use crate::database::{self, BYTES, PARTS, Server, commit, mount};
-use crate::rounds::SOON;
+use crate::processes::database::{self, BYTES, PARTS, Server, commit, mount};
+use crate::processes::rounds::SOON;
 use tests::cluster::{Cluster, Options};
 use tests::length::short_or_long;
 use tests::patience::wait_until;

@@ -1,7 +1,7 @@
 //! Takes one group snapshot after the other, whatever happens to the cluster, and notes where in the ledger each may be.
 
 use super::ledger::Ledger;
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

@@ -1,6 +1,6 @@
 //! A plain file that gets the same `qemu-io` commands as a volume, for `qemu-img compare`.
 
-use crate::rounds::SOON;
+use crate::processes::rounds::SOON;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use tests::cluster::Cluster;

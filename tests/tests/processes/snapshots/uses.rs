@@ -1,7 +1,7 @@
 //! What is made of snapshots: incremental copies, restores and clones; and that their space comes back.
 
 use super::twin::Twin;
-use crate::rounds::{DEMO, SOON};
+use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{ChangedBlocks, RestoreBegun};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
