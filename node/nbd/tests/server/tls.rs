@@ -131,7 +131,7 @@ async fn nothing_is_told_or_opened_before_tls_or_after_a_refusal() {
 
     let mut raw = Raw::greeted(server.port).await;
     raw.option(EXPORT_NAME, b"it").await;
-    assert_eq!(raw.rest().await, []);
+    assert_eq!(raw.rest().await, [0_u8; 0]);
 
     *server.gate.1.lock() = Some("not you".to_owned());
     let mut raw = server.secure(Raw::greeted(server.port).await).await;
@@ -161,7 +161,7 @@ async fn silent_strangers_lose_their_places_to_others_and_to_time() {
     }
     assert_eq!(server.started.server.connections(), 0);
     server.attach().await;
-    assert_eq!(silent[0].rest().await, [], "the oldest of the crowd");
+    assert_eq!(silent[0].rest().await, [0_u8; 0], "the oldest of the crowd");
     slow.send(&3_u32.to_be_bytes()).await;
     server.secure(slow).await;
 
