@@ -4,10 +4,19 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+
+/// Makes this process use the programs in another folder.
+///
+/// # Panics
+/// If it has used a program already.
+pub fn choose(folder: &Path) {
+    FOLDER.set(folder.to_owned()).expect("no program has run");
+}
+
 /// The folder that holds the programs under test: `ISTHMUS_BINARIES`, or else they are built, so that a test never runs
 /// against an old program.
 fn folder() -> &'static Path {
-    static FOLDER: OnceLock<PathBuf> = OnceLock::new();
     FOLDER.get_or_init(|| {
         if let Some(folder) = std::env::var_os("ISTHMUS_BINARIES") {
             return PathBuf::from(folder);

@@ -52,7 +52,7 @@ pub struct Options {
     pub workers: Vec<(Node, bool)>,
     /// What the nodes run at first, if not the program under test.
     pub program: Option<PathBuf>,
-    /// A folder with the nodes' data directories, as an earlier cluster has left them.
+    /// A folder with the nodes' data directories, as an earlier cluster has left them, and perhaps its authority in `tls`.
     pub data: Option<PathBuf>,
     /// Whether it needs a real disk and journals of the default size, in the short form of the tests too.
     pub as_in_production: bool,
@@ -235,6 +235,10 @@ impl Cluster {
             .map(|index| Worker::new(index, options.workers[index], worker_address(index)))
             .collect();
         let cluster_id = config::CLUSTER_ID + u64::from(options.is_second);
+        let authority = options.data.as_ref().map(|data| data.join("tls"));
+        if let Some(authority) = authority.filter(|it| it.exists()) {
+            fs::rename(authority, folder.path().join("tls")).expect("it lies on the same disk");
+        }
         config::write(
             folder.path(),
             cluster_id,

@@ -1,6 +1,13 @@
 //! What a released version left behind for later ones: data directories to open, and what people write against its programs ([`interface`]).
 
+pub mod archive;
+pub mod backups;
+pub mod content;
 pub mod deadlock;
+pub mod empty_clone;
+pub mod extents;
+pub mod far;
+pub mod handles;
 pub mod interface;
 
 use crate::cluster::{Cluster, Options};
@@ -8,12 +15,14 @@ use crate::history::{Content, History};
 use crate::load::{self, Load, Pattern, Shared};
 use crate::nbd::request;
 use crate::stamp::{self, SECTOR_BYTES};
-use crate::{Node, tool, verify};
+use crate::{Node, binaries, patience, tool, verify};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+/// The commit of release 0.3.
+pub const THIRD: &str = "caf7c96";
 /// What is written before the nodes are killed, in sectors, each `WRITE_SECTORS` with a write of its own.
 pub const REGION_SECTORS: u64 = 512;
 /// Of the volume; behind the region clients are at work when the nodes are killed.
@@ -26,6 +35,28 @@ pub const SNAPSHOT: &str = "written";
 /// A clone of that snapshot.
 pub const CLONE: &str = "copy";
 const SOON: Duration = Duration::from_secs(60);
+
+/// A file that was recorded from a release.
+#[must_use]
+pub fn kept(release: &str, name: &str) -> PathBuf {
+    let folder = binaries::workspace().join("tests/released");
+    folder.join(release).join(name)
+}
+
+/// Runs `domain-ctl` with these words, which must succeed.
+#[track_caller]
+pub fn run(cluster: &Cluster, line: &str) {
+    cluster.done(&Vec::from_iter(line.split(' ')));
+}
+
+/// Raises the cluster's level to the newest.
+#[track_caller]
+pub fn finish_upgrade(cluster: &Cluster) {
+    cluster.done(&["upgrade", "finish"]);
+    patience::wait_until("the level has risen", SOON, || {
+        cluster.status().filter(|it| it.level == it.level_newest)
+    });
+}
 
 /// What the region holds: each place was written twice, and acknowledged.
 #[must_use]
@@ -102,17 +133,17 @@ pub fn keep_data(program: &Path, file: &Path) {
     load.until_acknowledged(100, SOON);
     cluster.kill_at_once(&Node::ALL);
     assert!(load.join().acknowledged >= 100);
-    pack(&cluster, file);
+    pack(&cluster, file, &[]);
 }
 
-/// Keeps the data directories of a cluster that was stopped.
-fn pack(cluster: &Cluster, file: &Path) {
+/// Keeps the data directories of a cluster that was stopped, and `more` paths of its folder.
+fn pack(cluster: &Cluster, file: &Path, more: &[&str]) {
     let folder = cluster.folder().to_str().expect("a folder of ours");
     let file = file.to_str().expect("a file's name is text");
     // Nothing that the machine's user, or the hour, would change.
     let owner = ["--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"];
     let what = ["--sparse", "-C", folder, "-cJf", file, "a1", "b1", "w1"];
-    tool::run("tar", &[&owner[..], &what].concat());
+    tool::run("tar", &[&owner[..], &what, more].concat());
 }
 
 /// Goes on with the data directories in such a file.

@@ -17,6 +17,7 @@ mod kubelet;
 mod live_migration;
 mod machines;
 mod ramen;
+mod released;
 mod requests;
 mod sharing;
 mod snapshots;

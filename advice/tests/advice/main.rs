@@ -5,4 +5,5 @@
 mod capacity;
 mod far_copies;
 mod machines;
+mod released;
 mod schedules;

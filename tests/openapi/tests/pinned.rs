@@ -1,4 +1,4 @@
-//! The generated OpenAPI document still has everything that `tests/released/openapi.json` promised to clients.
+//! The generated OpenAPI document still has everything that the documents in `tests/released` promised to clients.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
 use isthmus_api::openapi::DOCUMENT;
@@ -165,7 +165,17 @@ fn the_generated_document_has_everything_that_the_pinned_one_has() {
     let schemas = &mut old["components"]["schemas"];
     let node = schemas["Node"]["properties"].as_object_mut().unwrap();
     schemas["NodeRuntime"]["properties"]["terms"] = node.remove("terms").unwrap();
-    let (old, new) = (&old, &*DOCUMENT);
+    assert_nothing_is_missing(&old);
+}
+
+#[test]
+fn the_generated_document_has_everything_that_the_third_release_had() {
+    let old = include_str!("../../released/caf7c96/openapi.json");
+    assert_nothing_is_missing(&serde_json::from_str(old).unwrap());
+}
+
+fn assert_nothing_is_missing(old: &Value) {
+    let new = &*DOCUMENT;
     let missing = Vec::new();
     let mut comparison = Comparison { old, new, missing };
     for pointer in [

@@ -1,27 +1,39 @@
-//! `cargo run -p tests --bin released-data -- FOLDER SOURCE TO [deadlock]`: keeps what a released version leaves to later ones. FOLDER has its
-//! programs, and SOURCE its source tree. It writes `TO/data.tar.xz` (data directories of nodes that were killed at work) and `TO/interface.txt`;
-//! with `deadlock`, only `TO/deadlock.tar.xz`.
+//! `cargo run -p tests --bin released-data -- FOLDER SOURCE TO [PART...]`: records a release in the folder TO. FOLDER has its programs, and
+//! SOURCE its source tree. The parts `deadlock` and `empty-clone` need a release with that fault, and are recorded only if named.
 
 use std::fs;
 use std::path::{Path, absolute};
-use tests::released::{deadlock, interface, keep_data};
+use tests::released::{
+    backups, deadlock, empty_clone, extents, far, handles, interface, keep_data,
+};
+
+const PARTS: [&str; 6] = ["interface", "data", "extents", "backups", "far", "handles"];
 
 fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match arguments.as_slice() {
-        [programs, source, to] => {
-            let (programs, to) = (absolute(programs)?, Path::new(to));
-            let lines = Vec::from_iter(interface::interface(&programs, Path::new(source)));
-            fs::write(to.join("interface.txt"), lines.join("\n") + "\n")?;
-            keep_data(&programs.join("isthmusd"), &to.join("data.tar.xz"));
-        }
-        [programs, _, to, what] if what == "deadlock" => {
-            let file = Path::new(to).join("deadlock.tar.xz");
-            deadlock::keep(&absolute(programs)?.join("isthmusd"), &file);
-        }
-        _ => anyhow::bail!(
+    let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
+    let [programs, source, to, parts @ ..] = arguments.as_slice() else {
+        anyhow::bail!(
             "three arguments: the folder of the released programs, their source tree, and where to write"
-        ),
+        );
+    };
+    let (programs, to) = (absolute(programs)?, Path::new(to));
+    tests::binaries::choose(&programs);
+    for part in if parts.is_empty() { &PARTS } else { parts } {
+        match *part {
+            "interface" => {
+                let lines = Vec::from_iter(interface::interface(&programs, Path::new(source)));
+                fs::write(to.join("interface.txt"), lines.join("\n") + "\n")?;
+            }
+            "data" => keep_data(&programs.join("isthmusd"), &to.join("data.tar.xz")),
+            "extents" => extents::keep(to),
+            "backups" => backups::keep(to),
+            "far" => far::keep(to),
+            "handles" => handles::keep(to),
+            "deadlock" => deadlock::keep(&programs.join("isthmusd"), &to.join("deadlock.tar.xz")),
+            "empty-clone" => empty_clone::keep(to),
+            _ => anyhow::bail!("{part} is not one of {PARTS:?}, deadlock or empty-clone"),
+        }
     }
     Ok(())
 }

@@ -105,7 +105,10 @@ pub fn write(
         false => "",
     };
     let tls = folder.join("tls");
-    let authority = Authority::create(&tls, cluster_id)?;
+    let authority = match tls.exists() {
+        true => Authority::load(&tls, cluster_id)?,
+        false => Authority::create(&tls, cluster_id)?,
+    };
     for node in Node::ALL {
         authority.issue(&tls, node.name(), NodeId(node.index() as u32 + 1))?;
         let mut text = text(node, cluster_id, addresses, timing);

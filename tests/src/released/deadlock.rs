@@ -69,5 +69,5 @@ pub fn keep(program: &Path, file: &Path) {
     }
     cluster.kill_at_once(&Node::ALL);
     drop(floods);
-    super::pack(&cluster, file);
+    super::pack(&cluster, file, &[]);
 }

@@ -1,22 +1,22 @@
 //! What the releases left behind works with this version.
 
+mod third;
+
 use crate::processes::rounds::SOON;
+use isthmus_catalog::Level;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use tests::cluster::Cluster;
 use tests::flood::Flood;
 use tests::patience::wait_until;
-use tests::released::{self, CLONE, REGION_SECTORS, SNAPSHOT, VOLUME, deadlock, interface};
+use tests::released::{
+    self, CLONE, REGION_SECTORS, SNAPSHOT, THIRD, VOLUME, deadlock, interface, kept,
+};
 use tests::{Node, binaries, load, verify};
 
 const FIRST: &str = "e5612b3";
 const SECOND: &str = "ec19ccc";
-
-fn kept(release: &str, name: &str) -> PathBuf {
-    let folder = binaries::workspace().join("tests/released");
-    folder.join(release).join(name)
-}
 
 fn check_exports(cluster: &Cluster, exports: &[&str]) {
     let history = released::history();
@@ -37,14 +37,17 @@ fn opens_whole(release: &str, level: u16, exports: &[&str]) -> Cluster {
     assert_eq!(updates.len(), 2, "its past is there: {updates:?}");
     // What is written now is read by the release that wrote it first, until the level rises.
     let status = cluster.status().expect("the API answers");
-    assert_eq!((status.level, status.level_newest), (level, 3));
+    assert_eq!(
+        (status.level, status.level_newest),
+        (level, Level::NEWEST.0)
+    );
     cluster.done(&["upgrade", "finish"]);
     // From here on each start says more of the node.
     cluster.stop_node(Node::B1);
     cluster.start_node(Node::B1);
     cluster.until_in_sync(SOON);
     let level = wait_until("all know it", SOON, || cluster.status());
-    assert_eq!(level.level, 3);
+    assert_eq!(level.level, Level::NEWEST.0);
     check_exports(&cluster, exports);
     cluster
 }
@@ -56,8 +59,17 @@ fn data_directories_of_the_first_release_killed_at_work_open_whole() {
 
 #[test]
 fn data_directories_of_the_second_release_open_with_their_snapshots_clones_and_schedules() {
+    opens_with_snapshots(SECOND, 2);
+}
+
+#[test]
+fn data_directories_of_the_third_release_open_with_their_snapshots_clones_and_schedules() {
+    opens_with_snapshots(THIRD, 3);
+}
+
+fn opens_with_snapshots(release: &str, level: u16) {
     let snapshot = format!("{VOLUME}@{SNAPSHOT}");
-    let cluster = opens_whole(SECOND, 2, &[VOLUME, &snapshot, CLONE]);
+    let cluster = opens_whole(release, level, &[VOLUME, &snapshot, CLONE]);
     assert!(cluster.done(&["get", "schedules"]).contains("yearly"));
     let labelled = cluster.done(&["get", "volumes", "-l", "app=shop"]);
     assert!(labelled.contains(VOLUME), "{labelled}");
@@ -85,7 +97,7 @@ fn nothing_is_gone_that_people_write_against_a_release() {
     let isthmusd = binaries::isthmusd();
     let programs = isthmusd.parent().expect("a program lies in a folder");
     let today = interface::interface(programs, binaries::workspace());
-    for release in [FIRST, SECOND] {
+    for release in [FIRST, SECOND, THIRD] {
         let released = read(&kept(release, "interface.txt"));
         assert!(released.len() > 500, "{} lines", released.len());
         // 0.2 described this field of `NodeRuntime` in the wrong schema; no node ever sent it in a `Node`.
