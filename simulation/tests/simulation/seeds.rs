@@ -1,11 +1,6 @@
 //! Seeds: some of each kind, transcripts of what failed once, and the same seed twice.
 
-#![allow(clippy::unwrap_used)]
-
-#[path = "../../tests/src/length.rs"]
-mod length;
-
-use length::short_or_long;
+use crate::length::short_or_long;
 use simulation::scenario::{Scenario, Style};
 use simulation::timeline::Recording;
 use simulation::{Failure, Simulation, Summary};

@@ -1,14 +1,10 @@
 //! Far copies (decision 74): a model of the role changes, seeds of two clusters, and the format that peers exchange.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
-
 mod format;
-#[path = "../../../tests/src/length.rs"]
-mod length;
 mod pair;
 mod roles;
 
-use length::short_or_long;
+use crate::length::short_or_long;
 use roles::Bounds;
 use std::collections::BTreeSet;
 

@@ -1,14 +1,9 @@
 //! kvdb's own group alone, as it ships: seeds of faults, and the same seed in two processes.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
-
-#[path = "../../tests/src/length.rs"]
-mod length;
-
+use crate::length::short_or_long;
 use isthmus_catalog as catalog;
 use isthmus_catalog::{ClusterCommand, VolumeCommand};
 use isthmus_engine::Incarnation;
-use length::short_or_long;
 use simulation::group::soak::soak;
 use simulation::group::{Group, GroupPlan, MEMBERS, Output, Version};
 use simulation::schedule::{MICROSECOND, MILLISECOND, SECOND};
@@ -234,7 +229,10 @@ fn a_seed_gives_the_same_run_in_two_processes() {
         return;
     }
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "a_seed_gives_the_same_run_in_two_processes"])
+        .args([
+            "--exact",
+            "group::a_seed_gives_the_same_run_in_two_processes",
+        ])
         .args(["--nocapture", "--test-threads", "1"])
         .env(CHILD, "1")
         .output()

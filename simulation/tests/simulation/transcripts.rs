@@ -1,7 +1,5 @@
 //! Each mutation has a transcript that breaks a rule with it, and none without (which `seeds` checks).
 
-#![allow(clippy::unwrap_used)]
-
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 use std::fs;

@@ -2,11 +2,6 @@
 //!
 //! With `ISTHMUS_LONG_TESTS` the largest has 64 nodes a site and 10,000 volumes. Times are simulated, and computing takes none.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "a test may fail loudly in its helpers, too"
-)]
-
 mod world;
 
 use isthmus_catalog::{Command, DomainCommand, DomainState};

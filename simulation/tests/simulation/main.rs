@@ -1,0 +1,12 @@
+//! The simulator's tests.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+
+mod far;
+mod group;
+#[path = "../../../tests/src/length.rs"]
+mod length;
+mod scale;
+mod seeds;
+#[cfg(feature = "mutations")]
+mod transcripts;
