@@ -141,7 +141,11 @@ impl Event {
     pub fn is_difference(&self) -> bool {
         matches!(
             self,
-            Event::Different { .. } | Event::DifferentFromSource { .. }
+            Event::Different { .. }
+                | Event::DifferentFromSource { .. }
+                | Event::Unable {
+                    reason: Inability::DataMissing
+                }
         )
     }
 }

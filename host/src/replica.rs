@@ -363,7 +363,7 @@ impl<R> Replica<R> {
             repaired_blocks: self.mending.mended(),
             compared: self.comparison.status(&self.tally),
             scrub: self.scrub_status(now),
-            fault: self.health.status(),
+            fault: self.health.status().or_else(|| self.gap_fault(now)),
             short_of_space_since: self.space.short_since(),
             overwritten: self.resync.overwritten(),
             used_bytes: self.used_bytes(),
@@ -382,6 +382,7 @@ impl<R> Replica<R> {
             && view.configuration.in_sync.contains(&self.engine.me())
         {
             self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
+            self.rule_gaps_out();
         }
         self.fall_back_if_named(context);
         self.measure_view(&view);

@@ -27,6 +27,10 @@ pub enum Inability {
     RecordsLost,
     /// It is a clone, and its origin is not whole on this node.
     OriginMissing,
+    /// The gap check has found data that this replica never received.
+    DataMissing,
+    /// It is empty, and waits for the gap check.
+    EmptyUnchecked,
 }
 
 /// What a disk was asked for.
@@ -55,7 +59,9 @@ impl Inability {
             Inability::Refused { kind, .. } => *kind,
             Inability::DiskHangs => FaultKind::Hung,
             Inability::JournalFailed { .. } | Inability::JournalRefuses => FaultKind::Failing,
-            Inability::RecordsLost => FaultKind::Lost,
+            Inability::RecordsLost | Inability::DataMissing | Inability::EmptyUnchecked => {
+                FaultKind::Lost
+            }
             Inability::OriginMissing => FaultKind::Origin,
         }
     }
@@ -73,6 +79,14 @@ impl fmt::Display for Inability {
             Inability::JournalFailed { error } => error,
             Inability::OriginMissing => {
                 "the snapshot that this volume is a clone of is not whole on this node"
+            }
+            Inability::DataMissing => {
+                "this replica lacks data that another one has, as version 0.3 could leave it after flattening a clone: it is copied again once the in-sync set is without it"
+            }
+            Inability::EmptyUnchecked => {
+                return formatter.write_str(
+                    "this replica is empty, and version 0.3 may have failed to copy a flattened clone to it; bring the other site's replica back, so that the two are compared. If that one is gone for good, no data is left: restore or recreate the volume",
+                );
             }
             Inability::JournalRefuses => {
                 "the journal takes no more records: it is full, or its disk failed"

@@ -9,7 +9,7 @@ use super::{Host, HostError, Identity, JOURNAL_GROUPS_IN_FLIGHT, JOURNAL_TAG, Sc
 use crate::event::Event;
 use crate::lives::{Lives, owner_of, stream_of};
 use crate::pace::Pace;
-use crate::paths::{DAMAGED_JOURNAL_FOLDER, JOURNAL_FOLDER, folder, mark_of};
+use crate::paths::{DAMAGED_JOURNAL_FOLDER, JOURNAL_FOLDER, folder, mark_as_lost};
 use crate::questions::QuestionNumbers;
 use crate::replica::Inflow;
 use crate::replica::{Recovering, Replica, ReplicaError, Streaming};
@@ -304,11 +304,4 @@ fn copy_damaged_journal<D: Disk>(disk: &mut D) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn mark_as_lost<D: Disk>(disk: &mut D, volume: VolumeId) -> io::Result<()> {
-    match disk.create(&mark_of(&folder(volume)), 0, false) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        made => made.map(drop),
-    }
 }

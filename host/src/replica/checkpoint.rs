@@ -3,7 +3,7 @@
 //! What the log holds beyond the committed position has to survive in the journal, so it is journalled again first ("carried
 //! forward"); the checkpoint is begun once that is durable, and replay starts there.
 
-use super::health::StoredFindings;
+use super::health::{Gaps, StoredFindings};
 use super::images::Table;
 use super::store_work::StoreWork;
 use super::{Context, Replica};
@@ -117,10 +117,12 @@ pub(super) struct Behind {
     pub digest: Option<Digest>,
     /// What comparing with other members has found.
     pub findings: StoredFindings,
-    /// Its images. Left out where there never were any.
+    /// Its images.
     pub images: Table,
-    /// The block up to which a clone has copied its origin. Left out if 0.
+    /// The block up to which a clone has copied its origin.
     pub flattened: u64,
+    /// The result of the gap check.
+    pub gaps: Option<Gaps>,
 }
 
 impl Behind {
@@ -129,11 +131,12 @@ impl Behind {
         state.extend(encode_state(&self.life));
         state.extend(encode_state(&self.digest));
         state.extend(encode_state(&self.findings));
-        if self.images != Table::default() {
+        if self.images != Table::default() || self.gaps.is_some() {
             state.extend(encode_state(&self.images));
         }
-        if self.flattened > 0 {
+        if self.flattened > 0 || self.gaps.is_some() {
             state.extend(encode_state(&self.flattened));
+            state.extend(encode_state(&self.gaps));
         }
     }
 
@@ -150,7 +153,9 @@ impl Behind {
             behind.findings = findings;
             let (images, rest) = decode_state(rest)?;
             behind.images = images;
-            (behind.flattened, _) = decode_state(rest)?;
+            let (flattened, rest) = decode_state(rest)?;
+            behind.flattened = flattened;
+            (behind.gaps, _) = decode_state(rest)?;
             Ok::<_, Malformed>(())
         };
         // Where it ends, an older version wrote it.
@@ -269,6 +274,7 @@ impl<R> Replica<R> {
             findings: self.comparison.stored(self.checkpoint.was_full),
             images: self.images.table().clone(),
             flattened: self.checkpoint_flattening(),
+            gaps: self.gaps_to_store(),
         };
         behind.encode_to(&mut state);
         self.checkpoint = Checkpoint {
@@ -351,6 +357,7 @@ mod tests {
             findings: StoredFindings::default(),
             images: Table::default(),
             flattened: 0,
+            gaps: None,
             digest: Some(Digest::default()),
         };
         let mut state = Vec::new();

@@ -15,7 +15,7 @@ mod scrub;
 mod shortfall;
 mod space;
 
-pub(super) use comparison::{Comparison, ComparisonRead, Findings, StoredFindings};
+pub(super) use comparison::{Comparison, ComparisonRead, Findings, Gaps, StoredFindings};
 pub(super) use fault::{Health, kind_of};
 pub(super) use mending::{Mending, MendingRead, Reader};
 pub(super) use scrub::Scrub;

@@ -80,6 +80,13 @@ impl Maps {
         self.absent.retain(|replica, _| may_return(replica));
     }
 
+    /// The content before the first record changes. A replica that left before that record may never have had it.
+    pub fn note_new_base(&mut self) {
+        if !Mutation::TrustEqualLogs.is_on() {
+            self.absent.retain(|_, map| map.from > Seq::ZERO);
+        }
+    }
+
     /// These blocks change without the absent replicas.
     #[inline]
     pub fn mark_absent(&mut self, range: BlockRange) {
@@ -104,7 +111,7 @@ impl Maps {
     }
 
     /// What a joiner has to compare that shares the records up to `common`, encoded.
-    pub fn for_joiner(&self, replica: Option<&ReplicaId>, common: Option<Seq>) -> Vec<u8> {
+    fn for_joiner(&self, replica: Option<&ReplicaId>, common: Option<Seq>) -> Vec<u8> {
         let map = replica
             .and_then(|replica| self.absent.get(replica))
             .filter(|map| common.is_some_and(|common| map.from <= common));
@@ -264,6 +271,15 @@ impl Maps {
 }
 
 impl<R> Replica<R> {
+    /// The encoded dirty map for a joiner that shares the records up to `common`.
+    pub(super) fn dirty_map_for(&self, joiner: Option<&ReplicaId>, common: Option<Seq>) -> Vec<u8> {
+        // The joiner may hold the only copy of the data.
+        match self.is_suspiciously_empty() && self.engine.log().end() == Seq::ZERO {
+            true => RegionMap::new(self.blocks()).encode(),
+            false => self.maps.for_joiner(joiner, common),
+        }
+    }
+
     /// What a change means for the maps and the digest. The same at run time and in recovery.
     pub(super) fn take_over(&mut self, change: &Change) {
         if let Change::Rebase { dirty, .. } = change {

@@ -177,7 +177,10 @@ impl<R> Recovering<R> {
             space: Space::default(),
             mending: Mending::default(),
             scrub: Scrub::from(behind.scrub_at),
-            comparison: Comparison::new(Findings::recovered(behind.findings, spec.blocks)),
+            comparison: Comparison::new(
+                Findings::recovered(behind.findings, spec.blocks),
+                behind.gaps,
+            ),
             measures: Measures::default(),
             tally: Tally::default(),
             told: Told::default(),

@@ -7,8 +7,8 @@ use isthmus_engine::{BLOCK_BYTES, VolumeId};
 use isthmus_host::FaultKind;
 use std::time::Duration;
 
-const BLOCKS: u64 = 8 * BLOCKS_A_MIB;
-const CLONE: u64 = 2;
+pub const BLOCKS: u64 = 8 * BLOCKS_A_MIB;
+pub const CLONE: u64 = 2;
 
 /// Volume 1 with ones from block 100 to 6 MiB, and a clone of its snapshot `base`, served by the first node.
 fn cloned(seed: u64) -> World {
@@ -29,7 +29,7 @@ fn done(world: &mut World, command: Command) {
     assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
 }
 
-fn begin(world: &mut World) {
+pub fn begin(world: &mut World) {
     let volume = VolumeId(CLONE);
     done(world, Command::Job(JobCommand::Flatten { volume }));
 }
@@ -40,7 +40,7 @@ fn left_bytes(world: &World, node: usize) -> u64 {
 }
 
 /// Ends the job once these nodes have their copies.
-fn finish(world: &mut World, job: u64, nodes: &[usize]) {
+pub fn finish(world: &mut World, job: u64, nodes: &[usize]) {
     world.run_until("all is copied", |world| {
         nodes.iter().all(|node| left_bytes(world, *node) == 0)
     });
@@ -68,7 +68,7 @@ fn has_origin(world: &mut World, node: usize) -> bool {
     world.host(node).replicas().contains_key(&VolumeId(1))
 }
 
-fn content(world: &mut World, node: usize, volume: u64) -> Bytes {
+pub fn content(world: &mut World, node: usize, volume: u64) -> Bytes {
     world.read(node, volume, 0, BLOCKS).unwrap()
 }
 

@@ -16,6 +16,8 @@ mod fallback;
 mod faults;
 mod figures;
 mod flattening;
+#[cfg(feature = "mutations")]
+mod gaps;
 mod growth;
 mod hung;
 mod images;

@@ -154,6 +154,18 @@ pub enum Mutation {
     RestoreSkipsZeroes,
     /// Flattening skips the inherited blocks that only a clone's snapshots still show.
     FlattenOnlyTheVolume,
+    /// Equal logs are taken for equal content, as in version 0.3: a new replica of a flattened clone stays empty (I6).
+    TrustEqualLogs,
+    /// A schedule waits for a run that was under way when the restored catalog was saved (I15).
+    WaitForSavedRun,
+    /// A resync waits for blocks that are bad on all of several members (I18).
+    WaitForLostBlocks,
+    /// A move waits until the new replica has no bad block, though the old one has the same (I18).
+    DemandFlawlessSuccessor,
+    /// Background work pauses in proportion to its last step, even if the disk hung during it.
+    PauseAsLongAsTheHang,
+    /// At level 1, a sole voter leads at once after its start, before it can meet a newer generation (I8).
+    ElectAloneAtOnce,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -231,7 +243,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 97] = [
+    pub const ALL: [Mutation; 103] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -305,6 +317,12 @@ impl Mutation {
         Mutation::MergeKeepsOlder,
         Mutation::RestoreSkipsZeroes,
         Mutation::FlattenOnlyTheVolume,
+        Mutation::TrustEqualLogs,
+        Mutation::WaitForSavedRun,
+        Mutation::WaitForLostBlocks,
+        Mutation::DemandFlawlessSuccessor,
+        Mutation::PauseAsLongAsTheHang,
+        Mutation::ElectAloneAtOnce,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

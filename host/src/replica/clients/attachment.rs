@@ -211,7 +211,10 @@ impl<R> Replica<R> {
         let serving = self.engine.is_serving() && !leaves;
         let mut still = Vec::new();
         for mut waiter in std::mem::take(&mut self.attachment.waiters) {
-            if serving && self.is_let_in(context.catalog, waiter.came_to) {
+            if serving
+                && self.is_let_in(context.catalog, waiter.came_to)
+                && !self.client_awaits_gap_check(now.since(waiter.since))
+            {
                 self.attachment.clients += 1;
                 self.attachment.welcomed |= self.attachment.course == Course::Comes;
                 context
@@ -334,6 +337,13 @@ impl<R> Replica<R> {
                 node(published.node),
                 record.name,
                 node(published.node)
+            ));
+        }
+        if let Some(fault) = self.gap_fault(now).filter(|_| waited >= PROMOTION_PATIENCE) {
+            let (name, here) = (&record.name, node(me.node));
+            return Some(format!(
+                "volume {name} is not served on {here}: {}",
+                fault.reason
             ));
         }
         let is_elsewhere = record.primary.is_some_and(|primary| primary != me);

@@ -15,14 +15,16 @@
 //! * It needs no primary, and asks nothing of kvdb.
 //!
 //! Modules in reading order: `pass` (which piece, and when), `round` (question and answer), `verdict` (who is right), `repair` (what follows from
-//! that), `findings` (what outlasts the process).
+//! that), `findings` (what outlasts the process), `gaps` (data that a resync never brought).
 
 mod findings;
+mod gaps;
 mod pass;
 mod repair;
 mod round;
 mod verdict;
 
 pub(in crate::replica) use findings::{Findings, StoredFindings};
+pub(in crate::replica) use gaps::Gaps;
 pub(in crate::replica) use pass::Comparison;
 pub(in crate::replica) use round::ComparisonRead;

@@ -11,7 +11,7 @@
 //! No checkpoint is made while a committed record is missing, or a restart would count it as applied.
 
 use crate::event::{DiskWork, Event, Inability};
-use crate::paths::{folder, mark_of};
+use crate::paths::{folder, mark_as_lost, mark_of};
 use crate::replica::{Context, Replica};
 use crate::status::{FaultKind, ReplicaFault};
 use crate::wire::Copying;
@@ -63,6 +63,8 @@ impl Backoff {
 /// How far a replica that lost its records is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WayBack {
+    /// The next start would not know of the loss yet.
+    Unmarked,
     /// It waits until the set is without it.
     Waiting,
     /// What it is now has to be made durable.
@@ -101,6 +103,11 @@ impl Health {
     /// Whether records of this replica were lost.
     pub fn is_lost(&self) -> bool {
         (self.fault.as_ref()).is_some_and(|fault| fault.kind == FaultKind::Lost)
+    }
+
+    /// Whether the gap check has found data missing.
+    pub fn lacks_data(&self) -> bool {
+        (self.fault.as_ref()).is_some_and(|fault| fault.reason == Inability::DataMissing)
     }
 
     pub fn status(&self) -> Option<ReplicaFault> {
@@ -157,13 +164,20 @@ impl<R> Replica<R> {
                 reason: reason.clone(),
             },
         );
+        let (way_back, next_try) = match kind {
+            FaultKind::Lost => (WayBack::Unmarked, context.now),
+            _ => (
+                WayBack::Waiting,
+                context.now + self.health.backoff.begin(context.now),
+            ),
+        };
         self.health.fault = Some(Fault {
             kind,
             reason: reason.clone(),
             since: context.now,
-            next_try: context.now + self.health.backoff.begin(context.now),
+            next_try,
             would_fit: false,
-            way_back: WayBack::Waiting,
+            way_back,
         });
         // Nothing is taken from its peers any more: what waited goes nowhere. Neither does what waits to go out: it tells of records that
         // may never be durable here, and what is said now must not wait behind it.
@@ -327,6 +341,14 @@ impl<R> Replica<R> {
             return;
         };
         match fault.way_back {
+            WayBack::Unmarked => {
+                if mark_as_lost(disk, self.volume).is_ok() {
+                    fault.way_back = WayBack::Waiting;
+                    context
+                        .journal
+                        .release(self.stream(), context.journal.next());
+                }
+            }
             WayBack::Waiting => {
                 if self.checkpoint.is_running() || self.window.has_submitted() {
                     return;
@@ -391,10 +413,7 @@ impl<R> Replica<R> {
         ) {
             return;
         }
-        let folder = folder(self.volume);
-        if let Err(error) = disk.create(&mark_of(&folder), 0, false)
-            && error.kind() != io::ErrorKind::AlreadyExists
-        {
+        if mark_as_lost(disk, self.volume).is_err() {
             return;
         }
         context.journal.release(stream, context.journal.next());

@@ -15,6 +15,7 @@ use crate::replica::{Context, Replica};
 use crate::wire::{BLOCKS_MENDED_MAX, Copying, Malformed, Payload};
 use bytes::{Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Epoch, NodeId, Seq, Time};
+use isthmus_mutation::Mutation;
 use isthmus_volume::{BLOCKS_MAX, EXTENT_BLOCKS};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -40,6 +41,8 @@ const RETRY: Duration = Duration::from_secs(30);
 pub(in crate::replica) struct Mending {
     /// Found bad, and not mended or written since.
     bad: BTreeSet<u64>,
+    /// Of these, the blocks that other members have reported as bad too.
+    bad_at: BTreeSet<(u64, NodeId)>,
     /// Blocks mended from a peer, in all.
     mended: u64,
     questions: BTreeMap<u64, Question>,
@@ -91,9 +94,7 @@ impl Mending {
     pub fn touch(&mut self, range: BlockRange) {
         if !self.bad.is_empty() {
             let healed: Vec<u64> = self.bad.range(range.start..range.end()).copied().collect();
-            healed.iter().for_each(|block| {
-                self.bad.remove(block);
-            });
+            healed.into_iter().for_each(|block| self.heal(block));
         }
         for question in self.questions.values_mut() {
             if let Some(shared) = question.range.intersection(range) {
@@ -101,6 +102,14 @@ impl Mending {
                     question.touched |= 1 << (block - question.range.start);
                 }
             }
+        }
+    }
+
+    fn heal(&mut self, block: u64) {
+        self.bad.remove(&block);
+        let reports = (block, NodeId(0))..(block + 1, NodeId(0));
+        for report in Vec::from_iter(self.bad_at.range(reports).copied()) {
+            self.bad_at.remove(&report);
         }
     }
 
@@ -202,6 +211,16 @@ impl Mending {
 }
 
 impl<R> Replica<R> {
+    /// Whether the block is known to be bad on every member of the set.
+    pub(in crate::replica) fn is_bad_everywhere(&self, block: u64) -> bool {
+        let mut members = self.engine.configuration().in_sync.iter();
+        self.mending.is_known(block)
+            && !(Mutation::WaitForLostBlocks.is_on() && members.len() > 1)
+            && members.all(|it| {
+                *it == self.engine.me() || self.mending.bad_at.contains(&(block, it.node))
+            })
+    }
+
     /// Blocks (ascending) were found bad: they are counted, and asked for where someone has good ones. The others of their extents
     /// are looked at, too.
     pub(in crate::replica) fn found_bad(&mut self, context: &mut Context<'_, R>, blocks: &[u64]) {
@@ -493,7 +512,7 @@ impl<R> Replica<R> {
         id: u64,
         block: u64,
     ) {
-        self.mending.bad.remove(&block);
+        self.mending.heal(block);
         self.mending.mended += 1;
         if let Some(question) = self.mending.questions.get_mut(&id) {
             question.writes -= 1;
@@ -520,6 +539,12 @@ impl<R> Replica<R> {
                 );
             }
             let bad = question.bad & !question.touched;
+            let range = question.range;
+            let known = self.mending.bad.range(range.start..range.end());
+            let reported = known.filter(|block| bad & 1 << (**block - range.start) != 0);
+            self.mending
+                .bad_at
+                .extend(reported.map(|block| (*block, question.to)));
             self.mending_ended(question.range, question.blocks & !bad);
             if bad != 0 && (question.tries as usize) < self.engine.mending_sources().len() {
                 self.ask_for(context, question.range, bad, question.tries + 1);

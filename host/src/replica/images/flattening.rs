@@ -31,8 +31,6 @@ const LISTED_BLOCKS_MAX: u64 = 1 << 22;
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The pause while space is reserved; it is longer once the disk was found full.
 const SPACE_PAUSE: Duration = Duration::from_millis(1);
-/// While the volume has requests, copying takes one part in so many of the time.
-const BUSY_PARTS: u32 = 3;
 
 /// The state of the copy.
 #[derive(Debug, Default)]
@@ -127,6 +125,10 @@ impl<R> Replica<R> {
         };
         let is_new = std::mem::replace(&mut self.images.flattening.goal, goal) != goal;
         self.works.wake_if(is_new && self.origin().is_some());
+        // A joiner of version 0.3 compares only what the dirty map names, even if it is new.
+        if self.origin().is_some() && matches!(goal, Goal::Copy | Goal::Independent) {
+            self.maps.note_new_base();
+        }
         // At once: after a restart the origin may be gone already.
         if self.may_switch() {
             self.switch_to_own_copy();
@@ -345,10 +347,10 @@ impl<R> Replica<R> {
     }
 
     fn note_copied(&mut self, now: Time) {
-        let is_busy = self.requests.count() > 0 || self.window.first_in_doubt().is_some();
+        let pause = self.pause_after_step(now.since(self.images.flattening.at));
         let flattening = &mut self.images.flattening;
         flattening.copied = (flattening.pieces.front()).map_or(flattening.listed, |it| it.start);
-        flattening.at = now + now.since(flattening.at) * if is_busy { BUSY_PARTS - 1 } else { 0 };
+        flattening.at = now + pause;
     }
 
     /// The position of the copy. It changes with each piece, so it shows that space is in use.

@@ -5,13 +5,16 @@ use super::table::{Image, Standing};
 use crate::replica::Replica;
 use crate::status::CopyProgress;
 use isthmus_engine::Time;
+use isthmus_mutation::Mutation;
 use isthmus_volume::{Layers, StoreEvent};
 use std::time::Duration;
 
 /// How long a pass is left alone in which something failed. A checkpoint may bring space meanwhile.
 const AGAIN: Duration = Duration::from_secs(5);
-/// While records come, merging takes one part in so many of the time.
+/// While records come, merging or flattening takes one part in so many of the time.
 const BUSY_PARTS: u32 = 3;
+/// A step may have waited for a hung disk, which is no reason to pause for as long.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// What a step counts for towards the next checkpoint.
 const STEP_BYTES: usize = 256 << 10;
 
@@ -163,12 +166,22 @@ impl<R> Replica<R> {
         };
     }
 
+    /// The pause that leaves clients their share of the disk.
+    pub(super) fn pause_after_step(&self, took: Duration) -> Duration {
+        let is_busy = self.requests.count() > 0 || self.window.first_in_doubt().is_some();
+        let pause = took * if is_busy { BUSY_PARTS - 1 } else { 0 };
+        match Mutation::PauseAsLongAsTheHang.is_on() {
+            true => pause,
+            false => pause.min(PAUSE_MAX),
+        }
+    }
+
     pub(super) fn merged(&mut self, now: Time, event: &StoreEvent) {
+        let begun = self.images.merging.running.take().unwrap_or(now);
+        let pause = self.pause_after_step(now.since(begun));
         let merging = &mut self.images.merging;
         merging.steps = Durability::Recent;
-        let took = now.since(merging.running.take().unwrap_or(now));
-        let is_busy = self.requests.count() > 0 || self.window.first_in_doubt().is_some();
-        merging.due = Some(now + took * if is_busy { BUSY_PARTS - 1 } else { 0 });
+        merging.due = Some(now + pause);
         if matches!(event, StoreEvent::Failed { .. }) {
             merging.has_failed = true;
             // It frees what was merged so far.

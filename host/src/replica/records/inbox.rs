@@ -11,7 +11,9 @@ use crate::wire::{
     TAG_IMAGES, TAG_MESSAGE, TAKES_LOST, decode_record, decode_value,
 };
 use bytes::Bytes;
+use isthmus_catalog::Level;
 use isthmus_engine::{Entry, Message, NodeId};
+use isthmus_mutation::Mutation;
 use isthmus_volume::BLOCKS_MAX;
 use std::collections::VecDeque;
 
@@ -199,8 +201,17 @@ impl<R> Replica<R> {
     fn take_arrival(&mut self, context: &mut Context<'_, R>, from: NodeId, arrival: Arrival) {
         let message = match arrival {
             Arrival::Message(message) => message,
-            Arrival::Join(message, offered) => {
+            Arrival::Join(mut message, offered) => {
                 self.inbox.offered = offered;
+                // A dirty map lists changes to a copy, and a new replica has none. A flattened clone has data that no record has written.
+                if !self.engine.is_whole()
+                    && self.maps.todo().is_none()
+                    && context.catalog.level >= Level::THIRD
+                    && !Mutation::TrustEqualLogs.is_on()
+                    && let Message::Join { common, .. } = &mut message
+                {
+                    *common = None;
+                }
                 message
             }
             Arrival::Record(record) => {
@@ -347,7 +358,7 @@ impl<R> Replica<R> {
                 bad,
                 checksums,
             } => self.on_mended(context, from, (id, as_of), (holes, bad), &checksums, body),
-            Copying::Compare(inquiry) => self.on_inquiry(context, from, &inquiry),
+            Copying::Compare(inquiry) => self.on_inquiry(context, from, &inquiry, body),
             Copying::Compared { id, content } => self.on_compared(context, from, id, content, body),
             Copying::Hint { start } => {
                 self.on_hint(start);

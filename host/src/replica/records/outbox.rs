@@ -154,7 +154,7 @@ impl<R> Replica<R> {
                     .engine
                     .view()
                     .and_then(|view| view.eligible.iter().find(|replica| replica.node == to));
-                let dirty = Some(self.maps.for_joiner(replica, common));
+                let dirty = Some(self.dirty_map_for(replica, common));
                 let mut frame = self.message_frame(
                     context,
                     to,

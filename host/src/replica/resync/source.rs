@@ -266,11 +266,10 @@ impl<R> Replica<R> {
         }
         // Nobody else can have good ones, and these are bad for good: what they must have is known, and they were bad before.
         let are_lost = self.engine.is_serving()
-            && self.engine.configuration().in_sync.len() == 1
             && lost.iter().all(|(block, checksum)| {
                 // No write ever mends an image, and a clone never knows the checksums of what it inherits.
                 let is_final = source.view.is_of_an_image() || self.origin().is_some();
-                self.mending.is_known(*block)
+                self.is_bad_everywhere(*block)
                     && (is_final || *checksum != unknown_checksum(self.volume, *block))
             });
         if bad != 0 {

@@ -1,6 +1,7 @@
 //! Which piece is compared next, and when.
 
 use super::findings::{Findings, Origin, Ruling, StoredFindings};
+use super::gaps::{GapCheck, Gaps};
 use super::round::Round;
 use crate::event::Event;
 use crate::replica::tally::Tally;
@@ -8,7 +9,7 @@ use crate::replica::{Context, Replica};
 use crate::status::Compared;
 use crate::wire::PIECE_BLOCKS;
 use isthmus_catalog::{Catalog, Level};
-use isthmus_engine::{BlockRange, NodeId, ReplicaId, Seq, Time};
+use isthmus_engine::{BlockRange, NodeId, Position, ReplicaId, Seq, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -17,8 +18,8 @@ const LEVEL: Level = Level(2);
 /// From the end of one review of what differs to the next: a client's write may have ended a difference.
 const REVIEW_PAUSE: Duration = Duration::from_secs(30);
 /// How long a member that can't compare is left alone: at first, and at most.
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(32);
+pub(super) const BACKOFF_MIN: Duration = Duration::from_millis(250);
+pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(32);
 /// Pieces that others have pointed at, at most. They point again at their next review.
 const HINTS_MAX: usize = 1024;
 /// Ranges in a status, at most.
@@ -28,6 +29,7 @@ const RANGES_SHOWN_MAX: usize = 8;
 #[derive(Debug)]
 pub(in crate::replica) struct Comparison {
     pub(super) findings: Findings,
+    pub(super) gaps: GapCheck,
     /// Peers with a session.
     sessions: BTreeSet<NodeId>,
     is_known_to_all: bool,
@@ -55,6 +57,17 @@ pub(super) enum Occasion {
     Review,
     /// Another member has pointed at it.
     Hint,
+    /// The gap check asks about it: in the image with this cut, or in the volume.
+    Gap(Option<Position>),
+}
+
+impl Occasion {
+    pub fn image(self) -> Option<Position> {
+        match self {
+            Occasion::Gap(image) => image,
+            Occasion::Pass(_) | Occasion::Review | Occasion::Hint => None,
+        }
+    }
 }
 
 /// The piece that is being compared.
@@ -73,8 +86,9 @@ pub(super) struct Piece {
 }
 
 impl Comparison {
-    pub(in crate::replica) fn new(findings: Findings) -> Comparison {
+    pub(in crate::replica) fn new(findings: Findings, gaps: Option<Gaps>) -> Comparison {
         Comparison {
+            gaps: GapCheck::new(gaps, &findings),
             findings,
             sessions: BTreeSet::new(),
             is_known_to_all: false,
@@ -115,6 +129,7 @@ impl Comparison {
         self.piece = None;
         self.findings.at = 0;
         self.findings.ruling = None;
+        self.gaps.restart();
         self.passed_at = None;
         self.pass_now();
         if self.is_known_to_all {
@@ -130,7 +145,9 @@ impl Comparison {
 
     /// Some member can't compare now: the piece comes again later.
     pub(super) fn put_off(&mut self, now: Time) {
-        self.piece = None;
+        if let Some(Occasion::Gap(_)) = self.piece.take().map(|piece| piece.occasion) {
+            return self.gaps.put_off(now);
+        }
         self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
         self.not_before = now + self.backoff;
     }
@@ -176,6 +193,7 @@ impl Comparison {
 impl<R> Replica<R> {
     /// Takes the cluster's level and an operator's ruling from the catalog. Returns whether either is new.
     pub fn on_comparison_terms(&mut self, catalog: &Catalog) -> bool {
+        let checks_gaps = self.follow_gap_terms(catalog);
         let comparison = &mut self.comparison;
         let has_risen = !comparison.is_known_to_all && catalog.level >= LEVEL;
         comparison.is_known_to_all |= has_risen;
@@ -183,7 +201,7 @@ impl<R> Replica<R> {
         let ruling = catalog.volumes.get(&self.volume).and_then(|it| it.ruling);
         let ruling = ruling.map(|(right, revision)| (right, (catalog.lineage.0.len(), revision)));
         let Some((right, number)) = ruling.filter(|(_, it)| *it > findings.ruling_heard) else {
-            return has_risen;
+            return has_risen || checks_gaps;
         };
         findings.ruling_heard = number;
         let regions = findings.differing.clone();
@@ -220,9 +238,20 @@ impl<R> Replica<R> {
             })
     }
 
+    /// Whether no record, flatten job or resync has left anything to compare, and no other member has pointed at anything.
+    fn is_untouched(&self) -> bool {
+        let comparison = &self.comparison;
+        self.engine.log().end() == Seq::ZERO
+            && self.store.slots_used() == 0
+            && comparison.findings.origin == Origin::Proven
+            && comparison.findings.differing.is_empty()
+            && comparison.hints.is_empty()
+            && !comparison.gaps.is_pending()
+    }
+
     pub(super) fn can_compare(&self) -> bool {
         self.comparison.is_known_to_all
-            && self.engine.log().end() > Seq::ZERO
+            && !self.is_untouched()
             && self.is_comparable()
             && self.other_members().next().is_some()
             && (self.other_members()).all(|node| self.comparison.sessions.contains(&node))
@@ -263,7 +292,7 @@ impl<R> Replica<R> {
         }
     }
 
-    fn choose_piece(&mut self, now: Time, block: u64, occasion: Occasion) {
+    pub(super) fn choose_piece(&mut self, now: Time, block: u64, occasion: Occasion) {
         let start = block.min(self.maps.blocks() - 1) / PIECE_BLOCKS * PIECE_BLOCKS;
         self.comparison.piece = Some(Piece {
             range: BlockRange::new(start, PIECE_BLOCKS.min(self.maps.blocks() - start)),
@@ -292,11 +321,13 @@ impl<R> Replica<R> {
         let comparison = &self.comparison;
         let due = match &comparison.piece {
             Some(piece) => return Some(piece.due),
-            None if !comparison.hints.is_empty() => Time::default(),
-            None if comparison.findings.ruling.is_some() => comparison.next_review,
-            None => return None,
+            None if !comparison.hints.is_empty() => Some(Time::default()),
+            None if comparison.findings.ruling.is_some() => Some(comparison.next_review),
+            None => None,
         };
-        self.can_compare().then_some(due.max(comparison.not_before))
+        let due = due.map(|due| due.max(comparison.not_before));
+        let due = due.into_iter().chain(self.next_gap_check()).min();
+        due.filter(|_| self.can_compare())
     }
 
     pub(in crate::replica) fn look_at_comparison(&mut self, context: &mut Context<'_, R>) {
@@ -306,6 +337,7 @@ impl<R> Replica<R> {
         }
         if self.comparison.piece.is_none() {
             match self.comparison.hints.first() {
+                _ if self.next_gap_check().is_some_and(|due| due <= now) => self.choose_gap(now),
                 Some(start) => self.choose_piece(now, *start, Occasion::Hint),
                 None => self.review_on(now),
             }
@@ -339,7 +371,7 @@ impl<R> Replica<R> {
             (Occasion::Pass(_), Some(next)) => comparison.findings.at = next,
             (Occasion::Pass(pause), None) => self.end_pass(context, pause),
             (Occasion::Review, _) => comparison.review_at = piece.range.end(),
-            (Occasion::Hint, _) => {}
+            (Occasion::Hint | Occasion::Gap(_), _) => {}
         }
     }
 

@@ -10,7 +10,10 @@ use super::verdict::{indexes, mask_of};
 use crate::replica::resync::Asker;
 use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
-use crate::wire::{Content, Copying, HOLE, Inquiry, Malformed, PIECE_BLOCKS, block_hash};
+use crate::wire::{
+    Content, Copying, HOLE, Inquiry, Malformed, PIECE_BLOCKS, TAG_IMAGES, block_hash, decode_value,
+    encode_value,
+};
 use bytes::{Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, Epoch, NodeId, Position, Seq};
 use isthmus_volume::BLOCKS_MAX;
@@ -44,6 +47,8 @@ pub(in crate::replica) struct ComparisonRead {
     pub asker: Option<Asker>,
     range: BlockRange,
     wanted: u64,
+    /// The cut of the image that is read, if it is not the volume.
+    image: Option<Position>,
     as_of: Position,
     in_doubt: u64,
 }
@@ -71,12 +76,15 @@ impl<R> Replica<R> {
             range: piece.range,
             wanted: 0,
         };
-        if !self.read_piece(self.engine.me().node, &inquiry) {
+        let image = piece.occasion.image();
+        if !self.read_piece(self.engine.me().node, &inquiry, image) {
+            self.comparison.piece = Some(piece);
             return self.comparison.put_off(context.now);
         }
         for to in self.other_members() {
             inquiry.wanted = piece.wanted.get(&to).copied().unwrap_or(0);
-            let frame = self.copying_frame(to, &Copying::Compare(inquiry), Bytes::new());
+            let body = image.map_or_else(Bytes::new, |cut| encode_value(TAG_IMAGES, &cut));
+            let frame = self.copying_frame(to, &Copying::Compare(inquiry), body);
             context.outputs.frames.push(frame);
         }
         if piece.occasion == Occasion::Hint {
@@ -94,13 +102,18 @@ impl<R> Replica<R> {
         self.comparison.piece = Some(piece);
     }
 
-    /// Another member asks what a piece holds here.
+    /// Another member asks what a piece holds here. A body names an image by its cut.
     pub(in crate::replica) fn on_inquiry(
         &mut self,
         context: &mut Context<'_, R>,
         from: NodeId,
         inquiry: &Inquiry,
+        body: &[u8],
     ) -> Result<(), Malformed> {
+        let image = match body.first() {
+            Some(&TAG_IMAGES) => Some(decode_value::<Position>(TAG_IMAGES, body)?.0),
+            _ => None,
+        };
         let Inquiry { id, range, .. } = *inquiry;
         if !(1..=PIECE_BLOCKS).contains(&range.count)
             || !range.fits(BLOCKS_MAX)
@@ -113,7 +126,7 @@ impl<R> Replica<R> {
             && self.other_members().any(|node| node == from)
             && self.has_in_log(inquiry.as_of)
             && range.fits(self.maps.blocks());
-        if !(may && self.read_piece(from, inquiry)) {
+        if !(may && self.read_piece(from, inquiry, image)) {
             let declined = Copying::Compared { id, content: None };
             (context.outputs.frames).push(self.copying_frame(from, &declined, Bytes::new()));
         }
@@ -121,7 +134,10 @@ impl<R> Replica<R> {
     }
 
     /// Returns whether the read was begun.
-    fn read_piece(&mut self, node: NodeId, inquiry: &Inquiry) -> bool {
+    fn read_piece(&mut self, node: NodeId, inquiry: &Inquiry, image: Option<Position>) -> bool {
+        let Some(layers) = self.layers_of(image) else {
+            return false;
+        };
         let Inquiry {
             id, range, wanted, ..
         } = *inquiry;
@@ -133,10 +149,11 @@ impl<R> Replica<R> {
             asker: Some(Asker { node, id }),
             range,
             wanted,
-            as_of: self.position_of(self.engine.log().committed()),
+            image,
+            as_of: image.unwrap_or_else(|| self.position_of(self.engine.log().committed())),
             in_doubt: self.in_doubt_within(range),
         }));
-        self.store.read(op, range);
+        self.store.read_in(op, layers, range);
         true
     }
 
@@ -150,6 +167,10 @@ impl<R> Replica<R> {
         let Some(Asker { node, id }) = read.asker.filter(|_| self.is_comparable()) else {
             return;
         };
+        // An image that was dropped during the read may show anything.
+        let Some(layers) = self.layers_of(read.image) else {
+            return;
+        };
         let bit = |block: &u64| 1u64 << (block - read.range.start);
         let blocks: Vec<&[u8]> = data.chunks_exact(BLOCK_BYTES as usize).collect();
         let hashes = blocks.iter().map(|block| match **block == ZERO_BLOCK {
@@ -161,8 +182,10 @@ impl<R> Replica<R> {
             hashes: hashes.collect(),
             bad: bad.iter().map(bit).fold(0, |mask, bit| mask | bit),
             in_doubt: read.in_doubt,
-            is_proven: self.comparison.findings.origin == Origin::Proven,
-            next: (self.store.extent_in_use_from(read.range.end())).map(|extent| extent.start),
+            is_proven: self.comparison.findings.origin == Origin::Proven
+                && !self.comparison.gaps.is_pending(),
+            next: (self.store.extent_in_use_in(layers, read.range.end()))
+                .map(|extent| extent.start),
         };
         if node == self.engine.me().node {
             return self.note_content(context, node, id, content);
@@ -233,13 +256,22 @@ impl<R> Replica<R> {
         let Some(mut round) = piece.round.take_if(is_complete) else {
             return;
         };
-        let is_of_one_log = (round.contents.values()).all(|content| self.has_in_log(content.as_of));
-        match self.comparison.piece.take() {
-            Some(piece) if is_of_one_log && self.is_comparable() => {
-                round.written |= self.in_doubt_within(piece.range);
-                self.end_round(context, piece, &round);
+        let image = piece.occasion.image();
+        let is_of_one_log = round.contents.values().all(|content| match image {
+            // Older versions ignore the image, and answer about the volume.
+            Some(cut) => content.as_of == cut,
+            None => self.has_in_log(content.as_of),
+        });
+        let may_judge = is_of_one_log && self.is_comparable() && self.layers_of(image).is_some();
+        let Some(piece) = self.comparison.piece.take_if(|_| may_judge) else {
+            return self.comparison.put_off(context.now);
+        };
+        round.written |= self.in_doubt_within(piece.range);
+        match piece.occasion {
+            Occasion::Gap(_) => self.end_gap_round(context, &piece, &round),
+            Occasion::Pass(_) | Occasion::Review | Occasion::Hint => {
+                self.end_round(context, piece, &round)
             }
-            Some(_) | None => self.comparison.put_off(context.now),
         }
     }
 

@@ -1,0 +1,198 @@
+//! A flattened clone has data that no record has written. Every replica gets it, also one that version 0.3 has left empty.
+
+use super::flattening::{BLOCKS, CLONE, begin, content, finish};
+use super::world::{BLOCKS_A_MIB, MIB, World};
+use bytes::Bytes;
+use isthmus_catalog::Level;
+use isthmus_mutation::Mutation;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+const FOUND: &str = "lacks data that another one has";
+
+/// A clone without records, made and flattened while the second node is down. Returns its content too.
+fn flattened_alone() -> (World, Bytes) {
+    let mut world = World::new(1, &[8]);
+    world.raise_level(Level::THIRD);
+    world.attach(0, 1);
+    world
+        .write(0, 1, 2 * BLOCKS_A_MIB + 100, 3 * BLOCKS_A_MIB, 1)
+        .unwrap();
+    world.snapshot("base", &[1]);
+    world.detach(0, 1);
+    world.run_until("the origin is idle", |it| it.primary(1).is_none());
+    world.crash(1);
+    world.clone_of(1, "base");
+    let expected = read_at(&mut world, 0);
+    begin(&mut world);
+    finish(&mut world, 1, &[0]);
+    (world, expected)
+}
+
+fn read_at(world: &mut World, node: usize) -> Bytes {
+    world.attach(node, CLONE);
+    let read = content(world, node, CLONE);
+    world.detach(node, CLONE);
+    world.run_for(SECOND);
+    read
+}
+
+fn until_in_sync(world: &mut World) {
+    world.run_until("both are in sync", |it| {
+        (0..2).all(|node| it.is_in_set(CLONE, node) && it.status(node, CLONE).fault.is_none())
+    });
+}
+
+fn as_version_3<T>(act: impl FnOnce() -> T) -> T {
+    Mutation::turn_on(Some(Mutation::TrustEqualLogs));
+    let result = act();
+    Mutation::turn_on(None);
+    result
+}
+
+/// Version 0.3 has left the second replica empty and in sync, and has gone on with `then`. Both nodes are down.
+fn left_empty(then: impl FnOnce(&mut World)) -> (World, Bytes) {
+    as_version_3(|| {
+        let (mut world, expected) = flattened_alone();
+        world.start(1);
+        until_in_sync(&mut world);
+        assert!(read_at(&mut world, 1).iter().all(|byte| *byte == 0));
+        then(&mut world);
+        (0..2).for_each(|node| world.checkpoint(node));
+        (0..2).for_each(|node| world.crash(node));
+        (world, expected)
+    })
+}
+
+fn assert_repaired(world: &mut World, expected: &[u8]) {
+    world.run_until("the gap is found", |it| it.has_event(1, FOUND));
+    until_in_sync(world);
+    assert!((0..2).all(|node| read_at(world, node) == expected));
+    assert!(!world.has_event(0, FOUND));
+}
+
+#[test]
+fn a_new_replica_gets_the_data_if_either_node_runs_this_version() {
+    for is_primary_old in [false, true] {
+        let join = |world: &mut World| {
+            world.start(1);
+            until_in_sync(world);
+        };
+        let (mut world, expected) = match is_primary_old {
+            true => as_version_3(flattened_alone),
+            false => flattened_alone(),
+        };
+        match is_primary_old {
+            true => join(&mut world),
+            false => as_version_3(|| join(&mut world)),
+        }
+        world.crash(0);
+        world.deactivate(0);
+        assert!(read_at(&mut world, 1) == expected, "{is_primary_old}");
+    }
+}
+
+#[test]
+fn a_replica_that_is_removed_and_added_again_gets_the_data() {
+    let (mut world, expected) = flattened_alone();
+    world.start(1);
+    until_in_sync(&mut world);
+    world.add_silent_replica(CLONE);
+    world.crash(1);
+    read_at(&mut world, 0);
+    world.remove_and_add(CLONE, 1);
+    isthmus_journal::Disk::remove(world.disk(1), "volumes/2").unwrap();
+    world.start(1);
+    until_in_sync(&mut world);
+    assert!(read_at(&mut world, 1) == expected);
+    assert!(!world.has_event(1, FOUND));
+}
+
+#[test]
+fn an_empty_replica_is_found_without_the_scrub_and_copied_again() {
+    let (mut world, expected) = left_empty(|_| ());
+    (0..2).for_each(|node| world.start(node));
+    assert!(read_at(&mut world, 1) == expected);
+    assert_repaired(&mut world, &expected);
+}
+
+#[test]
+fn an_empty_replica_serves_nothing_alone_and_does_not_overwrite_the_good_one() {
+    let (mut world, expected) = left_empty(|_| ());
+    world.start(1);
+    let refusal = world.try_attach(1, CLONE).unwrap_err().to_string();
+    assert!(refusal.contains("this replica is empty"), "{refusal}");
+    assert!(world.status(1, CLONE).fault.is_some());
+    assert!(!world.is_in_set(CLONE, 0));
+    world.start(0);
+    (0..2).for_each(|node| world.set_scrub(node, 1000 * MIB));
+    assert_repaired(&mut world, &expected);
+}
+
+#[test]
+fn an_operator_can_accept_an_empty_replica() {
+    let (mut world, _) = left_empty(|_| ());
+    world.start(1);
+    world.accept_loss(CLONE, 1);
+    assert!(read_at(&mut world, 1).iter().all(|byte| *byte == 0));
+}
+
+#[test]
+fn writes_after_a_failover_to_the_empty_replica_survive_its_repair() {
+    let (mut world, expected) = left_empty(|world| {
+        world.crash(0);
+        world.attach(1, CLONE);
+        world.write(1, CLONE, 0, 1, 9).unwrap();
+        world.start(0);
+        until_in_sync(world);
+    });
+    (0..2).for_each(|node| world.start(node));
+    assert_repaired(&mut world, &[&[9; 4096], &expected[4096..]].concat());
+}
+
+#[test]
+fn a_snapshot_is_repaired_although_the_scrub_has_repaired_its_volume() {
+    let (mut world, expected) = left_empty(|world| {
+        world.snapshot("own", &[CLONE]);
+        world.set_scrub(1, 1000 * MIB);
+        world.run_until("a pass", |it| {
+            it.status(1, CLONE).compared.passed_at.is_some()
+        });
+        assert!(read_at(world, 1).contains(&1));
+        assert!(!world.image(1, CLONE, "own", BLOCKS).unwrap().contains(&1));
+    });
+    (0..2).for_each(|node| world.start(node));
+    assert_repaired(&mut world, &expected);
+    assert!(world.image(1, CLONE, "own", BLOCKS).unwrap() == expected);
+}
+
+#[test]
+fn the_scrub_compares_a_volume_without_records() {
+    let (mut world, _) = flattened_alone();
+    world.start(1);
+    until_in_sync(&mut world);
+    world.set_scrub(0, 1000 * MIB);
+    world.run_until("all data is compared", |it| {
+        it.status(0, CLONE).compared.bytes == 3 * MIB
+    });
+}
+
+#[test]
+fn a_volume_that_is_empty_everywhere_is_served_after_the_upgrade() {
+    let mut world = as_version_3(|| {
+        let mut world = World::new(2, &[8, 8]);
+        world.raise_level(Level::THIRD);
+        world.crash(1);
+        read_at(&mut world, 0);
+        world.start(1);
+        until_in_sync(&mut world);
+        world.crash(1);
+        world
+    });
+    world.start(1);
+    assert!(world.status(1, CLONE).fault.is_some());
+    world.run_for(2 * SECOND);
+    (0..2).for_each(|node| world.crash(node));
+    world.start(1);
+    assert!(read_at(&mut world, 1).iter().all(|byte| *byte == 0));
+}
