@@ -142,6 +142,13 @@ fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (Str
             "its replicas differ, and this may be the right one".to_owned(),
             explain,
         ),
+        Obstacle::BadBlocks(new) => (
+            format!(
+                "its new replica on {} has bad blocks that this one may have intact",
+                facts.node_name(*new)
+            ),
+            explain,
+        ),
         Obstacle::Published => {
             let next = format!(
                 "drain {old}, or stop its client and run: domain-ctl unpublish volume {name} --node {old}"

@@ -7,6 +7,7 @@ use isthmus_control::{
     Process, Progress, ReplicaReport, Report, RotationReport, Space, TransferReport,
 };
 use isthmus_engine::{Epoch, NodeId, Seq, SnapshotId, VolumeId};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 /// The problems for which a node gets no further replica.
@@ -109,6 +110,15 @@ fn transfer(said: &TransferTelemetry) -> TransferReport {
     }
 }
 
+fn bad_blocks_hash(disk: &isthmus_api::DiskState) -> Option<u64> {
+    let (mut hasher, mut listed_blocks) = (DefaultHasher::new(), 0u64);
+    for range in &disk.bad_ranges {
+        (range.offset, range.bytes).hash(&mut hasher);
+        listed_blocks = listed_blocks.saturating_add(range.bytes / isthmus_engine::BLOCK_BYTES);
+    }
+    (listed_blocks == disk.bad_blocks).then(|| hasher.finish())
+}
+
 fn replica(said: &VolumeRuntime) -> ReplicaReport {
     let (generation, number) = said.epoch;
     ReplicaReport {
@@ -122,6 +132,7 @@ fn replica(said: &VolumeRuntime) -> ReplicaReport {
         lacks_origin: (said.disk.fault.as_ref()).is_some_and(|it| it.kind == FaultKind::Origin),
         is_short_of_space: said.disk.short_of_space_since_ms.is_some(),
         has_bad_blocks: said.disk.bad_blocks > 0,
+        bad_blocks_hash: bad_blocks_hash(&said.disk),
         differs: (said.disk.comparison.as_ref()).is_some_and(|it| it.differing_bytes > 0),
         clients: said.clients,
         has_clients: said.clients > 0,

@@ -148,6 +148,8 @@ pub struct ReplicaReport {
     pub is_short_of_space: bool,
     /// Whether it has bad blocks that are not repaired yet.
     pub has_bad_blocks: bool,
+    /// A hash of their positions, unless there are too many to report.
+    pub bad_blocks_hash: Option<u64>,
     /// Whether it was found to differ from another member.
     pub differs: bool,
     /// Whether it serves a client.

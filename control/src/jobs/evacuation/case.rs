@@ -52,16 +52,27 @@ impl<'a> Case<'a> {
         can_serve(self.reports, node, self.id)
     }
 
-    /// Whether the node's replica is in the set, whole, and able to serve now.
+    /// Whether the node's replica is in sync, and has no bad blocks.
     pub fn is_sound(&self, node: NodeId) -> bool {
+        self.is_in_sync(node) && self.said(node).is_some_and(|it| !it.has_bad_blocks)
+    }
+
+    /// Whether the node's replica is in sync, and can read every block that the old one can.
+    pub fn replaces_old(&self, node: NodeId) -> bool {
+        let bad = |node| self.said(node)?.bad_blocks_hash;
+        self.is_sound(node)
+            || (self.is_in_sync(node) && bad(node).is_some() && bad(node) == bad(self.old))
+    }
+
+    /// Whether the node's replica is in the set, whole, and able to serve now.
+    pub fn is_in_sync(&self, node: NodeId) -> bool {
         let Case { catalog, id, .. } = *self;
         let mut members = self.record.in_sync.iter().copied();
         members.any(|it| {
             it.node == node && catalog.is_of_known_store(it) && !catalog.is_rebooted(id, it)
         }) && !catalog.is_unproven(id)
             && (self.reports.get(&node)).is_some_and(|it| it.process.is_registered(catalog, node))
-            && (self.said(node))
-                .is_some_and(|it| it.can_serve() && it.is_whole && !it.has_bad_blocks)
+            && (self.said(node)).is_some_and(|it| it.can_serve() && it.is_whole)
     }
 
     /// A sound replica on another node of the same site.

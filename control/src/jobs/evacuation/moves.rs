@@ -47,6 +47,8 @@ pub enum Obstacle {
     Unproven,
     /// The replicas differ, and the old one may be right.
     ReplicasDiffer,
+    /// The successor, on this node, has bad blocks that the old replica may have intact.
+    BadBlocks(NodeId),
     /// The volume is published to the old node.
     Published,
     /// The replica on this node of the same site is being moved.

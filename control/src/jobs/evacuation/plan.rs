@@ -182,8 +182,14 @@ impl Case<'_> {
     }
 
     fn under_way(&self, new: NodeId) -> Planned {
-        if !self.is_sound(new) && !Mutation::FinishMoveEarly.is_on() && !self.skips_copy() {
+        if Mutation::DemandFlawlessSuccessor.is_on() && !self.is_sound(new) {
             return self.copying(new);
+        }
+        if !self.replaces_old(new) && !Mutation::FinishMoveEarly.is_on() && !self.skips_copy() {
+            return match self.is_in_sync(new) {
+                true => self.blocked(Obstacle::BadBlocks(new)),
+                false => self.copying(new),
+            };
         }
         let waits_for_clones = self.has_clones_on(self.old);
         let step = match (self.record.primary, self.record.relocation) {
