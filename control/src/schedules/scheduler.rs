@@ -6,8 +6,8 @@ use super::{budget, retention, subjects};
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::time::Clocks;
 use isthmus_catalog::{
-    Catalog, Command, DueRun, Keep, OnPeerLoss, RunState, ScheduleAction, ScheduleCommand,
-    ScheduleRecord, Subjects,
+    Catalog, Command, DueRun, Keep, OnPeerLoss, ScheduleAction, ScheduleCommand, ScheduleRecord,
+    Subjects,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,7 +140,7 @@ impl Schedule<'_> {
             .record
             .runs
             .iter()
-            .any(|it| it.state == RunState::Running)
+            .any(|it| view.catalog.is_under_way(it))
         {
             return (None, PAUSE_MIN);
         }

@@ -369,3 +369,28 @@ fn over_its_budget_a_schedule_deletes_one_old_snapshot_for_each_fresh_measuremen
     (0..2).for_each(|_| turn(&mut catalog, &measured(101, u64::MAX)));
     assert_eq!(names(&catalog), ["080300z"]);
 }
+
+#[test]
+fn a_restored_catalog_takes_the_result_of_the_run_during_which_it_was_saved() {
+    let mut held = scheduled();
+    turn(&mut held, &clocks([60; 3]));
+    let saved = held.clone();
+    cut(&mut held);
+    let restored = saved.restored_over(&held, held.cluster_id, &held.lineage);
+    let (restored, _) = restored.unwrap();
+    assert_eq!(
+        restored.schedules["often"].runs[0].state,
+        RunState::Succeeded
+    );
+}
+
+#[test]
+fn a_run_that_an_older_version_left_running_does_not_stop_its_schedule() {
+    let mut catalog = scheduled();
+    turn(&mut catalog, &clocks([60; 3]));
+    let saved = catalog.schedules.clone();
+    cut(&mut catalog);
+    catalog.schedules = saved;
+    run_at(&mut catalog, 120);
+    assert_eq!(names(&catalog), ["080100z", "080200z"]);
+}

@@ -56,6 +56,9 @@ impl Catalog {
         self.level = self.level.max(held.level);
         // Jobs describe work on that data. Forcing the generation ends those that are running.
         self.jobs = held.jobs.clone();
+        if !Mutation::WaitForSavedRun.is_on() {
+            self.end_saved_runs(held);
+        }
         self.upkeep = held.upkeep.clone();
         // Roles and points describe that data too, and the peers know only the newer credentials.
         self.far = held.far.clone();

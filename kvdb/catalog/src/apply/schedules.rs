@@ -8,6 +8,7 @@ use crate::record::{
     Catalog, Pace, Run, RunState, SchedulePlan, ScheduleRecord, SnapshotRecord, Subjects,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::{BTreeSet, VecDeque};
 
 impl Catalog {
@@ -145,6 +146,36 @@ impl Catalog {
         };
         self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)
             .map(drop)
+    }
+
+    /// Whether the run's snapshot or backup is still being made. Version 0.3 could restore a catalog with a run that has neither.
+    #[must_use]
+    pub fn is_under_way(&self, run: &Run) -> bool {
+        let mut backups = (self.jobs.running()).filter_map(|(_, it)| it.repository_job()?.backup());
+        run.state == RunState::Running
+            && (self
+                .snapshots
+                .named(&run.name)
+                .is_some_and(|(_, it)| it.is_cutting())
+                || backups.any(|it| it.snapshot_name == run.name)
+                || Mutation::WaitForSavedRun.is_on())
+    }
+
+    /// Ends the runs of a saved catalog, with their results in the newer catalog `held` if it has them.
+    pub(super) fn end_saved_runs(&mut self, held: &Catalog) {
+        for (name, saved) in self.schedules.clone() {
+            for run in saved.runs.iter().filter(|it| it.state == RunState::Running) {
+                let mut newer = held
+                    .schedules
+                    .get(&name)
+                    .into_iter()
+                    .flat_map(|it| &it.runs);
+                let ended = newer.find(|it| it.name == run.name && it.state != RunState::Running);
+                let why = "kvdb was restored from a copy that was saved during this run".to_owned();
+                let state = ended.map_or(RunState::Failed { why }, |it| it.state.clone());
+                self.end_named_run(&name, &run.name, state);
+            }
+        }
     }
 
     /// Notes the end of the run that waits for this snapshot, if one does.
