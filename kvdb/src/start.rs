@@ -6,6 +6,8 @@ use isthmus_catalog::{
 };
 use isthmus_engine::{DomainId, NodeId};
 use isthmus_journal::Disk;
+use isthmus_mutation::Mutation;
+use openraft::entry::RaftEntry as _;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -88,6 +90,16 @@ impl<R: Runtime> Kvdb<R> {
         let (storage, mut recovered) = Storage::start(config.folder.clone(), own).await?;
         let (publisher, published) = runtime::watch::<R, _>(Arc::new(Catalog::default()));
         let snapshot = recovered.snapshot.take();
+        let logged = recovered
+            .entries
+            .iter()
+            .rev()
+            .find_map(|(it, _)| it.get_membership());
+        let membership =
+            logged.or_else(|| Some(snapshot.as_ref()?.meta.last_membership.membership().clone()));
+        let votes_alone = !Mutation::ElectAloneAtOnce.is_on()
+            && membership
+                .is_some_and(|it| it.voter_ids().eq([config.member()]) && it.nodes().count() > 1);
         let machine = CatalogMachine::new(snapshot, storage.clone(), publisher, observe)?;
         let log = LogStore::new(recovered, storage.clone());
         let member = config.member();
@@ -99,7 +111,8 @@ impl<R: Runtime> Kvdb<R> {
         let started = Raft::new(member, Arc::new(raft_config), network, log.clone(), machine).await;
         let raft = started.map_err(|error| KvdbError::Stopped(error.to_string()))?;
         let calls_the_roll = published.borrow_watched().level > Level::FIRST;
-        raft.runtime_config().elect(!calls_the_roll);
+        // Without a roll call, a sole voter could serve before it hears that a new generation was forced while it was off.
+        raft.runtime_config().elect(!calls_the_roll && !votes_alone);
         let shared = Arc::new(Shared {
             gate: Mutex::new(Gate::new(calls_the_roll)),
             config,
@@ -115,10 +128,16 @@ impl<R: Runtime> Kvdb<R> {
         let roll_call = roll_call::attend(Arc::downgrade(&shared));
         let pulse = pulse::keep(Arc::downgrade(&shared));
         let (raft, log) = (shared.raft.clone(), shared.log.clone());
+        let delayed = (votes_alone && !calls_the_roll)
+            .then(|| (raft.clone(), shared.config.election_timeout * 2));
         let kvdb = Kvdb { shared };
         let compaction = compaction::run(raft, log, kvdb.watch());
         // Each ends only when this member takes no more entries.
         let upkeep = async move {
+            if let Some((raft, delay)) = delayed {
+                runtime::sleep::<R>(delay).await;
+                raft.runtime_config().elect(true);
+            }
             select(pin!(roll_call), select(pin!(pulse), pin!(compaction))).await;
         };
         Ok((kvdb, Box::pin(upkeep)))
