@@ -3,9 +3,10 @@
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::errors::HttpError;
 use crate::input;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use isthmus_advice::facts::volume_named;
-use isthmus_catalog::{Answer, Catalog, Cause, Command, JobId, RequestId};
+use isthmus_api::ApiError;
+use isthmus_catalog::{Answer, Catalog, Cause, Command, JobId, Level, Refusal, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
 use parking_lot::Mutex;
@@ -93,7 +94,7 @@ pub async fn propose<A: ClusterAccess>(
     }
 }
 
-/// The recorded answer to an earlier try of the same request.
+/// The recorded answer to an earlier try of the same request, unless that was refused.
 pub fn earlier(catalog: &Catalog, id: RequestId) -> Option<&Answer> {
     catalog
         .answers
@@ -101,6 +102,35 @@ pub fn earlier(catalog: &Catalog, id: RequestId) -> Option<&Answer> {
         .rev()
         .find(|(known, _)| *known == id)
         .map(|(_, answer)| answer)
+        .filter(|answer| !matches!(answer, Answer::Refused(_)))
+}
+
+/// Makes the refusal of a repeated request final: an earlier attempt may still be on its way to kvdb. Returns the error to report.
+pub async fn conclude<A: ClusterAccess>(
+    api: &Api<A>,
+    id: RequestId,
+    refusal: HttpError,
+) -> HttpError {
+    let catalog = api.cluster.local();
+    let depends_on_state = matches!(refusal.status, StatusCode::NOT_FOUND | StatusCode::CONFLICT);
+    if !depends_on_state || catalog.level < Level::FOURTH {
+        return refusal;
+    }
+    let answer = Answer::Refused(Refusal::Invalid(refusal.error.error.clone()));
+    let cause = operator(&HeaderMap::new(), String::new());
+    let outcome = match api
+        .cluster
+        .propose(id, cause, Command::conclude(&answer))
+        .await
+    {
+        Ok(Answer::Refused(_)) => return refusal,
+        Ok(_) => "has taken effect",
+        Err(_) => "may still take effect",
+    };
+    HttpError::unavailable(ApiError::new(format!(
+        "{}; but an earlier attempt of this request {outcome}: check the state before you repeat it",
+        refusal.error.error
+    )))
 }
 
 impl<A: ClusterAccess> Api<A> {

@@ -1,7 +1,7 @@
 //! The step from an HTTP request to the handler of its endpoint, and back.
 
 use crate::access::ClusterAccess;
-use crate::context::{Api, operator};
+use crate::context::{Api, conclude, operator};
 use crate::errors::HttpError;
 use crate::input;
 use axum::Json;
@@ -129,6 +129,7 @@ pub async fn serve<E: Handler, A: ClusterAccess>(
         true => api.request_id(&head.headers)?,
         false => api.request_id(&HeaderMap::new())?,
     };
+    let is_retry = takes_id && head.headers.contains_key(isthmus_api::RETRY_HEADER);
     let call = Call {
         id,
         headers: head.headers,
@@ -137,8 +138,14 @@ pub async fn serve<E: Handler, A: ClusterAccess>(
     if let Some(stream) = request.stream(&api, &call) {
         return Ok(stream);
     }
-    let (status, response) = request.handle(api, call).await?.split();
-    let usual = || StatusCode::from_u16(E::OPERATION.successes[0].0).ok();
-    let status = status.or_else(usual).unwrap_or_default();
-    Ok((status, E::encode(response)).into_response())
+    let reply = request.handle(Arc::clone(&api), call).await.map(|output| {
+        let (status, response) = output.split();
+        let usual = || StatusCode::from_u16(E::OPERATION.successes[0].0).ok();
+        let status = status.or_else(usual).unwrap_or_default();
+        (status, E::encode(response)).into_response()
+    });
+    match reply {
+        Err(refusal) if is_retry => Err(conclude(&api, id, refusal).await),
+        reply => reply,
+    }
 }

@@ -13,7 +13,7 @@ mod schedule;
 mod security;
 mod streams;
 
-pub use exchange::{REQUEST_ID_HEADER, is_https};
+pub use exchange::{REQUEST_ID_HEADER, RETRY_HEADER, is_https};
 pub use outcome::{Answer, Cause, ClientError, Miss, Refusal, is_confirmed};
 pub use race::CHECK_PATH;
 pub use security::{AUTHORITY_VARIABLE, Proof, Security, read_text};
@@ -228,6 +228,7 @@ impl Client {
         question.change = Some(Change {
             method,
             id: format!("{:016x}-{number}", self.random),
+            is_retry: false,
             caller: self.options.caller.clone(),
             body,
         });
@@ -235,8 +236,11 @@ impl Client {
     }
 
     fn change_at(&self, order: impl IntoIterator<Item = usize>, question: &Question) -> Outcome {
-        let mut misses = Vec::new();
+        let (mut misses, mut question) = (Vec::new(), question.clone());
         for index in order {
+            if let Some(change) = &mut question.change {
+                change.is_retry = !misses.is_empty();
+            }
             match question.json(&self.addresses[index]) {
                 Ok(value) => {
                     self.last.store(index, Ordering::Relaxed);

@@ -67,7 +67,7 @@ pub use backups::*;
 pub use caller::CALLER_HEADER;
 pub use capacity::*;
 pub use changed_blocks::*;
-pub use client::REQUEST_ID_HEADER;
+pub use client::{REQUEST_ID_HEADER, RETRY_HEADER};
 pub use clients::*;
 pub use comparison::*;
 pub use credentials::*;

@@ -44,7 +44,8 @@ pub static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}, "certificate": {"type": "mutualTLS"}},
             "parameters": {
                 "requestId": {"name": REQUEST_ID_HEADER, "in": "header", "schema": {"type": "string"},
-                    "description": "16 hex digits, '-' and a decimal number. A repeat with the same ID, at any node, is applied once."},
+                    "description": "16 hex digits, '-' and a decimal number. A repeat with the same ID, at any node, is applied once. \
+                        Add the header isthmus-retry to a repeat: from level 4, its refusal then also cancels the earlier attempts."},
                 "caller": {"name": CALLER_HEADER, "in": "header", "schema": {"type": "string"},
                     "description": "The caller's self-reported name, such as anna@desk-7, shown in the audit trail as operator (anna@desk-7). \
                         The first 64 characters are kept; any outside a-z A-Z 0-9 . _ @ : / + - becomes _. It affects no decision, and is \

@@ -111,6 +111,22 @@ fn each_change_has_an_id_of_its_own() {
 }
 
 #[test]
+fn only_a_repeated_attempt_is_marked_as_a_retry() {
+    let client = client(&[
+        node(|_, stream| reply(stream, 503, &json!({"error": "no majority"}))),
+        node(|head, stream| {
+            reply(
+                stream,
+                200,
+                &json!(head.contains(isthmus_api::RETRY_HEADER)),
+            )
+        }),
+    ]);
+    let is_retry = || client.change(Route::InTurn, Method::DELETE, "/v1/x", None);
+    assert_eq!([is_retry().unwrap(), is_retry().unwrap()], [true, false]);
+}
+
+#[test]
 fn a_name_stays_one_segment_of_a_path() {
     let path = |name| endpoints::get_volume(name).path;
     assert_eq!(path("pvc-1.a_b"), "/v1/volumes/pvc-1.a_b");

@@ -51,15 +51,52 @@ impl<R: Runtime> Kvdb<R> {
         request
             .encode()
             .map_err(|error| KvdbError::TooLarge(error.to_string()))?;
-        let (question, mut has_stray) = (Question::Propose(request), false);
-        let mut reply = self.shared.ask(&question, within, &mut has_stray).await?;
-        if has_stray && matches!(reply, Reply::Answer(Answer::Refused(_))) {
-            // kvdb does not remember refusals, so a copy that is still on its way may succeed. A repetition then gets that answer.
-            runtime::sleep::<R>(ATTEMPT_PAUSE).await;
-            let again = self.shared.ask(&question, ATTEMPT_WITHIN, &mut has_stray);
-            reply = again.await.unwrap_or(reply);
+        let mut has_stray = false;
+        let answer = self.submit(request.clone(), within, &mut has_stray).await?;
+        match has_stray {
+            true => Box::pin(self.conclude(request, answer, within)).await,
+            false => Ok(answer),
         }
-        match reply {
+    }
+
+    /// The final answer to a request of which a copy may still arrive. The catalog remembers only requests that changed something, so that
+    /// copy could otherwise take effect after a refusal.
+    async fn conclude(
+        &self,
+        mut request: Request,
+        answer: Answer,
+        within: Duration,
+    ) -> Result<Answer, KvdbError> {
+        let is_refused = matches!(answer, Answer::Refused(_));
+        if self.catalog().level < Level::FOURTH {
+            if !is_refused {
+                return Ok(answer);
+            }
+            // This covers only a copy that arrives within the pause.
+            runtime::sleep::<R>(ATTEMPT_PAUSE).await;
+            let again = self.submit(request, ATTEMPT_WITHIN, &mut false).await;
+            return Ok(again.unwrap_or(answer));
+        }
+        request.command = Command::conclude(&answer);
+        let within = if is_refused { within } else { ATTEMPT_WITHIN };
+        match self.submit(request, within, &mut false).await {
+            Err(error) if is_refused => Err(error),
+            Ok(Answer::Refused(_)) | Err(_) => Ok(answer),
+            Ok(recorded) => Ok(recorded),
+        }
+    }
+
+    async fn submit(
+        &self,
+        request: Request,
+        within: Duration,
+        has_stray: &mut bool,
+    ) -> Result<Answer, KvdbError> {
+        match self
+            .shared
+            .ask(&Question::Propose(request), within, has_stray)
+            .await?
+        {
             Reply::Answer(answer) => Ok(answer),
             other => Err(unexpected(within, &other)),
         }
@@ -119,7 +156,7 @@ impl<R: Runtime> Shared<R> {
             if let Err(fatal) = metrics.running_state {
                 let answered = match fatal {
                     Fatal::Stopped => None,
-                    _ => self.ask_others(question, deadline).await,
+                    _ => self.ask_others(question, deadline, has_stray).await,
                 };
                 return answered.ok_or(KvdbError::Stopped(fatal.to_string()));
             }
@@ -171,12 +208,17 @@ impl<R: Runtime> Shared<R> {
     /// kvdb has failed on this node, mostly because its disk failed. What the node gives up then (its primary's rights) is to be
     /// noted all the same, also when the others first have to elect a leader in its place; a read would wait for this node's own copy,
     /// which stays where it is.
-    async fn ask_others(&self, question: &Question, deadline: InstantOf<R>) -> Option<Reply<R>> {
+    async fn ask_others(
+        &self,
+        question: &Question,
+        deadline: InstantOf<R>,
+        has_stray: &mut bool,
+    ) -> Option<Reply<R>> {
         if !matches!(question, Question::Propose(_)) {
             return None;
         }
         loop {
-            if let Ok(reply) = self.attempt(question, deadline, &mut false).await {
+            if let Ok(reply) = self.attempt(question, deadline, has_stray).await {
                 return Some(reply);
             }
             let left = deadline.saturating_duration_since(runtime::now::<R>());

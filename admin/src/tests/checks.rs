@@ -43,3 +43,26 @@ async fn a_request_is_checked_in_the_released_order() {
         assert!(said.starts_with(expected), "{line} {body:?}: {said}");
     }
 }
+
+#[tokio::test]
+async fn the_refusal_of_a_retry_cancels_the_first_attempt() {
+    let memory = Memory::new();
+    memory.catalog.lock().level = isthmus_catalog::Level::FOURTH;
+    let deletion = || {
+        let request = Request::delete("/v1/volumes/db").header("host", "127.0.0.1");
+        request.header(REQUEST_ID_HEADER, id(7))
+    };
+    let retry = deletion().header(isthmus_api::RETRY_HEADER, "true");
+    let (status, _) = send(&memory, retry.body(Body::empty()).unwrap()).await;
+    assert_eq!(status, StatusCode::NOT_FOUND);
+    post(
+        &memory,
+        "/v1/volumes",
+        &id(8),
+        json!({"name": "db", "bytes": 1 << 20}),
+    )
+    .await;
+    let (status, _) = send(&memory, deletion().body(Body::empty()).unwrap()).await;
+    assert!(status.is_client_error(), "{status}");
+    assert_eq!(get(&memory, "/v1/volumes/db").await.0, StatusCode::OK);
+}

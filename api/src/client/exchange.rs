@@ -11,6 +11,8 @@ use ureq::http::{Method, Request, StatusCode};
 /// The header in which a client names a change, so that a repeat of it (also at another node) is applied once:
 /// 16 hex digits of the client's random number, `-`, and a decimal count.
 pub const REQUEST_ID_HEADER: &str = "isthmus-request-id";
+/// Marks a repeated request whose earlier attempt may still take effect.
+pub const RETRY_HEADER: &str = "isthmus-retry";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// With the handshake, and from further away.
@@ -39,6 +41,7 @@ pub(super) struct Question {
 pub(super) struct Change {
     pub method: Method,
     pub id: String,
+    pub is_retry: bool,
     pub caller: String,
     pub body: Option<String>,
 }
@@ -139,6 +142,9 @@ impl Question {
                 .method(change.method.clone())
                 .header(REQUEST_ID_HEADER, &change.id)
                 .header(CALLER_HEADER, &change.caller);
+            if change.is_retry {
+                request = request.header(RETRY_HEADER, "true");
+            }
         }
         let body = self.change.as_ref().and_then(|it| it.body.as_deref());
         let response = match (streaming, body) {

@@ -71,11 +71,26 @@ impl Outcome {
     }
 }
 
+impl Command {
+    /// The command that makes this answer final. A refusal is cut short, because it may name every volume.
+    #[must_use]
+    pub fn conclude(answer: &Answer) -> Command {
+        let answer = Box::new(match answer {
+            Answer::Refused(refusal) => {
+                Answer::Refused(Refusal::Invalid(cut(&refusal.to_string())))
+            }
+            other => other.clone(),
+        });
+        Command::Cluster(ClusterCommand::Conclude { answer })
+    }
+}
+
 impl Catalog {
     /// Applies one request: deterministic, total, at most once.
     ///
     /// A request whose id has already changed something gets the recorded answer (of the last [`Catalog::ANSWERS_MAX`]
-    /// such requests). A refused request, and one that finds its wish fulfilled, change nothing at all and are not recorded.
+    /// such requests). A refused request, and one that finds its wish fulfilled, change nothing at all and are not recorded,
+    /// unless [`ClusterCommand::Conclude`] follows.
     pub fn apply(&mut self, request: &Request) -> Answer {
         if matches!(request.command, Command::Nothing) {
             return Answer::Done;

@@ -19,8 +19,10 @@ impl Level {
     pub const SECOND: Level = Level(2);
     /// The level of version 0.3.
     pub const THIRD: Level = Level(3);
+    /// The level of version 0.4.
+    pub const FOURTH: Level = Level(4);
     /// The newest that this version knows.
-    pub const NEWEST: Level = Level::THIRD;
+    pub const NEWEST: Level = Level::FOURTH;
 
     /// The one after it.
     #[must_use]

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use isthmus_catalog::{
-    Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState,
-    Lineage, NodeCommand, NodeEntry, Request, RequestId,
+    Answer, Catalog, Cause, ClusterCommand, Command, DomainRecord, DomainRole, DomainState, Level,
+    Lineage, NodeCommand, NodeEntry, NodeReport, NodeTerms, Request, RequestId,
 };
 use isthmus_control::{BareAgenda, members};
 use isthmus_engine::{DomainId, Incarnation, NodeId, Time};
@@ -49,6 +49,9 @@ struct Wires {
     /// How often a node has called another.
     calls: u64,
     delay: Option<Delay>,
+    /// The next request with this text gets no answer, and is kept in `withheld`.
+    withholds: Option<&'static str>,
+    withheld: Option<(NodeId, Kvdb, Bytes)>,
 }
 
 /// The first request with this text gets no answer. It arrives after the second one, and after a command.
@@ -74,15 +77,21 @@ impl Peers for InMemory {
             wires.running.get(&to).filter(|_| !is_cut).cloned()
         };
         let from = self.from;
-        let has_text = |it: &mut Delay| {
-            let mut parts = request.windows(it.text.len());
-            parts.any(|part| part == it.text.as_bytes())
+        let has = |text: &str| {
+            request
+                .windows(text.len())
+                .any(|part| part == text.as_bytes())
         };
-        let delay = self.wires.lock().delay.take_if(has_text);
+        let delay = self.wires.lock().delay.take_if(|it| has(it.text));
+        let withholds = self.wires.lock().withholds.take_if(|text| has(text));
         Box::pin(async move {
             let Some(kvdb) = reach else {
                 return Err(io::ErrorKind::NotConnected.into());
             };
+            if withholds.is_some() {
+                self.wires.lock().withheld = Some((from, kvdb, request));
+                return Err(io::ErrorKind::TimedOut.into());
+            }
             if let Some(mut delay) = delay {
                 let Some((first, late)) = delay.request.replace((kvdb.clone(), request.clone()))
                 else {
@@ -317,6 +326,33 @@ impl Cluster {
 
     pub(super) fn cut(&self, one: NodeId, other: NodeId) {
         self.wires.lock().cut.insert((one, other));
+    }
+
+    pub(super) fn withhold(&self, text: &'static str) {
+        self.wires.lock().withholds = Some(text);
+    }
+
+    pub(super) async fn deliver_withheld(&self) {
+        let (from, to, request) = self.wires.lock().withheld.take().unwrap();
+        to.serve(from, request).await;
+    }
+
+    pub(super) async fn raise_level(&self, to: Level) {
+        let terms = NodeTerms {
+            newest: to,
+            lease_ms: 3000,
+        };
+        let reports = self
+            .starts
+            .iter()
+            .map(|(node, &starts)| (*node, NodeReport { starts, terms }));
+        let reports = reports.collect();
+        let rise = Command::Cluster(ClusterCommand::RaiseLevel { to, reports });
+        let answer = self.kvdb(NodeId(1)).propose(rise, cause()).await;
+        assert_eq!(answer.unwrap(), Answer::Done);
+        for node in NODES {
+            self.until(node, |catalog| catalog.level == to).await;
+        }
     }
 
     /// See [`Delay`].

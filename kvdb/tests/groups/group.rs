@@ -3,7 +3,7 @@
 use super::cluster::{A, Cluster, NODES, WITHIN, cause, nodes};
 use bytes::Bytes;
 use isthmus_catalog::{
-    Answer, Cause, Command, DomainCommand, Request, VolumeCommand, VolumePolicy,
+    Answer, Cause, Command, DomainCommand, Level, Request, VolumeCommand, VolumePolicy,
 };
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_kvdb::KvdbError;
@@ -50,17 +50,41 @@ async fn every_node_proposes_and_sees_what_was_applied() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refusal_is_not_reported_if_a_late_copy_of_the_request_succeeds() {
-    let cluster = Cluster::formed().await;
-    let (witness, volume) = (cluster.kvdb(NodeId(3)), VolumeId(1));
-    witness.propose(create("db"), cause()).await.unwrap();
-    let delete = VolumeCommand::Delete { volume, idle: None };
-    cluster.delay("a late copy", Command::Volume(delete));
-    let cause = Cause {
-        why: "a late copy".to_owned(),
-        ..cause()
-    };
-    let answer = witness.propose(create("db"), cause).await.unwrap();
-    assert_eq!(answer, Answer::Volume(VolumeId(2)));
+    for level in [Level::THIRD, Level::FOURTH] {
+        let cluster = Cluster::formed().await;
+        cluster.raise_level(level).await;
+        let (witness, volume) = (cluster.kvdb(NodeId(3)), VolumeId(1));
+        witness.propose(create("db"), cause()).await.unwrap();
+        let delete = VolumeCommand::Delete { volume, idle: None };
+        cluster.delay("a late copy", Command::Volume(delete));
+        let cause = Cause {
+            why: "a late copy".to_owned(),
+            ..cause()
+        };
+        let answer = witness.propose(create("db"), cause).await.unwrap();
+        assert_eq!(answer, Answer::Volume(VolumeId(2)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_of_a_request_that_arrives_after_its_refusal_has_no_effect() {
+    for (level, takes_effect) in [(Level::THIRD, true), (Level::FOURTH, false)] {
+        let cluster = Cluster::formed().await;
+        cluster.raise_level(level).await;
+        let (witness, volume) = (cluster.kvdb(NodeId(3)), VolumeId(1));
+        cluster.withhold("a late copy");
+        let late = Cause {
+            why: "a late copy".to_owned(),
+            ..cause()
+        };
+        let delete = Command::Volume(VolumeCommand::Delete { volume, idle: None });
+        let answer = witness.propose(delete, late).await.unwrap();
+        assert!(matches!(answer, Answer::Refused(_)), "{answer:?}");
+        witness.propose(create("db"), cause()).await.unwrap();
+        cluster.deliver_withheld().await;
+        let catalog = witness.confirm().await.unwrap();
+        assert_eq!(catalog.volumes.is_empty(), takes_effect, "level {level}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

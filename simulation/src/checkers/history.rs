@@ -10,8 +10,8 @@
 //! known is then this: an operation's place is not before that of any operation which had ended when it began (and for a change:
 //! strictly after). Whatever was neither answered nor refused may have happened or not.
 
-use isthmus_catalog::{Answer, Catalog, RequestId};
-use std::collections::BTreeMap;
+use isthmus_catalog::{Answer, Catalog, Level, RequestId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The one history, as far as it is known.
@@ -31,6 +31,8 @@ pub struct History {
     applied: BTreeMap<(usize, u64), u64>,
     /// The newest revision that an ended operation has shown.
     shown: u64,
+    /// Requests whose refusal was reported as final.
+    refused: BTreeSet<RequestId>,
     broken: Option<String>,
 }
 
@@ -57,6 +59,7 @@ impl From<Arc<Catalog>> for History {
             revisions: BTreeMap::new(),
             changes: BTreeMap::new(),
             applied: BTreeMap::new(),
+            refused: BTreeSet::new(),
             broken: None,
         }
     }
@@ -82,6 +85,7 @@ impl History {
         self.undone = self.versions.split_off(kept.min(self.versions.len()));
         self.revisions.retain(|_, of| *of < revision);
         self.changes.retain(|_, of| *of <= revision);
+        self.refused.clear();
         self.shown = revision;
     }
 
@@ -144,6 +148,9 @@ impl History {
                         "request {id:?} has changed revision {twice}, and {revision} again"
                     ));
                 }
+                if let Some(id) = changed_by.filter(|id| self.refused.contains(id)) {
+                    self.breaks(format!("request {id:?} takes effect after its refusal"));
+                }
                 self.versions.push(Arc::new(catalog.clone()));
             }
             (_, None) => self.breaks(format!(
@@ -160,6 +167,11 @@ impl History {
 
     /// A proposal was answered.
     pub fn answered(&mut self, begun: Begun, id: RequestId, answer: &Answer) {
+        let is_refused = matches!(answer, Answer::Refused(_));
+        let is_final = self
+            .version(begun.shown)
+            .is_some_and(|it| it.level >= Level::FOURTH);
+        self.refused.extend((is_refused && is_final).then_some(id));
         let Some(place) = self.changes.get(&id).copied() else {
             // It was refused, or found its wish fulfilled: it has changed nothing, and its place is not told.
             return;
@@ -173,9 +185,9 @@ impl History {
         let recorded = self
             .version(place)
             .and_then(|version| version.answers.back().map(|(_, answer)| answer.clone()));
-        // Refusals are not remembered: of a request that was asked twice, as its leader was lost, one may be refused, and the other take place
-        // once nothing is in its way any more. Whoever asked hears of the first.
-        if recorded.as_ref() != Some(answer) && !matches!(answer, Answer::Refused(_)) {
+        // Below level 4, one copy of a request may be refused while another takes effect.
+        let may_be_refused = !is_final || matches!(recorded, Some(Answer::Refused(_)));
+        if recorded.as_ref() != Some(answer) && !(is_refused && may_be_refused) {
             self.breaks(format!(
                 "a proposal ({id:?}) was answered {answer:?}, and the catalog has {recorded:?}"
             ));
@@ -249,6 +261,23 @@ mod tests {
         let old = Catalog::clone(&history.versions_from(1)[0]);
         history.confirmed(begun, &old);
         assert!(history.broken().is_some());
+    }
+
+    #[test]
+    fn a_request_that_takes_effect_after_its_refusal_is_found_from_level_4_on() {
+        for level in [Level::THIRD, Level::FOURTH] {
+            let at = |revision| Catalog {
+                level,
+                ..version(revision)
+            };
+            let mut history = History::from(Arc::new(at(1)));
+            let refusal = Answer::Refused(isthmus_catalog::Refusal::NotFormed);
+            history.answered(history.begin(), id(1), &refusal);
+            let mut changed = at(2);
+            changed.answers.push_back((id(1), Answer::Done));
+            history.applied(0, 1, 2, &changed);
+            assert_eq!(history.broken().is_some(), level == Level::FOURTH);
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use super::domains::Manner;
-use crate::answer::Refusal;
+use crate::answer::{Answer, Refusal};
 use crate::command::{
     Cause, ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, ScheduleCommand,
     SnapshotCommand, VolumeCommand,
@@ -36,6 +36,7 @@ impl Catalog {
             }
             ClusterCommand::RaiseLevel { to, reports } => self.raise_level(*to, reports),
             ClusterCommand::ForceGeneration { id } => self.force_generation(*id),
+            ClusterCommand::Conclude { answer } => Ok(Outcome::Changed(Answer::clone(answer))),
         }
     }
 

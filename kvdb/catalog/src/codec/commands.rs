@@ -308,6 +308,9 @@ forms! {
             = [Volume(V::Limit { volume, iops, bytes_per_second, burst_seconds })];
         AboutUpkeep(command: Box<crate::UpkeepCommand>) = [Command::Upkeep(command)];
     }
+    level 4 {
+        Conclude(answer: Box<crate::Answer>) = [Cluster(C::Conclude { answer })];
+    }
 }
 
 fn deactivation(

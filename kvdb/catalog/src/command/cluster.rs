@@ -1,5 +1,6 @@
 //! Commands about the cluster as a whole.
 
+use crate::answer::Answer;
 use crate::level::{Level, NodeReport};
 use crate::record::{DomainRecord, NodeEntry};
 use isthmus_engine::{DomainId, NodeId};
@@ -35,5 +36,11 @@ pub enum ClusterCommand {
     ForceGeneration {
         /// Random, not 0.
         id: u64,
+    },
+    /// Sent with the id of a request that changed nothing, while a copy of that request may still arrive. Records its answer, so that
+    /// the copy has no effect. If the copy came first and took effect, its answer is returned instead. Needs level 4.
+    Conclude {
+        /// The answer that the request got.
+        answer: Box<Answer>,
     },
 }

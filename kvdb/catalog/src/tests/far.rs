@@ -1,4 +1,4 @@
-//! Pairing, and the limits that hold against a peer that has gone bad. `simulation/tests/far` has two honest clusters under faults.
+//! Pairing, and the limits that hold against a peer that has gone bad. `simulation/tests/simulation/far` has two honest clusters under faults.
 
 use super::snapshots::{Word, word};
 use super::*;
