@@ -1,15 +1,17 @@
 //! Runs the simulator: one seed, many, or a transcript; and measures how fast it is.
 
 mod commands {
+    pub mod child;
     pub mod failures;
     pub mod mutations;
     pub mod run;
     pub mod search;
     pub mod speed;
+    pub mod sweep;
 }
 
 use clap::{Parser, Subcommand};
-use commands::{mutations, run, search, speed};
+use commands::{mutations, run, search, speed, sweep};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -37,25 +39,22 @@ enum Command {
         /// Add long writes in a row, and to some seeds snapshots.
         #[arg(long, conflicts_with = "snapshots")]
         streams: bool,
-        /// Print everything as it happens, not only the end.
-        #[arg(long)]
-        trace: bool,
+        #[command(flatten)]
+        manner: run::Manner,
         /// Write the scenario of the seed to this file, for `replay`, instead of running it.
         #[arg(long, value_name = "FILE")]
         write: Option<PathBuf>,
     },
     /// Runs many seeds; stops at the first that breaks a rule, makes it small, and shows what happened.
     Search(search::Options),
+    /// Runs consecutive seeds over all families of scenarios, and lists those that fail.
+    Sweep(sweep::Options),
     /// Runs a transcript: the scenario in a file, as `search` and `run --write` leave it.
     Replay {
         /// The file.
         file: PathBuf,
-        /// Print everything as it happens, not only the end.
-        #[arg(long)]
-        trace: bool,
-        /// Break this rule on purpose (needs the feature `mutations`).
-        #[arg(long, value_name = "NAME")]
-        mutation: Option<String>,
+        #[command(flatten)]
+        manner: run::Manner,
     },
     /// Breaks rules on purpose, and counts the seeds until that is seen.
     Mutations(mutations::Options),
@@ -76,9 +75,9 @@ fn main() -> ExitCode {
             prompt,
             snapshots,
             streams,
-            trace,
+            manner,
             write: None,
-        } => run::run(seed, run::style(snapshots, streams), prompt, trace),
+        } => run::run(seed, run::style(snapshots, streams), prompt, &manner),
         Command::Run {
             seed,
             prompt,
@@ -88,11 +87,8 @@ fn main() -> ExitCode {
             ..
         } => run::write(seed, run::style(snapshots, streams), prompt, &file),
         Command::Search(options) => search::search(&options),
-        Command::Replay {
-            file,
-            trace,
-            mutation,
-        } => run::replay(&file, trace, mutation.as_deref()),
+        Command::Sweep(options) => sweep::sweep(&options),
+        Command::Replay { file, manner } => run::replay(&file, &manner),
         Command::Mutations(options) => mutations::mutations(&options),
         Command::Speed { seeds } => speed::speed(seeds),
         Command::Model(arguments) => isthmus_model::run(&arguments),

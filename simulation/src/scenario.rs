@@ -30,7 +30,7 @@ use isthmus_simulated_disk::{Ailment, Course};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub use drawing::{Style, UNPINNED_FROM};
+pub use drawing::{FRESH_FROM, Style, UNPINNED_FROM};
 pub use operations::SchedulePlan;
 pub use snapshots::Age;
 pub use text::TextError;

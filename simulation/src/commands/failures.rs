@@ -1,12 +1,10 @@
 //! What is done with a failure: it is made small, written down as a transcript, and shown.
-//!
-//! Each trial runs in a process of its own: a broken rule may be a panic, or a run that never ends.
 
 use simulation::scenario::{Scenario, Style};
 use simulation::shrink::{Trial, shrink};
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// The rule that a panic breaks.
@@ -114,41 +112,8 @@ struct Trials<'a> {
 impl Trials<'_> {
     fn run(&self, scenario: &Scenario) -> std::io::Result<String> {
         std::fs::write(&self.file, scenario.to_text())?;
-        let mut process = replay(&self.file, self.found.mutation.as_deref())?
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
-        let watched = process.id();
-        let (ended, end) = std::sync::mpsc::channel::<()>();
-        // A trial that hangs is killed; its output then ends.
-        let watch = std::thread::spawn(move || {
-            if end.recv_timeout(TRIAL_MAX).is_err() {
-                let _ = Command::new("kill")
-                    .args(["-9", &watched.to_string()])
-                    .status();
-            }
-        });
-        let mut stdout = process.stdout.take();
-        let reading = std::thread::spawn(move || {
-            let mut text = Vec::new();
-            if let Some(stdout) = &mut stdout {
-                let _ = std::io::Read::read_to_end(stdout, &mut text);
-            }
-            text
-        });
-        let mut errors = Vec::new();
-        if let Some(stderr) = &mut process.stderr {
-            std::io::Read::read_to_end(stderr, &mut errors)?;
-        }
-        let output = reading.join().unwrap_or_default();
-        let _ = ended.send(());
-        let _ = watch.join();
-        process.wait()?;
-        let (output, errors) = (
-            String::from_utf8_lossy(&output),
-            String::from_utf8_lossy(&errors),
-        );
-        Ok(format!("{output}\n{errors}"))
+        let command = replay(&self.file, self.found.mutation.as_deref())?;
+        Ok(super::child::run(command, TRIAL_MAX)?.output)
     }
 }
 

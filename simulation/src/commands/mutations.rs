@@ -161,6 +161,8 @@ mod searching {
                 | Mutation::MergeKeepsOlder
                 | Mutation::RestoreSkipsZeroes
                 | Mutation::FlattenOnlyTheVolume
+                | Mutation::TrustEqualLogs
+                | Mutation::PauseAsLongAsTheHang
         )
     }
 
@@ -177,7 +179,9 @@ mod searching {
     /// The value of `search --only` that selects the seeds which can show it.
     fn kind_of_seeds(mutation: Mutation) -> Option<&'static str> {
         Some(match mutation {
-            Mutation::FinishMoveEarly => "evacuations",
+            Mutation::FinishMoveEarly
+            | Mutation::WaitForLostBlocks
+            | Mutation::DemandFlawlessSuccessor => "evacuations",
             Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => "rebuilds",
             Mutation::AdmitStaleWorker => "intakes",
             Mutation::AdvanceBaseAlone
@@ -189,7 +193,10 @@ mod searching {
             | Mutation::PruneHeldSnapshots
             | Mutation::PruneDeletedVolumes => "schedules",
             Mutation::ServeHalfRestore | Mutation::ServeFailedRestore => "operations",
-            Mutation::RestoreOnlyWhatWasSaved | Mutation::NameWithoutComparing => "kvdb-restores",
+            Mutation::RestoreOnlyWhatWasSaved
+            | Mutation::NameWithoutComparing
+            | Mutation::WaitForSavedRun => "kvdb-restores",
+            Mutation::ElectAloneAtOnce => "versions",
             Mutation::IgnoreOverdueRequests => "sick-disk",
             Mutation::AcceptLossUnasked | Mutation::CountStaleReplicas => "operations",
             _ => return None,
@@ -201,6 +208,7 @@ mod searching {
         match mutation {
             Mutation::AdmitWhileHolderIsAway
             | Mutation::TakeoverKeepsClients
+            | Mutation::PauseAsLongAsTheHang
             | Mutation::TrustBootId
             | Mutation::AnyLogLeads
             | Mutation::ShortestLogLeads

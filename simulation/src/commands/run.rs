@@ -10,9 +10,23 @@ use std::process::ExitCode;
 /// Lines of the timeline that are shown after a failure.
 const LINES: usize = 160;
 
+/// The options of one run.
+#[derive(Debug, clap::Args)]
+pub struct Manner {
+    /// Print everything as it happens, not only the end.
+    #[arg(long)]
+    trace: bool,
+    /// Print only the result.
+    #[arg(long, conflicts_with = "trace")]
+    quiet: bool,
+    /// Break this rule on purpose (needs the feature `mutations`).
+    #[arg(long, value_name = "NAME")]
+    mutation: Option<String>,
+}
+
 /// Runs a seed.
-pub fn run(seed: u64, style: Style, is_prompt: bool, trace: bool) -> ExitCode {
-    run_scenario(scenario(seed, style, is_prompt), trace, "seed")
+pub fn run(seed: u64, style: Style, is_prompt: bool, manner: &Manner) -> ExitCode {
+    run_scenario(scenario(seed, style, is_prompt), manner, "seed")
 }
 
 /// The style that `--snapshots` or `--streams` asks for.
@@ -44,14 +58,7 @@ pub fn write(seed: u64, style: Style, is_prompt: bool, file: &Path) -> ExitCode 
 }
 
 /// Runs a transcript.
-pub fn replay(file: &Path, trace: bool, mutation: Option<&str>) -> ExitCode {
-    if let Some(name) = mutation
-        && let Err(error) = break_rule(name)
-    {
-        eprintln!("{error}");
-        return ExitCode::from(2);
-    }
-    turn_on(mutation);
+pub fn replay(file: &Path, manner: &Manner) -> ExitCode {
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
         Err(error) => {
@@ -60,7 +67,7 @@ pub fn replay(file: &Path, trace: bool, mutation: Option<&str>) -> ExitCode {
         }
     };
     match Scenario::parse(&text) {
-        Ok(scenario) => run_scenario(scenario, trace, "transcript of seed"),
+        Ok(scenario) => run_scenario(scenario, manner, "transcript of seed"),
         Err(error) => {
             eprintln!("{}: {error}", file.display());
             ExitCode::from(2)
@@ -68,10 +75,19 @@ pub fn replay(file: &Path, trace: bool, mutation: Option<&str>) -> ExitCode {
     }
 }
 
-fn run_scenario(scenario: Scenario, trace: bool, what: &str) -> ExitCode {
+fn run_scenario(scenario: Scenario, manner: &Manner, what: &str) -> ExitCode {
+    if let Some(name) = &manner.mutation
+        && let Err(error) = break_rule(name)
+    {
+        eprintln!("{error}");
+        return ExitCode::from(2);
+    }
+    turn_on(manner.mutation.as_deref());
     let seed = scenario.seed;
-    let recording = if trace {
+    let recording = if manner.trace {
         Recording::Print
+    } else if manner.quiet {
+        Recording::Off
     } else {
         Recording::Last(LINES)
     };

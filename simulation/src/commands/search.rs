@@ -4,7 +4,7 @@ use super::failures::{self, Found};
 use super::mutations::{break_rule, turn_on};
 use super::run::{describe, style};
 use clap::{Args, ValueEnum};
-use simulation::scenario::{Fault, Scenario, UNPINNED_FROM, Wish};
+use simulation::scenario::{FRESH_FROM, Fault, Scenario, Wish};
 use simulation::timeline::Recording;
 use simulation::{Simulation, Summary};
 use std::cell::Cell;
@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 
 /// Seeds between two lines of progress that is not shown on a terminal.
 const LINE_EVERY: u64 = 500;
+/// `--only` gives up after so many seeds in a row without a match. The rarest family has about one seed in a hundred.
+const MISSES_MAX: u32 = 3000;
 
 #[derive(Debug, Args)]
 pub struct Options {
@@ -49,7 +51,7 @@ pub struct Options {
 }
 
 /// What a scenario may have.
-#[derive(Clone, Copy, Debug, PartialEq, PartialOrd, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 pub enum Only {
     /// Two nodes in a site, or a forced generation.
     Large,
@@ -65,7 +67,7 @@ pub enum Only {
     FullQueue,
     /// Disks that go back in time.
     Rollbacks,
-    /// Automatic rebuilds, maintenance and rebalancing; only in the seeds from 4300000000.
+    /// Automatic rebuilds, maintenance and rebalancing.
     Rebuilds,
     /// Any of the following seven.
     Operations,
@@ -86,7 +88,7 @@ pub enum Only {
 }
 
 impl Only {
-    fn is_in(self, scenario: &Scenario) -> bool {
+    pub fn is_in(self, scenario: &Scenario) -> bool {
         match self {
             Only::Rollbacks => scenario.has_rollbacks(),
             Only::Rebuilds => scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })),
@@ -129,24 +131,13 @@ struct Search<'a> {
 
 /// Searches, and says how it ended.
 pub fn search(options: &Options) -> ExitCode {
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .unwrap_or_default();
     if let Some(name) = &options.mutation
         && let Err(error) = break_rule(name)
     {
         eprintln!("{error}");
         return ExitCode::from(2);
     }
-    let from = options.from.unwrap_or(now.as_secs() % 1_000_000_000 * 1000);
-    if options.only.is_some_and(|only| only >= Only::Operations)
-        && (options.snapshots || options.streams || from < UNPINNED_FROM)
-    {
-        eprintln!(
-            "only seeds from {UNPINNED_FROM} on have operations, and only without --snapshots and --streams"
-        );
-        return ExitCode::from(2);
-    }
+    let from = options.from.unwrap_or_else(fresh_seed);
     let search = Search {
         options,
         from,
@@ -202,13 +193,16 @@ impl Search<'_> {
     fn work(&self) {
         turn_on(self.options.mutation.as_deref());
         let style = style(self.options.snapshots, self.options.streams);
-        while !self.stop.load(Ordering::Relaxed) {
+        let mut misses = 0;
+        while !self.stop.load(Ordering::Relaxed) && misses < MISSES_MAX {
             let seed = self.from + self.next.fetch_add(1, Ordering::Relaxed);
             SEED.set(seed);
             let scenario = Scenario::drawn(seed, style);
             if (self.options.only).is_some_and(|only| !only.is_in(&scenario)) {
+                misses += 1;
                 continue;
             }
+            misses = 0;
             if self.begun_runs.fetch_add(1, Ordering::Relaxed) >= self.options.seeds {
                 return;
             }
@@ -238,31 +232,8 @@ impl Search<'_> {
                     }
                 }
             }
-            self.progress(self.done.fetch_add(1, Ordering::Relaxed) + 1);
-        }
-    }
-
-    fn progress(&self, done: u64) {
-        let seeds = self.options.seeds;
-        let terminal = std::io::stdout().is_terminal();
-        let due = if terminal {
-            done.is_multiple_of(5)
-        } else {
-            done.is_multiple_of(LINE_EVERY)
-        };
-        if !due {
-            return;
-        }
-        let elapsed = self.begun.elapsed().max(Duration::from_millis(1));
-        let rate = done as f64 / elapsed.as_secs_f64();
-        let left = seeds.saturating_sub(done) as f64 / rate;
-        if terminal {
-            let filled = (done * 30 / seeds.max(1)) as usize;
-            let bar = format!("{}{}", "#".repeat(filled), ".".repeat(30 - filled.min(30)));
-            print!("\r[{bar}] {done} of {seeds} seeds, {rate:.1} seeds/s, {left:.0} s left   ");
-            let _ = std::io::stdout().flush();
-        } else {
-            println!("{done} of {seeds} seeds, {rate:.1} seeds/s, {left:.0} s left");
+            let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
+            show_progress(done, self.options.seeds, self.begun);
         }
     }
 
@@ -282,10 +253,45 @@ impl Search<'_> {
         if let Some(found) = failed.first().filter(|_| explained) {
             failures::explain(found, Duration::from_secs(self.options.shrink_s));
         }
-        if failed.is_empty() {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
+        if failed.is_empty() && self.begun_runs.load(Ordering::Relaxed) < self.options.seeds {
+            eprintln!(
+                "{MISSES_MAX} seeds in a row do not match --only: leave out --from, --snapshots and --streams"
+            );
+            return ExitCode::from(2);
         }
+        // A seed that panics is not counted as done.
+        let has_passed =
+            failed.is_empty() && self.done.load(Ordering::Relaxed) == self.options.seeds;
+        ExitCode::from(u8::from(!has_passed))
+    }
+}
+
+/// A seed that no earlier search has used: no search runs a thousand seeds a second.
+pub fn fresh_seed() -> u64 {
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    FRESH_FROM + now.as_secs() * 1000
+}
+
+/// Shows a bar on a terminal, and else a line now and then.
+pub fn show_progress(done: u64, seeds: u64, begun: Instant) {
+    let terminal = std::io::stdout().is_terminal();
+    let due = if terminal {
+        done.is_multiple_of(5)
+    } else {
+        done.is_multiple_of(LINE_EVERY)
+    };
+    if !due {
+        return;
+    }
+    let elapsed = begun.elapsed().max(Duration::from_millis(1));
+    let rate = done as f64 / elapsed.as_secs_f64();
+    let left = seeds.saturating_sub(done) as f64 / rate;
+    if terminal {
+        let filled = (done * 30 / seeds.max(1)) as usize;
+        let bar = format!("{}{}", "#".repeat(filled), ".".repeat(30 - filled.min(30)));
+        print!("\r[{bar}] {done} of {seeds} seeds, {rate:.1} seeds/s, {left:.0} s left   ");
+        let _ = std::io::stdout().flush();
+    } else {
+        println!("{done} of {seeds} seeds, {rate:.1} seeds/s, {left:.0} s left");
     }
 }

@@ -17,6 +17,8 @@ const SECOND: Micros = 1_000_000;
 
 /// The tests pin seeds below this one: what would change their runs is drawn only from here on.
 pub const UNPINNED_FROM: u64 = 100_000_000;
+/// Seeds from this one on are pinned nowhere, and have every family of scenarios.
+pub const FRESH_FROM: u64 = 10_000_000_000;
 
 /// Makes a fault hit a node for a while.
 type Make = fn(&mut Random, usize, Micros) -> Fault;
@@ -85,12 +87,20 @@ impl Scenario {
     /// The scenario of a seed.
     #[must_use]
     pub fn drawn(seed: u64, style: Style) -> Scenario {
-        match style {
+        let mut scenario = match style {
             Style::Snapshots => Scenario::plain(seed, Style::Swarm).with_snapshots(),
             Style::Streams => Scenario::plain(seed, Style::Swarm).with_streams(),
             Style::Swarm if seed >= UNPINNED_FROM => Scenario::plain(seed, style).with_operations(),
             Style::Swarm | Style::Speed => Scenario::plain(seed, style),
+        };
+        // A cluster of the last release, whose upgrade is not finished.
+        if seed >= FRESH_FROM
+            && scenario.world.forms_at() == Level::NEWEST
+            && Random::new(seed ^ 0x7468_6972).chance(1, 8)
+        {
+            scenario.world.level = Some(Level::THIRD);
         }
+        scenario
     }
 
     fn with_operations(mut self) -> Scenario {

@@ -1,17 +1,20 @@
 //! Automatic rebuilds, maintenance and rebalancing, on top of whatever else a seed has.
 
+use super::drawing::FRESH_FROM;
 use super::{Fault, Micros, PlannedFault, PlannedWish, Scenario, Wish, snapshots};
 use isthmus_catalog::Level;
 use isthmus_simulated_disk::Random;
 use std::ops::Range;
 
-/// Of these seeds, those with two nodes a site have rebuilds. The others stay as they are.
+/// Of these seeds, those with two nodes a site have rebuilds.
 pub const UPKEEP_SEEDS: Range<u64> = 4_300_000_000..4_400_000_000;
 const SECOND: Micros = 1_000_000;
 
 /// Turns rebuilds on, and adds outages that are long enough for them.
 pub fn add(scenario: &mut Scenario) {
-    let fits = UPKEEP_SEEDS.contains(&scenario.seed)
+    let is_drawn =
+        scenario.seed >= FRESH_FROM && Random::new(scenario.seed ^ 0x7265_6275).chance(1, 3);
+    let fits = (is_drawn || UPKEEP_SEEDS.contains(&scenario.seed))
         && scenario.world.forms_at() == Level::NEWEST
         && scenario.world.nodes() > 3
         && !scenario.has_contention()

@@ -7,6 +7,6 @@ mod group;
 #[path = "../../../tests/src/length.rs"]
 mod length;
 mod scale;
+mod searches;
 mod seeds;
-#[cfg(feature = "mutations")]
 mod transcripts;

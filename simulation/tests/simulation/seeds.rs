@@ -1,16 +1,13 @@
-//! Seeds: some of each kind, transcripts of what failed once, and the same seed twice.
+//! Pinned seeds of each family, and the same seed twice. `./test --search` runs fresh ones.
 
 use crate::length::short_or_long;
 use simulation::scenario::{Scenario, Style};
 use simulation::timeline::Recording;
 use simulation::{Failure, Simulation, Summary};
-use std::fs;
 use std::ops::RangeFrom;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 const PLAIN_FROM: u64 = 40_000_000;
 const LARGE_FROM: u64 = 50_000_000;
@@ -21,6 +18,8 @@ const SNAPSHOTS_FROM: u64 = 70_000_000;
 const STREAMS_FROM: u64 = 80_000_000;
 const CONTENTION_FROM: u64 = 110_000_000;
 const OPERATIONS_FROM: u64 = 120_000_000;
+/// Few seeds get as far as moving a replica for balance.
+const REBALANCING: u64 = 0;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -32,7 +31,7 @@ fn run(name: &str, scenario: &Scenario) -> Summary {
     }
 }
 
-fn run_all(scenarios: &[(String, Scenario)]) -> Summary {
+pub fn run_all(scenarios: &[(String, Scenario)]) -> Summary {
     let next = AtomicUsize::new(0);
     let totals = Mutex::new(Summary::default());
     std::thread::scope(|scope| {
@@ -50,15 +49,11 @@ fn run_all(scenarios: &[(String, Scenario)]) -> Summary {
     totals.into_inner().unwrap()
 }
 
-/// The long form takes fresh ones.
 #[test]
 fn seeds_of_plain_clusters_break_no_rule() {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let fresh = now.as_secs() % 1_000_000_000 * 1000;
-    let (first, count) = short_or_long((PLAIN_FROM, 16), (fresh, 200));
-    println!("{count} seeds from {first}");
+    let count = short_or_long(16, 200);
     let scenarios = drawn(
-        first..,
+        PLAIN_FROM..,
         |scenario| !scenario.is_large() && !has_versions(scenario),
         count,
     );
@@ -80,8 +75,7 @@ fn seeds_of_plain_clusters_break_no_rule() {
     );
 }
 
-/// Two nodes in a site, or a forced generation: these are new, and rules and checkers are still found that don't fit them, so fresh ones are for
-/// `search`, and the same ones run here.
+/// Two nodes in a site, or a forced generation.
 fn is_large(scenario: &Scenario) -> bool {
     scenario.is_large() && !has_versions(scenario)
 }
@@ -235,12 +229,15 @@ fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .filter(|(_, scenario)| scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })))
         .filter(|(_, scenario)| scenario.length() < short_or_long(800, usize::MAX))
-        .take(short_or_long(8, 60))
+        .take(short_or_long(6, 60))
+        .chain(
+            [REBALANCING].map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm))),
+        )
         .collect();
     let totals = run_all(&scenarios);
     println!("{totals:?}");
     assert!(totals.rebuilt > 0, "{totals:?}");
-    assert!(totals.rebalanced >= short_or_long(0, 1), "{totals:?}");
+    assert!(totals.rebalanced > 0, "{totals:?}");
 }
 
 #[test]
@@ -255,32 +252,6 @@ fn seeds_with_backups_break_no_rule() {
         .collect();
     let totals = run_all(&scenarios);
     assert!(totals.backed_up > 0 && totals.increments > 0, "{totals:?}");
-}
-
-fn transcripts() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let mut files: Vec<PathBuf> = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
-        .collect();
-    files.sort();
-    files
-}
-
-#[test]
-fn what_failed_once_breaks_no_rule() {
-    let scenarios: Vec<(String, Scenario)> = transcripts()
-        .iter()
-        .map(|path| {
-            let name = path.file_name().unwrap().to_string_lossy().into_owned();
-            let scenario = Scenario::parse(&fs::read_to_string(path).unwrap());
-            let scenario = scenario.unwrap_or_else(|error| panic!("{name}: {error}"));
-            (name, scenario)
-        })
-        .collect();
-    assert!(!scenarios.is_empty(), "there are transcripts");
-    run_all(&scenarios);
 }
 
 /// In two processes: what differs between processes (addresses, hash seeds, threads) must not matter.

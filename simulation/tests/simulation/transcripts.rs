@@ -1,21 +1,46 @@
-//! Each mutation has a transcript that breaks a rule with it, and none without (which `seeds` checks).
+//! Each mutation has a transcript that breaks a rule with it, and none without.
 
-use isthmus_mutation::Mutation;
-use std::collections::BTreeSet;
+use crate::seeds::run_all;
+use simulation::scenario::Scenario;
 use std::fs;
-use std::path::Path;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+
+fn transcripts() -> Vec<PathBuf> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let mut files: Vec<PathBuf> = fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
+        .collect();
+    files.sort();
+    files
+}
 
 #[test]
+fn what_failed_once_breaks_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = transcripts()
+        .iter()
+        .map(|path| {
+            let name = path.file_name().unwrap().to_string_lossy().into_owned();
+            let scenario = Scenario::parse(&fs::read_to_string(path).unwrap());
+            let scenario = scenario.unwrap_or_else(|error| panic!("{name}: {error}"));
+            (name, scenario)
+        })
+        .collect();
+    assert!(!scenarios.is_empty(), "there are transcripts");
+    run_all(&scenarios);
+}
+
+#[cfg(feature = "mutations")]
+#[test]
 fn a_rule_broken_on_purpose_is_seen_in_its_transcript() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    use isthmus_mutation::Mutation;
+    use std::collections::BTreeSet;
+    use std::process::Command;
+
     let mut missing: BTreeSet<String> = Mutation::ALL.map(Mutation::name).into();
     let mut lost = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.extension().is_none_or(|extension| extension != "txt") {
-            continue;
-        }
+    for path in transcripts() {
         let text = fs::read_to_string(&path).unwrap();
         for name in text
             .lines()
@@ -24,7 +49,7 @@ fn a_rule_broken_on_purpose_is_seen_in_its_transcript() {
             let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
                 .arg("replay")
                 .arg(&path)
-                .args(["--mutation", name])
+                .args(["--quiet", "--mutation", name])
                 .output()
                 .unwrap();
             let said = [output.stdout, output.stderr].concat();
