@@ -18,6 +18,8 @@ const FIXED_BYTES: u64 = 16 << 20;
 pub struct Held {
     /// Space that its files take.
     pub disk_bytes: u64,
+    /// Of that, the ballast: space that layered replicas reserve for records which are not applied yet. The journal bounds those.
+    pub ballast_bytes: u64,
     /// Of records in doubt, by volume, with the volume's size in blocks.
     pub in_doubt: Vec<(u64, u64)>,
     /// The sizes in blocks of the most images that it has held at once: files don't shrink.
@@ -37,7 +39,7 @@ pub fn check_bounds(shape: Shape, held: &Held) -> Result<(), String> {
         .map(|(_, blocks)| 2 * 2 * extents(*blocks) + 16 * EXTENT_BYTES)
         .sum();
     let images: u64 = held.images.iter().map(|blocks| 2 * extents(*blocks)).sum();
-    let bound = journal + volumes + images + FIXED_BYTES;
+    let bound = journal + held.ballast_bytes.min(journal) + volumes + images + FIXED_BYTES;
     if held.disk_bytes > bound {
         return Err(format!(
             "its files take {} bytes, more than {bound}",

@@ -23,8 +23,8 @@ impl Rewinding {
         self.0.get(&volume).copied()
     }
 
-    /// All members have the new primary's log, durably.
-    pub fn opened(&mut self, volume: VolumeId) {
+    /// All members have the new primary's log, durably. Or, below level 3, all have lost their caches, and any of them may lead.
+    pub fn forget(&mut self, volume: VolumeId) {
         self.0.remove(&volume);
     }
 

@@ -20,6 +20,8 @@ pub struct Acknowledged {
 pub struct Holder {
     /// Whether it is in the site that is lost.
     pub is_lost: bool,
+    /// Whether it belongs to the last opened in-sync set.
+    pub is_member: bool,
     /// The end of its log.
     pub end: Position,
 }
@@ -29,8 +31,9 @@ pub struct Holder {
 /// # Errors
 /// When no replica outside the site holds enough.
 pub fn check(acknowledged: Acknowledged, holders: &[Holder]) -> Result<(), String> {
-    // Unflushed writes that every replica has lost already are not lost with the site.
-    let held = (acknowledged.held).min(holders.iter().map(|it| it.end).max());
+    // Unflushed writes that every in-sync replica has lost already are not lost with the site.
+    let members = holders.iter().filter(|it| it.is_member);
+    let held = (acknowledged.held).min(members.map(|it| it.end).max());
     let mut ends = holders.iter().filter(|it| !it.is_lost).map(|it| it.end);
     match ends.any(|end| end.seq >= acknowledged.committed && Some(end) >= held) {
         true => Ok(()),

@@ -70,7 +70,7 @@ impl Simulation {
         level: Level,
     ) {
         if new.opened && !old.opened {
-            self.checkers.rewinding.opened(volume);
+            self.checkers.rewinding.forget(volume);
         }
         // Below level 3 any member may lead once all are marked. A disk that was put back or has rotted lacks more than its cache.
         let is_judged = level >= Level::THIRD

@@ -138,7 +138,15 @@ impl Simulation {
                 longest_ms,
                 for_us,
             } => {
-                let (seed, duration) = (self.random.next_u64(), for_us * MICROSECOND);
+                let (seed, mut duration) = (self.random.next_u64(), for_us * MICROSECOND);
+                if matches!(ailment, Ailment::Hangs { .. }) {
+                    // Healing the disk does not release the operations that hang already.
+                    duration = duration.min(
+                        self.scenario
+                            .faults_end()
+                            .saturating_sub(self.schedule.now()),
+                    );
+                }
                 let temper =
                     |now| Temper::new(ailment, course, longest_ms, now..now + duration, seed);
                 if self.nodes.has(node) {

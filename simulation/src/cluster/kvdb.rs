@@ -18,7 +18,7 @@ use crate::group::MEMBERS_MAX;
 use crate::group::forming::domain_of;
 use crate::scenario::{KvdbKind, Scenario, WITNESS};
 use crate::schedule::SECOND;
-use isthmus_catalog::{Catalog, Command, DomainState, Durability, Level, LossCause};
+use isthmus_catalog::{AuditRecord, Catalog, Command, DomainState, Durability, Level, LossCause};
 use isthmus_engine::{NodeId, Proposal, ReplicaId, Time, VolumeId};
 pub(super) use leading::Leader;
 use replicated::{Replicated, WitnessEnding};
@@ -214,12 +214,22 @@ impl Simulation {
             self.summary.replicas_changed += changed.count() as u64;
             let goes_on = before.lineage == after.lineage;
             // From level 3 on, only a loss that the catalog announces is excused (I17).
-            let is_announced = record.loss != old.loss
+            // Two losses at the same record look alike, because simulated nodes do not date their commands.
+            let is_audited = |entry: &AuditRecord| {
+                before.audit.back() != Some(entry) && entry.what.starts_with("LOSS")
+            };
+            let is_repeated = old.compares_logs()
+                && !record.compares_logs()
+                && after.audit.back().is_some_and(is_audited);
+            let is_announced = (record.loss != old.loss || is_repeated)
                 && (record.loss.as_ref())
                     .is_some_and(|it| matches!(it.cause, LossCause::Caches { .. }));
             let is_silent =
                 after.level < Level::THIRD && has_lost_all_kernels(before, after, *volume);
             self.check_promotion(*volume, old, record, after.level);
+            if goes_on && is_silent {
+                self.checkers.rewinding.forget(*volume);
+            }
             if goes_on && (is_announced || is_silent) {
                 self.checkers.all_kernels_lost(*volume);
                 self.summary.kernels_lost += 1;

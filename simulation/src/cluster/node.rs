@@ -705,6 +705,9 @@ impl Simulation {
             let engine = replica.engine();
             held.in_doubt
                 .push((replica.in_doubt_bytes(), replica.blocks()));
+            if replica.store().is_layered() {
+                held.ballast_bytes += u64::from(replica.store().slots_ready()) << 20;
+            }
             let progress = &mut self.checkers.progress;
             let epoch = engine.configuration().epoch;
             // Nothing is left of an earlier one, so it can't be one that forgot (seed 797496240165).

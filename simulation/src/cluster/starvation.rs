@@ -20,7 +20,16 @@ impl Simulation {
             // A paused process can answer nothing. It need not be a member: a deposed primary keeps its clients until it hears.
             let runs = |index: usize| self.nodes[index].answers();
             let oldest = self.clients.oldest_request(*volume, runs);
-            let request = oldest.filter(|_| self.is_healthy(*volume, record));
+            // Nor can a deposed primary that kvdb's news has not reached: its requests stay frozen (I9).
+            let is_informed = |index: usize| {
+                let known = self.nodes[index].known.volumes.get(volume);
+                record.in_sync.iter().any(|it| index_of(it.node) == index)
+                    || known.is_some_and(|it| it.epoch == record.epoch)
+            };
+            let request = self
+                .clients
+                .oldest_request(*volume, |it| runs(it) && is_informed(it));
+            let request = request.filter(|_| self.is_healthy(*volume, record));
             if let Err(what) = self.checkers.starvation.looks(now, *volume, request) {
                 let overdue = self.nodes.iter().filter_map(|node| {
                     let replica = node.host.as_ref()?.replicas().get(volume)?;

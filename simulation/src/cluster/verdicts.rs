@@ -7,7 +7,7 @@ use crate::checkers::site_loss::{self, Holder};
 use isthmus_advice::facts::Facts;
 use isthmus_advice::verdict;
 use isthmus_api::VerdictLevel;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{DomainId, Position, Standing, VolumeId};
 
 /// `status` runs at every so many looks at the nodes.
@@ -55,12 +55,12 @@ impl Simulation {
         if self.scenario.has_rollbacks() {
             return Ok(());
         }
-        for volume in catalog.volumes.keys() {
+        for (volume, record) in &catalog.volumes {
             if !catalog.is_deleted(*volume)
                 && !catalog.is_set_void(*volume)
                 && let Some(acknowledged) = self.checkers.acknowledged(*volume)
             {
-                site_loss::check(acknowledged, &self.holders(*volume, lost))
+                site_loss::check(acknowledged, &self.holders(*volume, record, lost))
                     .map_err(|what| format!("of {volume}, {what}"))?;
             }
         }
@@ -68,12 +68,13 @@ impl Simulation {
     }
 
     /// The replicas that are whole and usable, on nodes that run.
-    fn holders(&self, volume: VolumeId, lost: DomainId) -> Vec<Holder> {
+    fn holders(&self, volume: VolumeId, record: &VolumeRecord, lost: DomainId) -> Vec<Holder> {
         let holders = self.nodes.iter().filter_map(|node| {
             let status = self.status_at(node.id, volume)?;
             let is_able = !matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_));
             (is_able && status.whole).then_some(Holder {
                 is_lost: node.domain == lost,
+                is_member: record.opened_set.iter().any(|it| it.node == node.id),
                 end: Position {
                     epoch: status.end_epoch,
                     seq: status.end,

@@ -119,7 +119,12 @@ impl Group {
                 continue;
             };
             let calls = self.admission(index) != Some(Admission::Current);
-            let is_behind = self.admission(index) == Some(Admission::CatchingUp);
+            // A sole voter that went back to before it became one asks for votes that no longer exist.
+            let lacks_votes = self.voters.len() == 1
+                && self
+                    .metrics(index)
+                    .is_some_and(|it| it.leader.is_none() && it.voters != self.voters);
+            let is_behind = lacks_votes || self.admission(index) == Some(Admission::CatchingUp);
             let misses = self.wires.plan.lost_per_mille > 0
                 || (0..self.members.len()).any(|other| !self.can_ask(index, other));
             let member = &mut self.members[index];

@@ -99,7 +99,7 @@ fn plan(scenario: &Scenario, random: &mut Random) -> GroupPlan {
     for (rate, drift) in clock_rates.iter_mut().zip(&world.drift_millionths) {
         *rate = rate.saturating_add_signed(*drift);
     }
-    GroupPlan {
+    let mut plan = GroupPlan {
         members: world.nodes(),
         clock_rates,
         wires: WiresPlan {
@@ -116,7 +116,11 @@ fn plan(scenario: &Scenario, random: &mut Random) -> GroupPlan {
         },
         election_timeout: Duration::from_millis(500),
         forms_at: world.forms_at(),
-    }
+    };
+    // kvdb also makes a snapshot when the log fills an eighth of its real journal. This one is far smaller, so the count must do that.
+    let journal_bytes = plan.shape.segment_bytes * u64::from(plan.shape.segments);
+    plan.snapshot_entries = plan.snapshot_entries.min(journal_bytes >> 10);
+    plan
 }
 
 impl Replicated {
