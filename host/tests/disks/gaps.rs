@@ -4,14 +4,16 @@ use super::flattening::{BLOCKS, CLONE, begin, content, finish};
 use super::world::{BLOCKS_A_MIB, MIB, World};
 use bytes::Bytes;
 use isthmus_catalog::Level;
+use isthmus_engine::VolumeId;
+use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 const FOUND: &str = "lacks data that another one has";
 
-/// A clone without records, made and flattened while the second node is down. Returns its content too.
-fn flattened_alone() -> (World, Bytes) {
+/// A clone without records, and its content. The second node is down, and out of the set.
+fn cloned(absence: Absence) -> (World, Bytes) {
     let mut world = World::new(1, &[8]);
     world.raise_level(Level::THIRD);
     world.attach(0, 1);
@@ -21,9 +23,24 @@ fn flattened_alone() -> (World, Bytes) {
     world.snapshot("base", &[1]);
     world.detach(0, 1);
     world.run_until("the origin is idle", |it| it.primary(1).is_none());
-    world.crash(1);
+    if absence == Absence::New {
+        world.crash(1);
+    }
     world.clone_of(1, "base");
+    if absence != Absence::New {
+        read_at(&mut world, 1);
+        world.crash(1);
+    }
+    if absence == Absence::Replaced {
+        world.disk(1).remove("volumes/2").unwrap();
+    }
     let expected = read_at(&mut world, 0);
+    assert!(expected.contains(&1) && !world.is_in_set(CLONE, 1));
+    (world, expected)
+}
+
+fn flattened_alone() -> (World, Bytes) {
+    let (mut world, expected) = cloned(Absence::New);
     begin(&mut world);
     finish(&mut world, 1, &[0]);
     (world, expected)
@@ -92,27 +109,50 @@ fn a_new_replica_gets_the_data_if_either_node_runs_this_version() {
     }
 }
 
+/// How the second node misses an operation.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Absence {
+    /// It never made its replica.
+    New,
+    Away,
+    /// It loses its replica's folder meanwhile.
+    Replaced,
+}
+
 #[test]
-fn a_replica_that_is_removed_and_added_again_gets_the_data() {
-    let (mut world, expected) = flattened_alone();
-    world.start(1);
-    until_in_sync(&mut world);
-    world.add_silent_replica(CLONE);
-    world.crash(1);
-    read_at(&mut world, 0);
-    world.remove_and_add(CLONE, 1);
-    isthmus_journal::Disk::remove(world.disk(1), "volumes/2").unwrap();
-    world.start(1);
-    until_in_sync(&mut world);
-    assert!(read_at(&mut world, 1) == expected);
-    assert!(!world.has_event(1, FOUND));
+fn operations_without_records_reach_a_replica_that_is_new_away_or_replaced() {
+    let operations: [fn(&mut World); 4] = [
+        |_| (),
+        |world| world.expand(CLONE, 16),
+        |world| world.delete_snapshot("base"),
+        |world| {
+            begin(world);
+            finish(world, 1, &[0]);
+            world.delete_snapshot("base");
+        },
+    ];
+    for (index, operation) in operations.into_iter().enumerate() {
+        for absence in [Absence::New, Absence::Away, Absence::Replaced] {
+            let (mut world, expected) = cloned(absence);
+            operation(&mut world);
+            world.start(1);
+            until_in_sync(&mut world);
+            world.crash(0);
+            world.deactivate(0);
+            assert!(read_at(&mut world, 1) == expected, "{index} {absence:?}");
+            assert_eq!(
+                world.host(1).replicas()[&VolumeId(CLONE)].bytes(),
+                world.volume(CLONE).bytes
+            );
+        }
+    }
 }
 
 #[test]
 fn an_empty_replica_is_found_without_the_scrub_and_copied_again() {
     let (mut world, expected) = left_empty(|_| ());
     (0..2).for_each(|node| world.start(node));
-    assert!(read_at(&mut world, 1) == expected);
+    assert!(world.try_attach(1, CLONE).is_err());
     assert_repaired(&mut world, &expected);
 }
 
