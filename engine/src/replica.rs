@@ -178,6 +178,9 @@ struct Primary {
     kvdb_asked: Option<Time>,
     /// No serving before this: grants of lower epochs given by others may be out until then.
     wait_until: Time,
+    /// Whether it may release the members from their promises to this node. Until it opens, an earlier process may still hold those:
+    /// this one could run on a clone of its disk.
+    owns_grants: bool,
     next_renewal: Time,
     /// How other replicas have kept pace, by node.
     trials: BTreeMap<NodeId, Trial>,

@@ -208,7 +208,8 @@ impl Replica {
         let Role::Primary(primary) = &self.role else {
             return;
         };
-        let members: Vec<NodeId> = primary.members.keys().copied().collect();
+        let members = primary.members.keys().copied();
+        let members: Vec<NodeId> = members.filter(|_| primary.owns_grants).collect();
         self.fail_everything(why, effects);
         for node in members {
             self.send(

@@ -191,6 +191,7 @@ impl Replica {
             kvdb_until: Time::default(),
             kvdb_asked: None,
             wait_until,
+            owns_grants: fenced || Mutation::GiveUpOriginalsGrants.is_on(),
             next_renewal: now,
             trials: BTreeMap::new(),
             pace: OwnPace::new(now),
@@ -378,6 +379,7 @@ impl Replica {
             return;
         }
         primary.phase = Phase::Serving;
+        primary.owns_grants = true;
         primary.answered = end;
         if self.log.commit(end) > 0 {
             effects.push(Effect::Apply { through: end });

@@ -345,6 +345,7 @@ impl Replica {
         let members: Vec<(NodeId, bool)> = primary
             .members
             .iter()
+            .filter(|_| primary.owns_grants)
             .map(|(node, member)| (*node, member.stage == Stage::Aligned))
             .collect();
         for (node, aligned) in members {

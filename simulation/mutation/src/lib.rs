@@ -156,6 +156,10 @@ pub enum Mutation {
     FlattenOnlyTheVolume,
     /// Equal logs are taken for equal content, as in version 0.3: a new replica of a flattened clone stays empty (I6).
     TrustEqualLogs,
+    /// A node on a cloned disk releases the members from the promises that its original holds (I3).
+    GiveUpOriginalsGrants,
+    /// A clone waits for the resync of a deleted origin that has no chosen replica.
+    WaitForDeletedOrigin,
     /// A schedule waits for a run that was under way when the restored catalog was saved (I15).
     WaitForSavedRun,
     /// A resync waits for blocks that are bad on all of several members (I18).
@@ -243,7 +247,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 103] = [
+    pub const ALL: [Mutation; 105] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -318,6 +322,8 @@ impl Mutation {
         Mutation::RestoreSkipsZeroes,
         Mutation::FlattenOnlyTheVolume,
         Mutation::TrustEqualLogs,
+        Mutation::GiveUpOriginalsGrants,
+        Mutation::WaitForDeletedOrigin,
         Mutation::WaitForSavedRun,
         Mutation::WaitForLostBlocks,
         Mutation::DemandFlawlessSuccessor,
