@@ -4,6 +4,7 @@ use crate::controller::{Controller, Detail, Findings, View};
 use crate::jobs::flatten;
 use isthmus_catalog::{Catalog, Command, JobCommand, JobOutcome, Level, Origin};
 use isthmus_engine::{NodeId, Time, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -114,7 +115,12 @@ fn is_paused(view: &View<'_>, id: VolumeId) -> bool {
     })
 }
 
-/// The nodes on which the clone's origin is in sync, and the clone is not.
+/// Whether the volume will never resync: it was deleted before an operator chose its replica.
+fn is_abandoned(catalog: &Catalog, id: VolumeId) -> bool {
+    catalog.is_deleted(id) && catalog.is_unproven(id) && !Mutation::WaitForDeletedOrigin.is_on()
+}
+
+/// The nodes on which the clone's origin is in sync or abandoned, and the clone is not.
 fn left_behind(catalog: &Catalog, id: VolumeId) -> impl Iterator<Item = (NodeId, Origin)> {
     let both = || {
         let clone = catalog.volumes.get(&id)?;
@@ -122,17 +128,23 @@ fn left_behind(catalog: &Catalog, id: VolumeId) -> impl Iterator<Item = (NodeId,
         Some((clone, origin, catalog.volumes.get(&origin.volume)?))
     };
     both().into_iter().flat_map(|(clone, origin, source)| {
-        let nodes = source.in_sync.difference(&clone.in_sync).map(|it| it.node);
-        let nodes = nodes.filter(|node| clone.replicas.contains(node));
+        let is_abandoned = is_abandoned(catalog, origin.volume);
+        let nodes = clone.replicas.iter().copied().filter(move |node| {
+            let mut ahead = source.in_sync.difference(&clone.in_sync);
+            ahead.any(|it| it.node == *node)
+                || (is_abandoned && clone.in_sync.iter().all(|it| it.node != *node))
+        });
         nodes.map(move |node| (node, origin))
     })
 }
 
-/// A node whose replica of the origin is sound and lacks the image. No resync brings it: its cut was lost in a failover.
+/// A node whose replica of the origin lacks the image for good: the cut was lost in a failover, or the origin is abandoned.
 fn node_without_origin(view: &View<'_>, id: VolumeId) -> Option<NodeId> {
     left_behind(view.catalog, id).find_map(|(node, origin)| {
-        let source = view.replica(node, origin.volume)?;
-        let is_sound = source.is_whole && source.can_serve() && !source.is_origin_missing;
-        (is_sound && view.replica(node, id)?.is_origin_missing).then_some(node)
+        let source = view.replica(node, origin.volume);
+        let is_sound =
+            source.is_some_and(|it| it.is_whole && it.can_serve() && !it.is_origin_missing);
+        let is_final = is_sound || is_abandoned(view.catalog, origin.volume);
+        (is_final && view.replica(node, id)?.is_origin_missing).then_some(node)
     })
 }
