@@ -349,7 +349,7 @@ fn each_crate_has_one_integration_test_program_and_no_test_is_left_out() {
                 let line = format!("mod {};", root.file_stem().unwrap().display());
                 assert!(text.contains(&line), "{} lacks {line}", main.display());
             }
-        } else if name(&manifest) != "simulation" {
+        } else {
             assert!(roots.len() <= 1, "merge these: {roots:?}");
         }
         if manifest

@@ -121,3 +121,31 @@ fn its_pair_goes_on_without_a_full_copy_while_each_end_is_upgraded() {
     near.done(&["relocate", "protection", PROTECTION]);
     content::check(far, VOLUME, 5);
 }
+
+/// Reads as soon as the first node lets a client in, without waiting for any repair.
+fn check_empty_clone(first: Node) {
+    let archive = Archive::unpack(&kept(THIRD, "empty-clone.tar.xz"));
+    let cluster = archive.launch(&archive.options());
+    let (clone, image) = (tests::released::CLONE, content::image(1));
+    for node in [first, first.other()] {
+        content::check_at(&cluster, node, clone, &image);
+    }
+    cluster.until_in_sync(SOON);
+    for node in Node::DATA {
+        let relocate = ["relocate", "volume", clone, "--to", node.domain(), "--wait"];
+        cluster.until_done(&relocate, SOON);
+        content::check_at(&cluster, node, clone, &image);
+        let primary = cluster.volume(clone).unwrap().primary;
+        assert_eq!(primary.as_deref(), Some(node.name()));
+    }
+}
+
+#[test]
+fn an_empty_replica_of_a_clone_is_repaired_if_the_good_site_is_opened_first() {
+    check_empty_clone(Node::A1);
+}
+
+#[test]
+fn an_empty_replica_of_a_clone_is_repaired_if_its_own_site_is_opened_first() {
+    check_empty_clone(Node::B1);
+}
