@@ -91,6 +91,8 @@ pub struct Checkers {
     copies: Copies,
     /// When replicas went back to their older copies.
     fallen_back: Vec<(VolumeId, Stamp)>,
+    /// When generations were forced.
+    forced: Vec<Stamp>,
     /// What snapshots hold.
     pub images: Images,
     /// When they were cut.
@@ -145,6 +147,7 @@ impl Checkers {
             roots: BTreeMap::new(),
             copies: Copies::default(),
             fallen_back: Vec::new(),
+            forced: Vec::new(),
             images: Images::default(),
             moments: Moments::default(),
             keeping: Keeping::default(),
@@ -186,6 +189,12 @@ impl Checkers {
     pub fn falls_back(&mut self, volume: VolumeId) {
         let now = self.stamp();
         self.fallen_back.push((volume, now));
+    }
+
+    /// A generation is forced. A snapshot that is being cut may be adopted later, with unacknowledged writes that the volume has dropped.
+    pub fn forces_generation(&mut self) {
+        let now = self.stamp();
+        self.forced.push(now);
     }
 
     /// A disk has not kept what it was given of a volume.
@@ -407,9 +416,8 @@ impl Checkers {
             let mut images = self.moments.reads(*volume, &self.images);
             // One that was under way then may be of either era.
             images.retain(|it| {
-                losses
-                    .iter()
-                    .all(|(at, _)| !(it.begun..it.done).contains(at))
+                let mut breaks = losses.iter().map(|(at, _)| at).chain(&self.forced);
+                breaks.all(|at| !(it.begun..it.done).contains(at))
             });
             operations.extend(images);
             self.copies.explain(*volume, &mut operations);

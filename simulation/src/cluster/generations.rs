@@ -85,6 +85,7 @@ impl Simulation {
         }
         self.summary.kvdb_restored += u64::from(saved.is_some());
         self.summary.forced += 1;
+        self.checkers.forces_generation();
         self.control = None;
         let now = self.schedule.now();
         self.generations.patience_ends = now + self.random.below(PATIENCE);

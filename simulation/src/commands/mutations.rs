@@ -162,6 +162,7 @@ mod searching {
                 | Mutation::RestoreSkipsZeroes
                 | Mutation::FlattenOnlyTheVolume
                 | Mutation::TrustEqualLogs
+                | Mutation::WaitForDeletedOrigin
                 | Mutation::PauseAsLongAsTheHang
         )
     }
@@ -196,6 +197,7 @@ mod searching {
             Mutation::RestoreOnlyWhatWasSaved
             | Mutation::NameWithoutComparing
             | Mutation::WaitForSavedRun => "kvdb-restores",
+            Mutation::GiveUpOriginalsGrants => "rollbacks",
             Mutation::ElectAloneAtOnce => "versions",
             Mutation::IgnoreOverdueRequests => "sick-disk",
             Mutation::AcceptLossUnasked | Mutation::CountStaleReplicas => "operations",

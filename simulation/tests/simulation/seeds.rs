@@ -19,7 +19,7 @@ const STREAMS_FROM: u64 = 80_000_000;
 const CONTENTION_FROM: u64 = 110_000_000;
 const OPERATIONS_FROM: u64 = 120_000_000;
 /// Few seeds get as far as moving a replica for balance.
-const REBALANCING: u64 = 0;
+const REBALANCING: u64 = 4_300_000_013;
 const THREADS: usize = 2;
 
 fn run(name: &str, scenario: &Scenario) -> Summary {
@@ -229,7 +229,7 @@ fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .filter(|(_, scenario)| scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })))
         .filter(|(_, scenario)| scenario.length() < short_or_long(800, usize::MAX))
-        .take(short_or_long(6, 60))
+        .take(short_or_long(8, 60))
         .chain(
             [REBALANCING].map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm))),
         )
