@@ -11,7 +11,7 @@ GOGC=400 "$programs/kube-apiserver" --etcd-servers "$etcd" --bind-address 127.0.
     --secure-port "$port" --endpoint-reconciler-type none --tls-cert-file cert.pem --tls-private-key-file key.pem \
     --token-auth-file tokens.csv --authorization-mode RBAC --service-account-issuer "https://127.0.0.1:$port" \
     --service-account-key-file cert.pem --service-account-signing-key-file key.pem \
-    --service-cluster-ip-range "10.$((port % 256)).0.0/16" --allow-privileged \
+    --service-cluster-ip-range "10.$((port / 256)).$((port % 256)).0/24" --allow-privileged \
     --disable-admission-plugins ServiceAccount 2>kube-apiserver.log &
 servers+=($!)
 
