@@ -134,9 +134,12 @@ fn check_empty_clone(first: Node) {
     for node in Node::DATA {
         let relocate = ["relocate", "volume", clone, "--to", node.domain(), "--wait"];
         cluster.until_done(&relocate, SOON);
+        // A volume without clients has no primary.
+        let session = tests::verify::open(&cluster.nbd(node), clone, SOON);
         content::check_at(&cluster, node, clone, &image);
         let primary = cluster.volume(clone).unwrap().primary;
         assert_eq!(primary.as_deref(), Some(node.name()));
+        session.close();
     }
 }
 
