@@ -60,6 +60,12 @@ pub fn plan(
     let mut better: Vec<String> = others
         .filter_map(|(other, shown)| holds_more(said(*node)?, &chosen.node, said(*other), shown))
         .collect();
+    let unreported = (facts.catalog.unlisted_holders(volume))
+        .filter(|it| !facts.is_registered(*it) || said(*it).is_some());
+    better.extend(unreported.map(|it| {
+        let node = facts.node_name(it);
+        format!("{node} may hold a newer replica that it has not reported yet")
+    }));
     let older = older_copies::lack(facts, *node, volume);
     better.extend(older.map(|lack| format!("{from} would continue from {lack}")));
     let has_lost_records = last_copy::has_lost_records(facts, *node, volume);

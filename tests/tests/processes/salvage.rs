@@ -168,6 +168,8 @@ fn a_sole_survivor_with_a_damaged_kvdb_log_goes_on_with_all_that_its_replicas_ho
     wait_until("the clone is adopted", SOON, || {
         cluster.volume("recovered-3")
     });
+    let refusal = cluster.refused(&["recover", "volume", "recovered-3", "--from", "a1"]);
+    assert!(refusal.contains("b1 may hold a newer replica"), "{refusal}");
     cluster.done(&[
         "recover",
         "volume",

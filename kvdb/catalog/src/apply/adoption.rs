@@ -32,6 +32,15 @@ impl Catalog {
         found.bytes > volume.bytes || images.any(|(it, _)| self.unheard_images.contains(*it, id))
     }
 
+    /// Data nodes that may hold a replica of an adopted volume without being listed: it lists only those that have reported one.
+    pub fn unlisted_holders(&self, id: VolumeId) -> impl Iterator<Item = NodeId> {
+        // Only the name tells that a volume was adopted. A namesake merely gets the same caution.
+        let adopted = (self.volumes.get(&id)).filter(|it| it.name.starts_with(&adopted_name(id)));
+        self.nodes.keys().copied().filter(move |node| {
+            self.is_data_node(*node) && adopted.is_some_and(|it| !it.replicas.contains(node))
+        })
+    }
+
     /// What becomes of data that this catalog does not know, if a generation is forced from it.
     #[must_use]
     pub fn fate_of_unknown_data(&self) -> &'static str {
@@ -131,7 +140,7 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<VolumeRecord, Refusal> {
         Ok(VolumeRecord {
-            name: format!("recovered-{}", id.0),
+            name: adopted_name(id),
             bytes: found.bytes,
             block_bytes: BLOCK_BYTES,
             created_ms: at_ms,
@@ -218,6 +227,10 @@ impl Catalog {
     pub(super) fn free_snapshot_name(&self, name: &str, id: SnapshotId) -> String {
         free_name(name, id.0, |it| self.snapshots.named(it).is_none())
     }
+}
+
+fn adopted_name(id: VolumeId) -> String {
+    format!("recovered-{}", id.0)
 }
 
 /// `name`, or else `name-NUMBER` with the first free number from `id` on.
