@@ -53,7 +53,7 @@ pub fn bad_ranges(replica: &Replica) -> Option<String> {
     let ranges = &replica.disk.bad_ranges;
     (!ranges.is_empty()).then(|| {
         format!(
-            "bad on {}: {}; unless another in-sync replica has them, reads there fail until they are written again",
+            "bad on {}: {}; unless another in-sync replica has them, reads there fail, and a resync may wait, until they are written again",
             replica.node,
             ByteRange::list(ranges)
         )

@@ -126,6 +126,44 @@ fn a_replica_that_comes_back_never_returns_what_it_had_before_of_a_block_that_is
     assert!(world.holds(1, 1, 5, 1, 3));
 }
 
+/// The only member writes `block`, and then loses all headers, and with them the checksums. The other node returns.
+fn comes_back_to_lost_headers(block: u64) -> World {
+    let mut world = served(36);
+    world.crash(1);
+    world.run_until("alone", |world| !world.is_in_set(1, 1));
+    world.write(0, 1, block, 1, 9).unwrap();
+    world.checkpoint(0);
+    world.crash(0);
+    world.start(0);
+    for page in world.disk(0).page_offsets(HEADERS) {
+        (0..2).for_each(|bit| world.disk(0).flip_bit(HEADERS, page + 200, bit));
+    }
+    world.attach(0, 1);
+    world.start(1);
+    world
+}
+
+#[test]
+fn a_lost_checksum_does_not_hold_up_a_replica_that_has_no_data_there() {
+    let mut world = comes_back_to_lost_headers(3 * BLOCKS_A_MIB);
+    world.run_until("it is back", |world| world.is_in_set(1, 1));
+    world.detach(0, 1);
+    world.attach(1, 1);
+    let read = world.read(1, 1, 3 * BLOCKS_A_MIB, 1);
+    assert!(matches!(read, Err(ClientError::Unreadable(_))), "{read:?}");
+    assert!(world.holds(1, 1, 0, BLOCKS_A_MIB, 7));
+}
+
+#[test]
+fn data_that_may_be_the_last_good_copy_is_kept_until_the_bad_blocks_are_overwritten() {
+    let mut world = comes_back_to_lost_headers(5);
+    world.run_for(Duration::from_secs(5));
+    assert!(!world.is_in_set(1, 1) && world.status(0, 1).bad_blocks > 0);
+    assert_eq!(world.status(1, 1).bad_blocks, 0);
+    world.write(0, 1, 0, BLOCKS_A_MIB, 3).unwrap();
+    world.run_until("it is back", |world| world.is_in_set(1, 1));
+}
+
 #[test]
 fn a_part_of_a_bad_block_is_written_over_the_repaired_rest() {
     let mut world = served(32);

@@ -269,8 +269,14 @@ impl<R> Replica<R> {
             && lost.iter().all(|(block, checksum)| {
                 // No write ever mends an image, and a clone never knows the checksums of what it inherits.
                 let is_final = source.view.is_of_an_image() || self.origin().is_some();
+                // Without a checksum, the joiner's block may be the last good copy. Only an empty or unreadable one is given up.
+                let theirs = source.hashes[(block - source.range.start) as usize];
+                let is_empty =
+                    || theirs == UNKNOWN || theirs == block_hash(&[0; BLOCK_BYTES as usize]);
                 self.is_bad_everywhere(*block)
-                    && (is_final || *checksum != unknown_checksum(self.volume, *block))
+                    && (is_final
+                        || is_empty()
+                        || *checksum != unknown_checksum(self.volume, *block))
             });
         if bad != 0 {
             self.found_bad(context, bad_blocks);
