@@ -283,6 +283,26 @@ fn a_resync_ends_the_pause_of_the_scrub() {
 }
 
 #[test]
+fn a_replica_that_is_away_during_a_ruling_does_not_undo_it() {
+    for is_replaced in [false, true] {
+        let mut world = idle(14);
+        falsify(&mut world, 1, 17);
+        pass(&mut world, 1);
+        world.checkpoint(1);
+        resync(&mut world, 1, |world| {
+            assert!(world.mend(1, 0));
+            if is_replaced {
+                world.disk(1).remove("volumes/1").unwrap();
+            }
+        });
+        (0..2).for_each(|node| pass(&mut world, node));
+        assert_differing(&world, &[]);
+        world.attach(1, 1);
+        assert!(world.holds(1, 1, 0, BLOCKS_A_MIB, 7), "{is_replaced}");
+    }
+}
+
+#[test]
 fn an_operators_word_mends_what_was_known_and_nothing_later() {
     let mut world = idle(13);
     world.crash(1);

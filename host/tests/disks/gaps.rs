@@ -206,6 +206,51 @@ fn a_snapshot_is_repaired_although_the_scrub_has_repaired_its_volume() {
     assert!(world.image(1, CLONE, "own", BLOCKS).unwrap() == expected);
 }
 
+/// Gives the empty replica a slot in each extent of the clone's data.
+fn write_to_every_extent(world: &mut World) {
+    world.attach(0, CLONE);
+    for mib in 2..6 {
+        world.write(0, CLONE, mib * BLOCKS_A_MIB, 1, 9).unwrap();
+    }
+    world.detach(0, CLONE);
+    world.run_for(SECOND);
+}
+
+#[test]
+fn a_replica_with_a_slot_in_every_extent_is_found_before_it_serves() {
+    let mut expected = Bytes::new();
+    let (mut world, _) = left_empty(|world| {
+        write_to_every_extent(world);
+        expected = read_at(world, 0);
+    });
+    (0..2).for_each(|node| world.start(node));
+    assert!(world.try_attach(1, CLONE).is_err());
+    assert_repaired(&mut world, &expected);
+}
+
+#[test]
+fn the_scrub_finds_the_gaps_of_a_snapshot_with_a_slot_in_every_extent() {
+    let mut expected = Bytes::new();
+    let (mut world, _) = left_empty(|world| {
+        write_to_every_extent(world);
+        world.snapshot("own", &[CLONE]);
+        world.set_scrub(1, 1000 * MIB);
+        world.run_until("a pass", |it| {
+            it.status(1, CLONE).compared.passed_at.is_some()
+        });
+        expected = read_at(world, 1);
+        assert!(world.image(1, CLONE, "own", BLOCKS).unwrap() != expected);
+    });
+    (0..2).for_each(|node| world.start(node));
+    world.run_for(SECOND);
+    world.checkpoint(1);
+    world.crash(1);
+    world.start(1);
+    world.set_scrub(1, 1000 * MIB);
+    assert_repaired(&mut world, &expected);
+    assert!(world.image(1, CLONE, "own", BLOCKS).unwrap() == expected);
+}
+
 #[test]
 fn the_scrub_compares_a_volume_without_records() {
     let (mut world, _) = flattened_alone();

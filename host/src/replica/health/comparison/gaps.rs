@@ -2,6 +2,9 @@
 //!
 //! A gap is an extent without a slot. The check asks the other members about each gap, first in the volume and then in its oldest image. It
 //! reads next to nothing, so it does not wait for the scrub. If a member has data there, this replica leaves the set and is copied in full.
+//!
+//! Later writes can have given every such extent a slot. So a suspected replica also looks for missing blocks in its first slots, and
+//! the scrub does that once for the whole oldest image.
 
 use super::findings::{Findings, Origin};
 use super::pass::{BACKOFF_MAX, BACKOFF_MIN, Occasion, Piece};
@@ -21,6 +24,8 @@ use std::time::Duration;
 
 /// Extents skipped in one step, so that a large volume does not hold up the data thread.
 const SKIPPED_EXTENTS_MAX: usize = 4096;
+/// Pieces with a slot that a suspected replica compares before it serves: 16 MiB.
+const SAMPLES_MAX: u32 = 64;
 /// How long a new client waits for the check of a suspected replica that holds data.
 const CLIENT_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -33,6 +38,8 @@ pub(in crate::replica) enum Gaps {
     Unchecked,
     /// Checked, or the replica has had the volume's content from the start.
     Checked,
+    /// No extent is missing, but the scrub has yet to look for missing blocks in the oldest image.
+    ImageUnchecked,
 }
 
 /// The state of the check.
@@ -45,6 +52,8 @@ pub(super) struct GapCheck {
     members: BTreeSet<ReplicaId>,
     /// None once the walk with these members is over.
     walk: Option<Walk>,
+    /// The scrub's next block in the oldest image.
+    scrubbed_to: u64,
     not_before: Time,
     backoff: Duration,
 }
@@ -54,6 +63,8 @@ struct Walk {
     /// The cut of the image, or none for the volume itself.
     image: Option<Position>,
     block: u64,
+    /// Pieces with a slot that were compared.
+    samples: u32,
 }
 
 impl GapCheck {
@@ -67,13 +78,14 @@ impl GapCheck {
             applies: false,
             members: BTreeSet::new(),
             walk: None,
+            scrubbed_to: 0,
             not_before: Time::default(),
             backoff: Duration::ZERO,
         }
     }
 
     pub fn is_pending(&self) -> bool {
-        self.applies && self.result != Gaps::Checked
+        self.applies && matches!(self.result, Gaps::Suspected | Gaps::Unchecked)
     }
 
     fn is_suspected(&self) -> bool {
@@ -82,6 +94,7 @@ impl GapCheck {
 
     pub fn restart(&mut self) {
         self.members.clear();
+        self.scrubbed_to = 0;
         (self.not_before, self.backoff) = Default::default();
     }
 
@@ -177,8 +190,30 @@ impl<R> Replica<R> {
         self.comparison.gaps.members.clone_from(members);
         self.comparison.gaps.walk = Some(walk);
         let ends = std::iter::successors(Some(walk.block), |at| self.end_of_slot(walk.image, *at));
-        let block = ends.take(SKIPPED_EXTENTS_MAX).last().unwrap_or(walk.block);
+        let block = match self.comparison.gaps.is_suspected() && walk.samples < SAMPLES_MAX {
+            true => walk.block,
+            false => ends.take(SKIPPED_EXTENTS_MAX).last().unwrap_or(walk.block),
+        };
         self.choose_piece(now, block, Occasion::Gap(walk.image));
+    }
+
+    fn oldest_image(&self) -> Option<Position> {
+        self.images.table().shared().next().map(|it| it.cut)
+    }
+
+    /// When the scrub may go on with the oldest image. An absent replica may be the only one with the data.
+    pub(super) fn next_image_check(&self) -> Option<Time> {
+        let gaps = &self.comparison.gaps;
+        let is_due = gaps.result == Gaps::ImageUnchecked
+            && self.engine.configuration().in_sync.len() >= self.engine.view()?.domains.len();
+        is_due.then_some(gaps.not_before)
+    }
+
+    pub(super) fn choose_image_piece(&mut self, now: Time) {
+        match self.oldest_image() {
+            None => self.rule_gaps_out(),
+            image => self.choose_piece(now, self.comparison.gaps.scrubbed_to, Occasion::Gap(image)),
+        }
     }
 
     pub(super) fn end_gap_round(
@@ -193,25 +228,35 @@ impl<R> Replica<R> {
             None => (contents.clone()).fold(round.written, |all, it| all | it.in_doubt),
             Some(_) => 0,
         };
-        let has_data = |content: &Content| {
-            let mut judged = indexes(!written & !content.bad);
-            judged.any(|index| content.hashes.get(index).is_some_and(|it| *it != HOLE))
-        };
         let ours = &round.contents[&self.engine.me().node];
-        if self.end_of_slot(image, piece.range.start).is_none()
-            && ours.bad == 0
-            && !has_data(ours)
-            && contents.clone().any(has_data)
-        {
+        let has_more = |content: &Content| {
+            indexes(!written & !content.bad & !ours.bad)
+                .any(|index| ours.hashes.get(index) == Some(&HOLE) && content.hashes[index] != HOLE)
+        };
+        let has_slot = self.end_of_slot(image, piece.range.start).is_some();
+        // Other differences within the volume's slots are for the scrub to judge.
+        let may_judge = !has_slot || image.is_some() || self.comparison.gaps.is_suspected();
+        if may_judge && contents.clone().any(has_more) {
             return self.fail(context, Inability::DataMissing);
         }
         let next = contents.filter_map(|content| content.next).min();
         let next = next.map(|next| next.max(piece.range.end()));
-        self.comparison.gaps.backoff = Duration::ZERO;
-        self.comparison.gaps.walk = match next.filter(|next| *next < self.blocks()) {
-            Some(block) => Some(Walk { image, block }),
-            None => self.end_gap_walk(image),
-        };
+        let next = next.filter(|next| *next < self.blocks());
+        let gaps = &mut self.comparison.gaps;
+        gaps.backoff = Duration::ZERO;
+        match (next, gaps.is_pending()) {
+            (Some(block), true) => {
+                let samples = gaps.walk.map_or(0, |it| it.samples) + u32::from(has_slot);
+                gaps.walk = Some(Walk {
+                    image,
+                    block,
+                    samples,
+                });
+            }
+            (None, true) => self.comparison.gaps.walk = self.end_gap_walk(image),
+            (Some(block), false) => gaps.scrubbed_to = block,
+            (None, false) => self.rule_gaps_out(),
+        }
     }
 
     /// No member has data in a gap of this view. Returns the next walk.
@@ -223,15 +268,15 @@ impl<R> Replica<R> {
             self.end_suspicion();
         }
         // The scrub may have repaired the volume since, but never an image. If any image lacks the data, the oldest does.
-        let oldest = self.images.table().shared().next().map(|it| it.cut);
+        let oldest = self.oldest_image();
         if image.is_none() && oldest.is_some() {
             return Some(Walk {
                 image: oldest,
-                block: 0,
+                ..Walk::default()
             });
         }
         if has_all {
-            self.rule_gaps_out();
+            self.comparison.gaps.result = oldest.map_or(Gaps::Checked, |_| Gaps::ImageUnchecked);
         }
         None
     }

@@ -267,6 +267,7 @@ impl<R> Replica<R> {
         let comparison = &self.comparison;
         let review = comparison.review_due().unwrap_or(comparison.next_pass);
         let due = review.min(comparison.next_pass).max(comparison.not_before);
+        let due = self.next_image_check().map_or(due, |it| it.min(due));
         (due <= latest && self.can_compare()).then_some(due)
     }
 
@@ -275,8 +276,12 @@ impl<R> Replica<R> {
         let comparison = &mut self.comparison;
         comparison.was_review = comparison.review_due().is_some_and(|due| due <= now)
             && (!comparison.was_review || now < comparison.next_pass);
+        // The volume comes before its oldest image.
+        let is_pass_due = comparison.next_pass.max(comparison.not_before) <= now;
         if comparison.was_review {
             self.review_on(now);
+        } else if !is_pass_due {
+            self.choose_image_piece(now);
         } else {
             self.choose_piece(now, self.comparison.findings.at, Occasion::Pass(pause));
         }
