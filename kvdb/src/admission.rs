@@ -41,6 +41,8 @@ pub(crate) struct Gate<R: Runtime> {
     pub(crate) parted: BTreeSet<NodeId>,
     /// A leader, and its entry in the place of one that is committed here.
     pub(crate) contradiction: Option<(Vote, EntryName)>,
+    /// A leader, and the highest commit position that it has announced.
+    pub(crate) announced: Option<(Vote, LogId)>,
     /// When it last followed a leader, or led a majority.
     pub(crate) led_at: InstantOf<R>,
 }
@@ -62,6 +64,7 @@ impl<R: Runtime> Gate<R> {
             unheard: BTreeSet::new(),
             parted: BTreeSet::new(),
             contradiction: None,
+            announced: None,
             led_at: runtime::now::<R>(),
         }
     }

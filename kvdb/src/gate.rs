@@ -2,6 +2,7 @@
 
 use isthmus_catalog::{Command, Finding, Level, NodeCommand};
 use isthmus_engine::NodeId;
+use isthmus_mutation::Mutation;
 use openraft::raft::AppendEntriesRequest;
 
 use crate::admission::{Admission, Gate};
@@ -111,6 +112,39 @@ impl<R: Runtime> Shared<R> {
             Protocol::Append(request) => self.lets_in_append(&mut gate, request),
             _ => Ok(()),
         }
+    }
+
+    /// The commit position that Raft may take from this request: an entry that this member holds once the request is appended.
+    ///
+    /// openraft remembers a position beyond its log, and applies it to the entries of later leaders. If a rolled-back majority has
+    /// lost that entry, it would apply uncommitted entries, or stop at missing ones.
+    pub(crate) fn provable_commit(
+        &self,
+        request: &AppendEntriesRequest<Types<R>>,
+    ) -> Option<LogId> {
+        if Mutation::CommitUnseenEntries.is_on() {
+            return request.leader_commit;
+        }
+        if request.vote < self.raft.metrics().borrow_watched().vote {
+            return None;
+        }
+        // Heartbeats overtake entries.
+        let mut gate = self.gate.lock();
+        let earlier = gate.announced.filter(|(vote, _)| *vote == request.vote);
+        let commit = request.leader_commit.max(earlier.map(|(_, id)| id))?;
+        gate.announced = Some((request.vote, commit));
+        let holds = |id| self.log.holds(EntryName { id, request: None });
+        if !request.prev_log_id.is_none_or(holds) {
+            return None;
+        }
+        if Some(commit) <= request.prev_log_id {
+            return holds(commit).then_some(commit);
+        }
+        let appended = request.entries.iter().map(|entry| entry.log_id);
+        appended
+            .filter(|id| *id <= commit)
+            .max()
+            .or(request.prev_log_id)
     }
 
     fn lets_in_append(

@@ -212,6 +212,11 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if let Some(log_id) = committed {
+            let held = (self.memory.lock().entries.get(&log_id.index)).map(|(it, _)| it.log_id());
+            assert!(
+                held.is_none_or(|held| held == log_id),
+                "{log_id} is committed, but the log holds {held:?}"
+            );
             // It may be lost: then less is applied at the next start, until the leader says so again.
             self.storage
                 .append(

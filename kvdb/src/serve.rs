@@ -64,7 +64,8 @@ impl<R: Runtime> Shared<R> {
         }
         let failed = |error: &dyn std::fmt::Display| Reply::Failed(error.to_string());
         match protocol {
-            Protocol::Append(request) => {
+            Protocol::Append(mut request) => {
+                request.leader_commit = self.provable_commit(&request);
                 let came = runtime::now::<R>();
                 let answer = self.raft.append_entries(request).await;
                 if let Ok(answer) = &answer

@@ -170,6 +170,8 @@ pub enum Mutation {
     PauseAsLongAsTheHang,
     /// At level 1, a sole voter leads at once after its start, before it can meet a newer generation (I8).
     ElectAloneAtOnce,
+    /// A kvdb member takes its leader's commit position although it lacks that entry.
+    CommitUnseenEntries,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -247,7 +249,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 105] = [
+    pub const ALL: [Mutation; 106] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -329,6 +331,7 @@ impl Mutation {
         Mutation::DemandFlawlessSuccessor,
         Mutation::PauseAsLongAsTheHang,
         Mutation::ElectAloneAtOnce,
+        Mutation::CommitUnseenEntries,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

@@ -197,7 +197,7 @@ mod searching {
             Mutation::RestoreOnlyWhatWasSaved
             | Mutation::NameWithoutComparing
             | Mutation::WaitForSavedRun => "kvdb-restores",
-            Mutation::GiveUpOriginalsGrants => "rollbacks",
+            Mutation::GiveUpOriginalsGrants | Mutation::CommitUnseenEntries => "rollbacks",
             Mutation::ElectAloneAtOnce => "versions",
             Mutation::IgnoreOverdueRequests => "sick-disk",
             Mutation::AcceptLossUnasked | Mutation::CountStaleReplicas => "operations",

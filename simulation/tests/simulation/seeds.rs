@@ -134,14 +134,6 @@ fn seeds_with_disks_that_go_back_break_no_rule() {
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .filter(|(_, scenario)| scenario.has_rollbacks() && scenario.length() < 3_000)
         .take(short_or_long(7, 20))
-        // At level 4, seed 1128 forks kvdb's log, and trips a debug assertion of openraft before the gate stops the member.
-        .map(|(name, mut scenario)| {
-            scenario.world.level = scenario
-                .world
-                .level
-                .min(Some(isthmus_catalog::Level::THIRD));
-            (format!("{name} at level 3"), scenario)
-        })
         .collect();
     let totals = run_all(&scenarios);
     println!("{totals:?}");
