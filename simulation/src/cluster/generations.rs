@@ -211,7 +211,11 @@ impl Simulation {
             let host = node.and_then(|node| node.host.as_ref());
             let is_empty = |host: &SimulatedHost| {
                 let replica = host.replicas().get(&volume);
-                replica.is_none_or(|replica| replica.engine().log().end() == Seq::ZERO)
+                replica.map(|it| it.engine()).is_none_or(|engine| {
+                    // A rollback can erase the source of a first copy that is half done.
+                    let lost_source = record.stranded.is_some() && !engine.is_whole();
+                    engine.log().end() == Seq::ZERO || lost_source
+                })
             };
             host.is_some_and(|host| is_empty(host))
         };

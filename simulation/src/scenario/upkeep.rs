@@ -25,12 +25,6 @@ pub fn add(scenario: &mut Scenario) {
     let random = &mut Random::new(scenario.seed ^ 0x7570_6b65_6570);
     let end = scenario.world.faults_end_us.clamp(15 * SECOND, 30 * SECOND);
     scenario.world.faults_end_us = end;
-    // A hung disk does not recover when the faults end, so it must not outlast them.
-    for planned in &mut scenario.faults {
-        if let Fault::SickDisk { for_us, .. } = &mut planned.fault {
-            *for_us = end.saturating_sub(planned.at_us).clamp(1, (*for_us).max(1));
-        }
-    }
     // A volume that is on both nodes of a site has nowhere to go.
     (scenario.volumes.iter_mut()).for_each(|volume| volume.replicas_a_site = 1);
     if !scenario.has_snapshots() && random.chance(1, 3) {

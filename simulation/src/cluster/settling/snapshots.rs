@@ -173,8 +173,14 @@ impl Simulation {
         let catalog = self.kvdb.catalog();
         self.nodes.indexes().find_map(|node| {
             let statuses = self.statuses_at(node);
-            let mut statuses =
-                (statuses.iter()).filter(|it| !self.lacks_origin(catalog, it.volume));
+            // A replica that returned too late to be adopted stays untouched, for salvage (decision 61).
+            let is_unadopted = |status: &VolumeStatus| {
+                let record = catalog.volumes.get(&status.volume);
+                status.epoch.generation < catalog.generation
+                    && record.is_some_and(|it| !it.replicas.contains(&self.nodes[node].id))
+            };
+            let mut statuses = (statuses.iter())
+                .filter(|it| !self.lacks_origin(catalog, it.volume) && !is_unadopted(it));
             let left = statuses.find_map(|status| left_to_merge(catalog, status))?;
             Some(("merging", format!("{} {left}", self.nodes[node].id)))
         })
