@@ -129,6 +129,8 @@ fn a_replica_that_comes_back_never_returns_what_it_had_before_of_a_block_that_is
 /// The only member writes `block`, and then loses all headers, and with them the checksums. The other node returns.
 fn comes_back_to_lost_headers(block: u64) -> World {
     let mut world = served(36);
+    // The last record stays in doubt, so the resync covers it too.
+    world.trim(0, 1, block + 1, 1).unwrap();
     world.crash(1);
     world.run_until("alone", |world| !world.is_in_set(1, 1));
     world.write(0, 1, block, 1, 9).unwrap();

@@ -283,7 +283,7 @@ fn a_resync_ends_the_pause_of_the_scrub() {
 }
 
 #[test]
-fn a_replica_that_is_away_during_a_ruling_does_not_undo_it() {
+fn a_replica_that_is_away_during_a_ruling_is_copied_anew_or_keeps_its_alarm() {
     for is_replaced in [false, true] {
         let mut world = idle(14);
         falsify(&mut world, 1, 17);
@@ -296,6 +296,11 @@ fn a_replica_that_is_away_during_a_ruling_does_not_undo_it() {
             }
         });
         (0..2).for_each(|node| pass(&mut world, node));
+        if !is_replaced {
+            assert_differing(&world, &[16]);
+            assert!(world.mend(1, 0));
+            world.run_for(SECOND);
+        }
         assert_differing(&world, &[]);
         world.attach(1, 1);
         assert!(world.holds(1, 1, 0, BLOCKS_A_MIB, 7), "{is_replaced}");
