@@ -54,3 +54,26 @@ pub fn check_bounds(shape: Shape, held: &Held) -> Result<(), String> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ballast_excuses_only_itself_and_at_most_one_journal() {
+        let shape = Shape {
+            segment_bytes: 1 << 20,
+            segments: 8,
+        };
+        let fits = |extra_mib: u64, ballast_mib: u64| {
+            let held = Held {
+                disk_bytes: FIXED_BYTES + ((8 + extra_mib) << 20),
+                ballast_bytes: ballast_mib << 20,
+                ..Held::default()
+            };
+            check_bounds(shape, &held).is_ok()
+        };
+        assert!(fits(0, 0) && fits(8, 8));
+        assert!(!fits(1, 0) && !fits(3, 2) && !fits(9, 9));
+    }
+}

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// Seeds between two lines of progress that is not shown on a terminal.
 const LINE_EVERY: u64 = 500;
-/// `--only` gives up after so many seeds in a row without a match. The rarest family has about one seed in a hundred.
+/// `--only` gives up after so many seeds in a row without a match. The rarest family has about one seed in 150.
 const MISSES_MAX: u32 = 3000;
 
 #[derive(Debug, Args)]
