@@ -2,7 +2,7 @@
 
 use crate::facts::Facts;
 use isthmus_api::{ByteRange, FaultKind, Remedy, Replica, VolumeRole};
-use isthmus_catalog::Level;
+use isthmus_catalog::{Level, OnPeerLoss};
 use isthmus_engine::{NodeId, VolumeId};
 
 /// Whether the node's replica has lost records from its journal.
@@ -46,6 +46,21 @@ pub fn remedies(facts: &Facts, node: NodeId, volume: VolumeId) -> Vec<Remedy> {
         consequence: "copies all that is readable to a file, and changes nothing".to_owned(),
     };
     accept.into_iter().chain([salvage]).collect()
+}
+
+/// The way forward for a `suspend` volume: a replica that has lost data is copied again only outside the in-sync set.
+pub fn degrade(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
+    let record = facts.catalog.volumes.get(&volume)?;
+    let lost = members(facts, volume).find(|it| has_lost_records(facts, *it, volume))?;
+    let helps = record.policy.on_peer_loss == OnPeerLoss::Suspend
+        && members(facts, volume).any(|it| facts.can_serve(it, volume));
+    helps.then(|| Remedy {
+        command: format!("domain-ctl set volume {} --on-peer-loss degrade", record.name),
+        consequence: format!(
+            "I/O goes on without the replica on {}, which is copied again; set `suspend` again once it is in sync",
+            facts.node_name(lost)
+        ),
+    })
 }
 
 /// Where a replica's bad blocks are.

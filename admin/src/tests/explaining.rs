@@ -248,3 +248,24 @@ async fn a_volume_that_its_primary_is_releasing_is_idle() {
         assert_eq!(volume["service"], json!(service));
     }
 }
+
+#[tokio::test]
+async fn a_suspend_volume_with_a_lost_replica_says_how_it_is_copied_again() {
+    let memory = Memory::new();
+    let volume =
+        json!({"name": "demo", "bytes": 1 << 20, "on_peer_loss": isthmus_api::OnPeerLoss::Suspend});
+    post(&memory, "/v1/volumes", &id(1), volume).await;
+    serve(&memory, 2, VolumeRole::Unable, "");
+    {
+        let mut observations = memory.observations.lock();
+        let said = observations.get_mut(&NodeId(2)).unwrap();
+        said.runtime.as_mut().unwrap().volumes[0].disk.fault = Some(isthmus_api::ReplicaFault {
+            kind: isthmus_api::FaultKind::Lost,
+            reason: String::new(),
+            since_ms: 0,
+        });
+    }
+    let explanation = explained(&memory, "volumes/demo").await;
+    let degrade = "domain-ctl set volume demo --on-peer-loss degrade";
+    assert!(consequence(&explanation, degrade).contains("without the replica on b1"));
+}

@@ -36,6 +36,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
         )
     }));
     remedies.extend(story.service_remedies());
+    remedies.extend(last_copy::degrade(facts, id));
     remedies.extend(story.sync_remedies());
     if story.shows_restores() {
         remedies.extend(restores::remedies(&facts.whole_catalog, record));
