@@ -29,8 +29,8 @@ pub enum Inability {
     OriginMissing,
     /// The gap check has found data that this replica never received.
     DataMissing,
-    /// It is empty, and waits for the gap check.
-    EmptyUnchecked,
+    /// It waits for the gap check.
+    Unchecked,
 }
 
 /// What a disk was asked for.
@@ -59,7 +59,7 @@ impl Inability {
             Inability::Refused { kind, .. } => *kind,
             Inability::DiskHangs => FaultKind::Hung,
             Inability::JournalFailed { .. } | Inability::JournalRefuses => FaultKind::Failing,
-            Inability::RecordsLost | Inability::DataMissing | Inability::EmptyUnchecked => {
+            Inability::RecordsLost | Inability::DataMissing | Inability::Unchecked => {
                 FaultKind::Lost
             }
             Inability::OriginMissing => FaultKind::Origin,
@@ -83,9 +83,9 @@ impl fmt::Display for Inability {
             Inability::DataMissing => {
                 "this replica lacks data that another one has, as version 0.3 could leave it after flattening a clone: it is copied again once the in-sync set is without it"
             }
-            Inability::EmptyUnchecked => {
+            Inability::Unchecked => {
                 return formatter.write_str(
-                    "this replica is empty, and version 0.3 may have failed to copy a flattened clone to it; bring the other site's replica back, so that the two are compared. If that one is gone for good, no data is left: restore or recreate the volume",
+                    "this replica is unchecked, and version 0.3 may have failed to copy a flattened clone to it; it serves once it is compared with the other site's replica. If that one stays away, domain-ctl explain volume shows how to go on",
                 );
             }
             Inability::JournalRefuses => {

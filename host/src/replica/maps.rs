@@ -274,7 +274,10 @@ impl<R> Replica<R> {
     /// The encoded dirty map for a joiner that shares the records up to `common`.
     pub(super) fn dirty_map_for(&self, joiner: Option<&ReplicaId>, common: Option<Seq>) -> Vec<u8> {
         // The joiner may hold the only copy of the data.
-        match self.is_suspiciously_empty() && self.engine.log().end() == Seq::ZERO {
+        match self.awaits_gap_check()
+            && self.store.slots_used() == 0
+            && self.engine.log().end() == Seq::ZERO
+        {
             true => RegionMap::new(self.blocks()).encode(),
             false => self.maps.for_joiner(joiner, common),
         }

@@ -161,7 +161,7 @@ fn an_empty_replica_serves_nothing_alone_and_does_not_overwrite_the_good_one() {
     let (mut world, expected) = left_empty(|_| ());
     world.start(1);
     let refusal = world.try_attach(1, CLONE).unwrap_err().to_string();
-    assert!(refusal.contains("this replica is empty"), "{refusal}");
+    assert!(refusal.contains("this replica is unchecked"), "{refusal}");
     assert!(world.status(1, CLONE).fault.is_some());
     assert!(!world.is_in_set(CLONE, 0));
     world.start(0);
@@ -170,11 +170,48 @@ fn an_empty_replica_serves_nothing_alone_and_does_not_overwrite_the_good_one() {
 }
 
 #[test]
-fn an_operator_can_accept_an_empty_replica() {
+fn later_writes_do_not_let_a_replica_or_its_snapshots_serve_unchecked() {
+    let mut expected = Bytes::new();
+    let (mut world, _) = left_empty(|world| {
+        write_to_every_extent(world);
+        world.snapshot("own", &[CLONE]);
+        expected = read_at(world, 0);
+    });
+    world.start(1);
+    assert!(world.image(1, CLONE, "own", BLOCKS).is_err());
+    assert!(world.try_attach(1, CLONE).is_err());
+    world.start(0);
+    assert_repaired(&mut world, &expected);
+}
+
+#[test]
+fn an_operator_can_accept_an_unchecked_replica_with_all_that_it_holds() {
     let (mut world, _) = left_empty(|_| ());
+    let held = as_version_3(|| {
+        (0..2).for_each(|node| world.start(node));
+        write_to_every_extent(&mut world);
+        read_at(&mut world, 1)
+    });
+    (0..2).for_each(|node| world.crash(node));
     world.start(1);
     world.accept_loss(CLONE, 1);
-    assert!(read_at(&mut world, 1).iter().all(|byte| *byte == 0));
+    assert!(held.contains(&9) && read_at(&mut world, 1) == held);
+}
+
+#[test]
+fn a_sound_replica_of_a_flattened_clone_is_checked_once() {
+    let (mut world, expected) = flattened_alone();
+    as_version_3(|| {
+        world.start(1);
+        until_in_sync(&mut world);
+        world.crash(1);
+    });
+    world.start(1);
+    assert!(world.status(1, CLONE).fault.is_some());
+    world.run_for(2 * SECOND);
+    (0..2).for_each(|node| world.crash(node));
+    world.start(1);
+    assert!(read_at(&mut world, 1) == expected);
 }
 
 #[test]
@@ -263,7 +300,7 @@ fn the_scrub_compares_a_volume_without_records() {
 }
 
 #[test]
-fn a_volume_that_is_empty_everywhere_is_served_after_the_upgrade() {
+fn a_volume_that_was_never_flattened_is_served_without_the_other_site() {
     let mut world = as_version_3(|| {
         let mut world = World::new(2, &[8, 8]);
         world.raise_level(Level::THIRD);
@@ -274,10 +311,7 @@ fn a_volume_that_is_empty_everywhere_is_served_after_the_upgrade() {
         world.crash(1);
         world
     });
-    world.start(1);
-    assert!(world.status(1, CLONE).fault.is_some());
-    world.run_for(2 * SECOND);
-    (0..2).for_each(|node| world.crash(node));
+    world.crash(0);
     world.start(1);
     assert!(read_at(&mut world, 1).iter().all(|byte| *byte == 0));
 }

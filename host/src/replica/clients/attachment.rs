@@ -213,7 +213,7 @@ impl<R> Replica<R> {
         for mut waiter in std::mem::take(&mut self.attachment.waiters) {
             if serving
                 && self.is_let_in(context.catalog, waiter.came_to)
-                && !self.client_awaits_gap_check(now.since(waiter.since))
+                && !self.awaits_gap_check()
             {
                 self.attachment.clients += 1;
                 self.attachment.welcomed |= self.attachment.course == Course::Comes;

@@ -93,7 +93,7 @@ impl<R> Replica<R> {
             Some(image) if !self.is_whole(image) => Err("it is still being copied here"),
             Some(_) if self.misses_records() => Err("the disk of this node is full or fails"),
             Some(_) if self.lacks_origin() => Err("the volume's origin is missing on this node"),
-            Some(_) if self.health.lacks_data() || self.is_suspiciously_empty() => {
+            Some(_) if self.health.lacks_data() || self.awaits_gap_check() => {
                 Err("the replica on this node may lack data")
             }
             Some(image) => Ok(image),

@@ -177,6 +177,7 @@ fn a_forced_or_restored_catalog_runs_no_job_and_reuses_no_number() {
         cluster.done(evacuate(1));
         let (id, _) = cluster.catalog.jobs.evacuation_of(NodeId(1)).unwrap();
         assert!(id.0 > Catalog::IDS_PASSED_OVER);
+        assert!(!saved.may_be_flattened(DEMO) && cluster.catalog.may_be_flattened(DEMO));
     }
 }
 
@@ -192,6 +193,7 @@ fn an_evacuation_ends_with_its_node_and_the_history_is_bounded() {
     let jobs = &cluster.catalog.jobs;
     assert_eq!(Vec::from_iter(jobs.running().map(|it| it.0)), [FIRST]);
     assert!(jobs.get(JobId(2)).is_none() && jobs.get(JobId(3)).is_some());
+    assert!(cluster.catalog.may_be_flattened(DEMO));
 }
 
 #[test]

@@ -26,8 +26,6 @@ use std::time::Duration;
 const SKIPPED_EXTENTS_MAX: usize = 4096;
 /// Pieces with a slot that a suspected replica compares before it serves: 16 MiB.
 const SAMPLES_MAX: u32 = 64;
-/// How long a new client waits for the check of a suspected replica that holds data.
-const CLIENT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The result of the check so far. Checkpoints store it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,7 +113,10 @@ impl<R> Replica<R> {
         if self.origin().is_some() || is_alone || catalog.level < Level::THIRD {
             self.rule_gaps_out();
         }
-        if catalog.is_loss_accepted(self.volume, self.engine.me()) {
+        if self.awaits_gap_check()
+            && (catalog.is_loss_accepted(self.volume, self.engine.me())
+                || !catalog.may_be_flattened(self.volume))
+        {
             self.end_suspicion();
         }
         self.comparison.gaps.is_pending() && !was_pending
@@ -138,26 +139,18 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Whether this replica holds nothing, and may be wrong in that. It serves nothing until the check has passed.
-    pub(in crate::replica) fn is_suspiciously_empty(&self) -> bool {
-        self.comparison.gaps.is_suspected() && self.store.slots_used() == 0
+    /// Whether this replica serves nothing until the check has passed.
+    pub(in crate::replica) fn awaits_gap_check(&self) -> bool {
+        self.comparison.gaps.is_suspected()
     }
 
     /// That state as a fault, so that `status` and the planners do not count on this replica.
     pub(in crate::replica) fn gap_fault(&self, now: Time) -> Option<ReplicaFault> {
-        self.is_suspiciously_empty().then(|| ReplicaFault {
-            kind: Inability::EmptyUnchecked.kind(),
-            reason: Inability::EmptyUnchecked.to_string(),
+        self.awaits_gap_check().then(|| ReplicaFault {
+            kind: Inability::Unchecked.kind(),
+            reason: Inability::Unchecked.to_string(),
             since: now,
         })
-    }
-
-    /// Whether a new client that has waited this long must wait on.
-    pub(in crate::replica) fn client_awaits_gap_check(&self, waited: Duration) -> bool {
-        self.is_suspiciously_empty()
-            || (self.comparison.gaps.is_suspected()
-                && self.other_members().next().is_some()
-                && waited < CLIENT_WAIT_MAX)
     }
 
     pub(super) fn next_gap_check(&self) -> Option<Time> {

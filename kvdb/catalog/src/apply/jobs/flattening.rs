@@ -13,6 +13,13 @@ impl Catalog {
         self.jobs.flattening().any(|it| it == id)
     }
 
+    /// Whether the volume may ever have had a flatten job. Only a complete history of jobs can rule that out.
+    #[must_use]
+    pub fn may_be_flattened(&self, id: VolumeId) -> bool {
+        let is_complete = self.jobs.iter().count() as u64 == self.jobs.last_id;
+        !is_complete || self.jobs.flatten_of(id).is_some()
+    }
+
     pub(super) fn begin_flatten(
         &mut self,
         id: VolumeId,
