@@ -174,6 +174,18 @@ impl<D: Disk, R> Host<D, R> {
         })
     }
 
+    /// Tells a clone whether its origin still awaits the gap check.
+    pub(super) fn pass_gaps_on(&mut self, clone: VolumeId) {
+        let Some(origin) = self.replicas.get(&clone).and_then(Replica::origin) else {
+            return;
+        };
+        let origin = self.replicas.get(&origin.volume);
+        let is_doubtful = origin.is_some_and(|it| it.may_pass_gaps_on(&self.catalog));
+        if let Some(replica) = self.replicas.get_mut(&clone) {
+            replica.inherit_gaps(is_doubtful);
+        }
+    }
+
     /// A replica is removed.
     pub(super) fn forget_origin(&mut self, now: Time, volume: VolumeId, outputs: &mut Outputs<R>) {
         self.origins.note(volume, None);
@@ -193,6 +205,7 @@ impl<D: Disk, R> Host<D, R> {
             return;
         }
         for clone in Vec::from_iter(self.origins.clones.all()) {
+            self.pass_gaps_on(clone);
             let Some(origin) = self.replicas.get(&clone).and_then(Replica::origin) else {
                 continue;
             };

@@ -81,6 +81,7 @@ impl<D: Disk, R> Host<D, R> {
         if counts && !self.replicas.contains_key(&volume) && !self.closed.contains_key(&volume) {
             self.make_folder(now, volume, outputs);
         }
+        self.pass_gaps_on(volume);
         let course = course(catalog, volume, self.me);
         if let Some(replica) = self.replicas.get_mut(&volume) {
             replica.on_size(record.bytes);

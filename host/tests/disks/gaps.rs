@@ -3,7 +3,7 @@
 use super::flattening::{BLOCKS, CLONE, begin, content, finish};
 use super::world::{BLOCKS_A_MIB, MIB, World};
 use bytes::Bytes;
-use isthmus_catalog::Level;
+use isthmus_catalog::{Command, JobCommand, JobId, Level};
 use isthmus_engine::VolumeId;
 use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
@@ -241,6 +241,39 @@ fn a_snapshot_is_repaired_although_the_scrub_has_repaired_its_volume() {
     (0..2).for_each(|node| world.start(node));
     assert_repaired(&mut world, &expected);
     assert!(world.image(1, CLONE, "own", BLOCKS).unwrap() == expected);
+}
+
+#[test]
+fn flattening_from_an_empty_snapshot_does_not_overwrite_the_good_replica() {
+    const CHILD: u64 = 3;
+    let (mut world, expected) = left_empty(|world| {
+        world.snapshot("own", &[CLONE]);
+        world.set_scrub(1, 1000 * MIB);
+        world.run_until("a pass", |it| {
+            it.status(1, CLONE).compared.passed_at.is_some()
+        });
+        world.clone_of(CLONE, "own");
+        world.run_for(SECOND);
+    });
+    world.start(1);
+    world.attach(1, CHILD);
+    let (volume, job, fence, failure) = (VolumeId(CHILD), JobId(2), 1, None);
+    world.apply(Command::Job(JobCommand::Flatten { volume }));
+    world.run_for(SECOND);
+    world.apply(Command::Job(JobCommand::End {
+        job,
+        fence,
+        failure,
+    }));
+    world.detach(1, CHILD);
+    assert_eq!(world.volume(CHILD).origin, None);
+    world.start(0);
+    world.run_for(10 * SECOND);
+    for node in 0..2 {
+        world.attach(node, CHILD);
+        assert!(content(&mut world, node, CHILD) == expected, "{node}");
+        world.detach(node, CHILD);
+    }
 }
 
 /// Gives the empty replica a slot in each extent of the clone's data.

@@ -125,8 +125,12 @@ impl<R> Replica<R> {
         };
         let is_new = std::mem::replace(&mut self.images.flattening.goal, goal) != goal;
         self.works.wake_if(is_new && self.origin().is_some());
-        // A joiner of version 0.3 compares only what the dirty map names, even if it is new.
-        if self.origin().is_some() && matches!(goal, Goal::Copy | Goal::Independent) {
+        // A joiner of version 0.3 compares only what the dirty map names, even if it is new. But a copy that may have gaps must not
+        // replace the joiner's own.
+        if self.origin().is_some()
+            && !self.may_have_gaps()
+            && matches!(goal, Goal::Copy | Goal::Independent)
+        {
             self.maps.note_new_base();
         }
         // At once: after a restart the origin may be gone already.

@@ -110,7 +110,7 @@ impl<R> Replica<R> {
             catalog.level >= Level::THIRD && !Mutation::TrustEqualLogs.is_on();
         let record = catalog.volumes.get(&self.volume);
         let is_alone = record.is_some_and(|it| it.replicas.len() == 1 && !it.is_set_void);
-        if self.origin().is_some() || is_alone || catalog.level < Level::THIRD {
+        if is_alone || catalog.level < Level::THIRD {
             self.rule_gaps_out();
         }
         if self.awaits_gap_check()
@@ -120,6 +120,25 @@ impl<R> Replica<R> {
             self.end_suspicion();
         }
         self.comparison.gaps.is_pending() && !was_pending
+    }
+
+    /// Whether clones that read this replica's images may inherit gaps.
+    pub(crate) fn may_pass_gaps_on(&self, catalog: &Catalog) -> bool {
+        self.may_have_gaps() && (self.origin().is_some() || catalog.may_be_flattened(self.volume))
+    }
+
+    pub(in crate::replica) fn may_have_gaps(&self) -> bool {
+        self.comparison.gaps.is_pending()
+    }
+
+    /// A clone is as doubtful as its origin. If it has copied from a doubtful one, it is checked once it is flattened.
+    pub(crate) fn inherit_gaps(&mut self, is_doubtful: bool) {
+        let has_copied = self.flattened_blocks() > 0;
+        let result = &mut self.comparison.gaps.result;
+        *result = match is_doubtful || (has_copied && *result != Gaps::Checked) {
+            true => Gaps::Unchecked,
+            false => Gaps::Checked,
+        };
     }
 
     pub(in crate::replica) fn gaps_to_store(&self) -> Option<Gaps> {
@@ -156,6 +175,7 @@ impl<R> Replica<R> {
     pub(super) fn next_gap_check(&self) -> Option<Time> {
         let gaps = &self.comparison.gaps;
         let is_due = gaps.is_pending()
+            && self.origin().is_none()
             && (gaps.walk.is_some() || gaps.members != self.engine.configuration().in_sync);
         is_due.then_some(gaps.not_before)
     }
@@ -270,6 +290,7 @@ impl<R> Replica<R> {
         }
         if has_all {
             self.comparison.gaps.result = oldest.map_or(Gaps::Checked, |_| Gaps::ImageUnchecked);
+            self.note_image_news();
         }
         None
     }

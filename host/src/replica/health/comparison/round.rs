@@ -121,7 +121,11 @@ impl<R> Replica<R> {
         {
             return Err(Malformed(format!("a comparison of {range:?}")));
         }
+        // A replica that is late in flattening has no slots for its inherited data, so the asker would skip that.
+        let record = context.catalog.volumes.get(&self.volume);
+        let is_late = self.origin().is_some() && record.is_some_and(|it| it.origin.is_none());
         let may = self.is_comparable()
+            && !is_late
             && inquiry.epoch == self.engine.configuration().epoch
             && self.other_members().any(|node| node == from)
             && self.has_in_log(inquiry.as_of)
