@@ -177,7 +177,10 @@ fn later_writes_do_not_let_a_replica_or_its_snapshots_serve_unchecked() {
         world.snapshot("own", &[CLONE]);
         expected = read_at(world, 0);
     });
+    world.deaf = Some(1);
     world.start(1);
+    assert!(world.image(1, CLONE, "own", BLOCKS).is_err());
+    world.hear();
     assert!(world.image(1, CLONE, "own", BLOCKS).is_err());
     assert!(world.try_attach(1, CLONE).is_err());
     world.start(0);

@@ -68,12 +68,14 @@ struct Walk {
 impl GapCheck {
     /// `stored` is none for a new replica, and in checkpoints of older versions.
     pub fn new(stored: Option<Gaps>, findings: &Findings) -> GapCheck {
+        let result = stored.unwrap_or(match findings.origin {
+            Origin::Proven => Gaps::Unchecked,
+            Origin::Copied { .. } | Origin::Disputed => Gaps::Suspected,
+        });
         GapCheck {
-            result: stored.unwrap_or(match findings.origin {
-                Origin::Proven => Gaps::Unchecked,
-                Origin::Copied { .. } | Origin::Disputed => Gaps::Suspected,
-            }),
-            applies: false,
+            result,
+            // Snapshots can be read before the first catalog tells the level.
+            applies: result == Gaps::Suspected,
             members: BTreeSet::new(),
             walk: None,
             scrubbed_to: 0,
