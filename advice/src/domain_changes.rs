@@ -125,7 +125,7 @@ pub fn deactivation(
     Ok(Decision::new(name, plan, Some(command)))
 }
 
-/// Of lost volumes with several replicas left, or only half-copied ones, the node whose replica holds the most.
+/// Of volumes with several replicas left, or only half-copied ones, the node whose replica holds the most.
 fn newest(facts: &Facts, plan: &DeactivationPlan) -> BTreeMap<VolumeId, NodeId> {
     plan.newest(|node, volume| older_copies::last_record(facts, node, volume))
 }
@@ -219,7 +219,8 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
     }
     let mut kept: BTreeMap<NodeId, Vec<VolumeId>> = BTreeMap::new();
     let mut older = Vec::new();
-    for (volume, node) in newest(facts, plan) {
+    let newest = newest(facts, plan).into_iter();
+    for (volume, node) in newest.filter(|(it, _)| plan.lost.binary_search(it).is_ok()) {
         match older_copies::lack(facts, node, volume) {
             Some(lack) => older.push(format!(
                 "if you accept the loss, volume {} continues at {} from {lack}",

@@ -15,10 +15,10 @@ pub struct DeactivationPlan {
     /// Volumes that would be left without an in-sync replica that answers: the deactivation is refused for these, unless the
     /// loss is accepted. In the order of their ids.
     pub lost: Vec<VolumeId>,
-    /// Of these, the nodes whose replicas could make up the set from then on, where there are several: they may have left the old one at
-    /// different times.
+    /// For each volume with several replicas outside the domain, the nodes whose replicas could make up the set after a loss. They may have
+    /// left the old set at different times. Volumes that are not lost are listed too: they may be by the time the command is applied.
     pub left: BTreeMap<VolumeId, BTreeSet<NodeId>>,
-    /// Of those without any such replica, the nodes whose replicas were being copied over. One that has kept an older copy can be named as the newest.
+    /// Of lost volumes without any such replica, the nodes whose replicas were being copied over. One that has kept an older copy can be named as the newest.
     pub half_copied: BTreeMap<VolumeId, BTreeSet<NodeId>>,
     /// Deleted volumes that would be lost, with their deleted clones. They hold nothing up, and are erased. One that a live clone needs
     /// counts as live.
@@ -30,7 +30,7 @@ pub struct DeactivationPlan {
 }
 
 impl DeactivationPlan {
-    /// Which of the replicas that are left of each lost volume holds the most. `last` gives the last record that a node's replica holds, if that one
+    /// Which of the replicas that are left of each volume holds the most. `last` gives the last record that a node's replica holds, if that one
     /// says so and is able to serve; who says nothing is passed over.
     pub fn newest(
         &self,
@@ -114,17 +114,18 @@ impl Catalog {
             if volume.primary.as_ref().is_some_and(is_inside) {
                 plan.moved.push(*id);
             }
+            let left = self.survivors(volume, answering, domain);
+            let has_choice = self.serving_replicas(volume, answering, domain).len() > 1;
+            if has_choice {
+                plan.left
+                    .insert(*id, left.iter().map(|it| it.node).collect());
+            }
             if is_lost {
                 plan.lost.push(*id);
-                let left = self.survivors(volume, answering, domain);
                 let half = self.half_copied(volume, answering, domain);
                 if left.is_empty() && !half.is_empty() {
                     plan.half_copied
                         .insert(*id, half.iter().map(|replica| replica.node).collect());
-                }
-                if left.len() > 1 {
-                    let left = left.iter().map(|replica| replica.node);
-                    plan.left.insert(*id, left.collect());
                 }
             } else if volume.in_sync.iter().any(is_inside) {
                 plan.unprotected.push(*id);

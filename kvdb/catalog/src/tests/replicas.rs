@@ -270,6 +270,29 @@ fn of_several_replicas_that_are_left_the_one_that_holds_the_most_goes_on_alone()
 }
 
 #[test]
+fn the_newest_replica_goes_on_alone_also_if_it_left_the_set_after_the_plan() {
+    let mut cluster = with_two_in_a();
+    cluster.done(add(5));
+    cluster.done(cluster.grow(1, replica(5)));
+    cluster.done(cluster.shrink(1, &[2]));
+    let answering = nodes(&[2, 3, 5]);
+    let plan = (cluster
+        .catalog
+        .plan_deactivation(A, &answering, |_, _| true))
+    .unwrap();
+    assert!(plan.lost.is_empty());
+    let newest = plan.newest(|node, _| Some((Epoch::ZERO, Seq(node.0.into()))));
+    cluster.done(cluster.shrink(1, &[5]));
+    cluster.done(Command::Domain(DomainCommand::Deactivate {
+        name: None,
+        domain: A,
+        answering,
+        accepted_loss: Some(newest),
+    }));
+    assert_eq!(cluster.demo().in_sync, replicas(&[5]));
+}
+
+#[test]
 fn who_left_the_set_has_seen_out_nothing_of_what_the_primary_has_had_since() {
     let mut cluster = Cluster::with_volume();
     cluster.serve(2);
