@@ -18,6 +18,13 @@ pub struct Starvation {
 }
 
 impl Starvation {
+    /// A request was answered. One that is ahead of the watched request belongs to a closed connection, and shows that the queue moves.
+    pub fn answered(&mut self, volume: VolumeId, request: u64) {
+        if self.oldest.get(&volume).is_some_and(|it| request < it.0) {
+            self.oldest.remove(&volume);
+        }
+    }
+
     /// `request`: the number of the volume's oldest open request; none if there is none, or a member is unwell.
     ///
     /// # Errors

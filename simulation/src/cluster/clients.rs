@@ -428,6 +428,7 @@ impl Simulation {
             Outcome::Failed(why) => format!("{number} of {volume} failed at {id}: {why}"),
             _ => format!("{number} of {volume} done at {id} under epoch {epoch}"),
         });
+        self.checkers.starvation.answered(volume, number);
         let answered_well = !matches!(outcome, Outcome::Failed(_));
         let root = self.checkers.root_of(volume);
         let checked = match outcome {

@@ -32,6 +32,8 @@ pub(super) struct Past {
     looks_behind: u32,
     /// The newest revision that it has applied.
     applied: u64,
+    /// The life and term in which it was last seen leading beside a newer leader.
+    deposed: Option<(u64, u64)>,
 }
 
 impl Group {
@@ -108,12 +110,25 @@ impl Group {
         (self.members[index].process.as_ref()).is_some_and(super::Process::started_with_all)
     }
 
+    /// Takes the voters from the newest leader. A deposed one that is cut off still believes that it leads, also after its successor has died.
+    fn follow_voters(&mut self) {
+        let metrics = (0..self.members.len()).map(|index| self.metrics(index));
+        let leaders = Vec::from_iter(metrics.map(|it| it.filter(|it| it.is_leader)));
+        let newest = leaders.iter().flatten().map(|it| it.term).max();
+        for (member, leader) in self.members.iter_mut().zip(leaders) {
+            let Some(leader) = leader else { continue };
+            let office = Some((member.life, leader.term));
+            if Some(leader.term) < newest {
+                member.past.deposed = office;
+            } else if member.past.deposed != office {
+                self.voters = leader.voters;
+            }
+        }
+    }
+
     /// As `node/src/rollback.rs` looks out.
     pub(super) fn look_at_roll_calls(&mut self) {
-        let leaders = (0..self.members.len()).filter_map(|index| self.metrics(index));
-        if let Some(leader) = leaders.filter(|it| it.is_leader).max_by_key(|it| it.term) {
-            self.voters = leader.voters;
-        }
+        self.follow_voters();
         for index in 0..self.members.len() {
             let Some(catalog) = self.catalog(index) else {
                 continue;
