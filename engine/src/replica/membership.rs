@@ -137,7 +137,7 @@ impl Replica {
         let Some(member) = self
             .primary_mut()
             .and_then(|primary| primary.members.get_mut(&from))
-            .filter(|member| member.stage == Stage::Aligned && epoch >= current)
+            .filter(|member| member.stage == Stage::Aligned)
         else {
             return;
         };
@@ -145,7 +145,7 @@ impl Replica {
         member.held = crate::ids::Seq::ZERO;
         member.stage = Stage::Unreached;
         // Not at that epoch yet: `reform_members` greets it then.
-        if epoch == current {
+        if epoch <= current {
             self.prepare_member(now, from, effects);
         }
     }

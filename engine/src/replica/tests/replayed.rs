@@ -95,3 +95,23 @@ fn row_20_old_answers_count_nothing_for_a_primary_that_was_promoted_again() {
         refuses(&mut a, at(5_010), B, message);
     }
 }
+
+#[test]
+fn a_member_that_refused_a_record_is_prepared_again_although_the_epoch_has_risen_since() {
+    let mut a = serving();
+    write(&mut a, at(20), 1);
+    a.view(at(21), view(9, Some(A), true, &[A, B]));
+    a.persist(at(22));
+    a.take();
+    a.hear(at(23), B, Message::Stale { epoch: epoch(8) });
+    let is_prepare = |effect: &Effect| {
+        matches!(
+            effect,
+            Effect::Send {
+                message: Message::Prepare { .. },
+                ..
+            }
+        )
+    };
+    assert!(a.take().iter().any(is_prepare));
+}
