@@ -103,6 +103,8 @@ pub struct Replica {
     wanted: bool,
     /// Since when a primary in this replica's domain has no session with it.
     primary_gone_since: Option<Time>,
+    /// When the first view with the newest epoch arrived.
+    epoch_heard: Time,
     /// What was asked of kvdb and shows no effect yet.
     asked: Option<(ProposalKind, Time)>,
     next_token: Token,
@@ -281,6 +283,7 @@ impl Replica {
             role: Role::Idle,
             wanted: false,
             primary_gone_since: None,
+            epoch_heard: now,
             asked: None,
             next_token: Token::default(),
             persisted: Token::default(),

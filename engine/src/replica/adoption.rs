@@ -31,6 +31,9 @@ impl Replica {
             // Whatever was asked has shown, or has become pointless.
             self.asked = None;
         }
+        if Some(view.configuration.epoch) > known {
+            self.epoch_heard = now;
+        }
         let released = view.released;
         self.view = Some(view);
         self.remember_promise();

@@ -163,7 +163,12 @@ impl Replica {
         // Every primary before needed a grant of every member of its set. If this replica was one, its own promise was seen out
         // when it took the epoch. If not, the only grant that could be out is kvdb's, and none was given after this view.
         let fenced = view.released || view.granted_set.contains(&self.me);
-        let wait_until = if fenced { now } else { self.all_over(now) };
+        // The wait overlaps with that for its own promise. One after the other, they could outlast every client's patience.
+        let wait_until = if fenced {
+            now
+        } else {
+            self.all_over(self.epoch_heard)
+        };
         let members: BTreeMap<NodeId, Member> = self
             .configuration
             .in_sync

@@ -116,3 +116,19 @@ fn a_member_that_nobody_writes_to_is_not_lost_whatever_the_times_are() {
         );
     }
 }
+
+#[test]
+fn a_new_primary_waits_for_its_own_promise_and_for_others_grants_at_the_same_time() {
+    let mut b = following();
+    let mut promoted = view(4, Some(B), false, &[B]);
+    promoted.granted_set.clear();
+    b.replica.want(at(1_000), true, &mut b.effects);
+    b.view(at(1_000), promoted);
+    assert_eq!(b.replica.configuration().epoch, epoch(3));
+    b.tick(at(3_500));
+    b.persist(at(3_501));
+    b.tick(at(3_990));
+    assert!(!b.asked().contains(&ProposalKind::Opened));
+    b.tick(at(4_200));
+    assert!(b.asked().contains(&ProposalKind::Opened));
+}
