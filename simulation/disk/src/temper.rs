@@ -69,6 +69,8 @@ pub struct Temper {
     course: Course,
     longest: u64,
     lasts: Range<u64>,
+    /// No operation is held up beyond this.
+    deadline: u64,
     places: u64,
     random: Random,
     stall: Range<u64>,
@@ -89,11 +91,18 @@ impl Temper {
             ailment,
             course,
             longest: longest_ms * MILLISECOND,
+            deadline: u64::MAX,
             places: random.next_u64(),
             random,
             stall: lasts.start..lasts.start,
             lasts,
         }
+    }
+
+    /// The same, but all that it holds up is released by this time.
+    #[must_use]
+    pub fn released_by(self, deadline: u64) -> Temper {
+        Temper { deadline, ..self }
     }
 
     /// Whether it has passed.
@@ -107,7 +116,7 @@ impl Temper {
         if !self.lasts.contains(&now) {
             return 0;
         }
-        match self.ailment {
+        let delay = match self.ailment {
             Ailment::SlowSyncs { one_in } => {
                 match matches!(op, DiskOp::Sync { .. }) && path.starts_with(VOLUMES) {
                     true => self.at_times(now, one_in),
@@ -129,7 +138,8 @@ impl Temper {
             Ailment::Stalls { every_ms } | Ailment::JournalStalls { every_ms } => {
                 self.rest_of_stall(now, every_ms.max(1) * MILLISECOND)
             }
-        }
+        };
+        delay.min(self.deadline.saturating_sub(now))
     }
 
     /// The longest delay that begins now.

@@ -42,7 +42,7 @@ pub fn check_bounds(shape: Shape, held: &Held) -> Result<(), String> {
     let bound = journal + held.ballast_bytes.min(journal) + volumes + images + FIXED_BYTES;
     if held.disk_bytes > bound {
         return Err(format!(
-            "its files take {} bytes, more than {bound}",
+            "its files take {} bytes, more than {bound}: {held:?}",
             held.disk_bytes
         ));
     }

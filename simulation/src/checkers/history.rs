@@ -101,6 +101,12 @@ impl History {
         self.broken.get_or_insert(what);
     }
 
+    /// The highest index that any process has applied.
+    #[must_use]
+    pub fn last_index(&self) -> Option<u64> {
+        self.revisions.keys().max().copied()
+    }
+
     /// A process has applied the log up to `index`, and has this catalog now.
     pub fn applied(&mut self, member: usize, life: u64, index: u64, catalog: &Catalog) {
         let revision = catalog.revision;

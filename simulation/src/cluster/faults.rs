@@ -138,17 +138,13 @@ impl Simulation {
                 longest_ms,
                 for_us,
             } => {
-                let (seed, mut duration) = (self.random.next_u64(), for_us * MICROSECOND);
-                if matches!(ailment, Ailment::Hangs { .. }) {
-                    // Healing the disk does not release the operations that hang already.
-                    duration = duration.min(
-                        self.scenario
-                            .faults_end()
-                            .saturating_sub(self.schedule.now()),
-                    );
-                }
-                let temper =
-                    |now| Temper::new(ailment, course, longest_ms, now..now + duration, seed);
+                let (seed, duration) = (self.random.next_u64(), for_us * MICROSECOND);
+                // Healing the disk does not release the operations that are held up already.
+                let left = (self.scenario.faults_end()).saturating_sub(self.schedule.now());
+                let temper = |now| {
+                    Temper::new(ailment, course, longest_ms, now..now + duration, seed)
+                        .released_by(now + left)
+                };
                 if self.nodes.has(node) {
                     let now = self.schedule.now();
                     self.nodes[node].disk_mut().sicken(temper(now));

@@ -30,8 +30,8 @@ pub(super) struct Past {
     looks_in_vain: u32,
     /// Looks in a row that found it catching up.
     looks_behind: u32,
-    /// The newest revision that it has applied.
-    applied: u64,
+    /// The index up to which it has applied the log. Revisions would miss entries that change nothing.
+    applied: Option<u64>,
     /// The life and term in which it was last seen leading beside a newer leader.
     deposed: Option<(u64, u64)>,
 }
@@ -64,7 +64,7 @@ impl Group {
 
     /// Some disks were restored: notes whether a voter is left that holds all that was committed.
     pub fn note_holders(&mut self) {
-        let newest = self.newest().revision;
+        let newest = self.history_of(0).lock().last_index();
         let voters = self
             .members
             .iter()
@@ -142,8 +142,9 @@ impl Group {
             let is_behind = lacks_votes || self.admission(index) == Some(Admission::CatchingUp);
             let misses = self.wires.plan.lost_per_mille > 0
                 || (0..self.members.len()).any(|other| !self.can_ask(index, other));
+            let applied = self.metrics(index).and_then(|it| it.last_applied);
             let member = &mut self.members[index];
-            member.past.applied = catalog.revision;
+            member.past.applied = applied;
             member.past.is_forgetful &= !member.store.is_accepted(member.node, &catalog);
             member.past.looks_in_vain += u32::from(member.past.is_forgetful && calls && misses);
             member.past.looks_behind = match is_behind {
