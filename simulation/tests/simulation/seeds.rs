@@ -269,3 +269,21 @@ fn the_same_seed_gives_the_same_run_to_the_last_byte() {
         assert!(first == second, "seed {seed} differs between two processes");
     }
 }
+
+/// The product is right in each of these, and a careless check or fault would blame it.
+#[test]
+fn seeds_at_the_edge_of_a_check_break_no_rule() {
+    let seeds = [
+        ("a closed client's queue", 22_000_000_223, Style::Snapshots),
+        ("a deposed kvdb leader", 22_000_000_485, Style::Swarm),
+        ("a lost blank entry", 22_000_003_426, Style::Swarm),
+        ("ballast after a restart", 22_000_004_413, Style::Snapshots),
+        ("queued backups", 22_000_006_491, Style::Swarm),
+        ("a delay after the faults", 22_000_009_454, Style::Streams),
+    ];
+    run_all(
+        &seeds.map(|(name, seed, style)| {
+            (format!("seed {seed}: {name}"), Scenario::drawn(seed, style))
+        }),
+    );
+}
