@@ -6,7 +6,9 @@
 use super::Simulation;
 use super::node::{Input, id_of};
 use crate::checkers::writers::Connection;
-use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, Command, Concerned, VolumeCommand};
+use isthmus_catalog::{
+    AttachmentId, AttachmentState, Catalog, Command, Concerned, VolumeCommand, VolumeRecord,
+};
 use isthmus_engine::{Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant, Denial, Manner, Submission, Writers};
 use isthmus_host::{ClientRequest, Outcome};
@@ -46,11 +48,14 @@ impl Simulation {
 
     /// `domain-ctl detach volume --force`, for each attachment of the volume.
     pub(super) fn wish_detachment(&mut self, volume: usize) {
-        let Some(volume) = self.volume_numbered(volume) else {
-            return;
-        };
-        let attachments = self.kvdb.catalog().volumes[&volume].attachments.clone();
-        for attachment in attachments.into_values().map(|it| it.id) {
+        if let Some(volume) = self.volume_numbered(volume) {
+            let catalog = Arc::clone(self.kvdb.catalog());
+            self.detach_all(volume, &catalog.volumes[&volume]);
+        }
+    }
+
+    pub(super) fn detach_all(&mut self, volume: VolumeId, record: &VolumeRecord) {
+        for attachment in record.attachments.values().map(|it| it.id) {
             self.ask_kvdb(Command::Volume(VolumeCommand::Detach {
                 volume,
                 attachment,

@@ -171,9 +171,10 @@ impl Simulation {
         let command = match (safe, best) {
             (None, _) if self.schedule.now() < self.generations.patience_ends => None,
             (None, Some((_, _, node))) => plan(node, true),
-            (None, None) => (self.nobody_has_it(volume, record)).then_some(Command::Volume(
-                VolumeCommand::Delete { volume, idle: None },
-            )),
+            (None, None) => self.nobody_has_it(volume, record).then(|| {
+                self.detach_all(volume, record);
+                Command::Volume(VolumeCommand::Delete { volume, idle: None })
+            }),
             (safe, _) => safe,
         };
         let Some(command) = command else {

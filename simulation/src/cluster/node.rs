@@ -738,9 +738,9 @@ impl Simulation {
             usize::from(self.scenario.world.keeps_older_copies) * held.in_doubt.len();
         held.images = vec![largest; self.snapshots.images_max + older_copies];
         // A new process does not count the ballast that the last one has left in the files.
-        let ballast = self.snapshots.ballast_bytes_max.entry(index).or_default();
-        *ballast = held.ballast_bytes.max(*ballast);
-        held.ballast_bytes = *ballast;
+        let ballast = self.snapshots.ballast_bytes.entry(index).or_default();
+        ballast.insert(node.life, held.ballast_bytes);
+        held.ballast_bytes = ballast.values().copied().max().unwrap_or(0);
         held.disk_bytes = host.disk_mut().allocated_bytes();
         check_bounds(host.journal_shape(), &held).map_err(|what| ("bounds", what))
     }

@@ -28,8 +28,8 @@ pub(super) struct Snapshots {
     restored: BTreeSet<(VolumeId, u64)>,
     /// The most images that the catalog has had at once.
     pub images_max: usize,
-    /// The most ballast that each node has held.
-    pub ballast_bytes_max: BTreeMap<usize, u64>,
+    /// Each node's ballast in bytes, as last seen in each of its lives.
+    pub ballast_bytes: BTreeMap<usize, BTreeMap<u64, u64>>,
 }
 
 impl Simulation {

@@ -280,6 +280,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
         ("ballast after a restart", 22_000_004_413, Style::Snapshots),
         ("queued backups", 22_000_006_491, Style::Swarm),
         ("a delay after the faults", 22_000_009_454, Style::Streams),
+        (
+            "an attached volume without replicas",
+            23_000_004_966,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
