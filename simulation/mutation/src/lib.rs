@@ -172,6 +172,10 @@ pub enum Mutation {
     ElectAloneAtOnce,
     /// A kvdb member takes its leader's commit position although it lacks that entry.
     CommitUnseenEntries,
+    /// A kvdb member confirms a repeated snapshot while it still writes the first one.
+    ConfirmUnwrittenSnapshot,
+    /// A new replica counts as uncopied if an unfinished first promotion has left it out.
+    BeginWholeOnlyInSync,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -249,7 +253,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 106] = [
+    pub const ALL: [Mutation; 108] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -332,6 +336,8 @@ impl Mutation {
         Mutation::PauseAsLongAsTheHang,
         Mutation::ElectAloneAtOnce,
         Mutation::CommitUnseenEntries,
+        Mutation::ConfirmUnwrittenSnapshot,
+        Mutation::BeginWholeOnlyInSync,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,
