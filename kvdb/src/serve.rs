@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
-use openraft::raft::AppendEntriesResponse;
+use isthmus_mutation::Mutation;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
 use std::time::Duration;
 
 use crate::assembly::assemble;
-use crate::group::{MemberId, Snapshot};
+use crate::group::{MemberId, Snapshot, Types, Vote};
 use crate::handle::{Kvdb, Shared};
 use crate::runtime::{self, Runtime, WatchReceiver as _};
 use crate::wire::{self, Message, Protocol, Reply, SnapshotChunk};
@@ -115,10 +116,32 @@ impl<R: Runtime> Shared<R> {
             meta: assembled.meta,
             snapshot: Bytes::from(assembled.data),
         };
-        let installed = self
-            .raft
-            .install_full_snapshot(assembled.vote, snapshot)
-            .await;
-        installed.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Snapshot)
+        (self.install_durably(assembled.vote, snapshot).await)
+            .map_or_else(Reply::Failed, Reply::Snapshot)
+    }
+
+    /// openraft confirms a repeated snapshot at once, even while the first one waits for the disk. It answers an empty append only
+    /// after all earlier writes, so one follows here.
+    async fn install_durably(
+        &self,
+        vote: Vote,
+        snapshot: Snapshot,
+    ) -> Result<SnapshotResponse<Types<R>>, String> {
+        let barrier = AppendEntriesRequest {
+            vote,
+            prev_log_id: snapshot.meta.last_log_id,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        let installed = self.raft.install_full_snapshot(vote, snapshot).await;
+        let response = installed.map_err(|error| error.to_string())?;
+        if response.vote != vote || Mutation::ConfirmUnwrittenSnapshot.is_on() {
+            return Ok(response);
+        }
+        match self.raft.append_entries(barrier).await {
+            Ok(AppendEntriesResponse::Success) => Ok(response),
+            Ok(other) => Err(format!("the snapshot was superseded: {other}")),
+            Err(error) => Err(error.to_string()),
+        }
     }
 }
