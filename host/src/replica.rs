@@ -41,7 +41,7 @@ use checkpoint::Checkpoint;
 use clients::{Attachment, Merges, Requests};
 use health::{Comparison, Health, Mending, Scrub, Shortfall, Space};
 use images::Images;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{Effects, NodeId, Replica as Engine, Seq, Time, View, VolumeId};
 use isthmus_journal::{Journal, Lsn, StreamId};
 use isthmus_mutation::Mutation;
@@ -371,16 +371,24 @@ impl<R> Replica<R> {
         }
     }
 
-    /// kvdb has committed something about the volume. `never_served`: no primary has ever opened it, so every replica is empty
-    /// and whole.
-    pub fn on_view(&mut self, context: &mut Context<'_, R>, view: View, never_served: bool) {
-        // A replica that came to a later epoch by its primary's word may be copied over by now: what an older view says is over (seed 910139).
-        if never_served
-            && !self.engine.is_whole()
-            && self.engine.log().end() == Seq::ZERO
-            && view.configuration.epoch >= self.engine.configuration().epoch
-            && view.configuration.in_sync.contains(&self.engine.me())
-        {
+    /// Whether this new replica needs no copy, because no primary has ever opened the volume.
+    fn begins_whole(&self, record: &VolumeRecord) -> bool {
+        // The record may be stale: in an epoch that this replica has taken as a non-member, a copy may have begun.
+        let (me, taken) = (self.engine.me(), self.engine.configuration().epoch);
+        let is_member = record.in_sync.contains(&me) && record.epoch >= taken;
+        // If the first promotion fails, the initial set counts again.
+        let may_return = record.opened_set.contains(&me)
+            && record.epoch > taken
+            && !Mutation::BeginWholeOnlyInSync.is_on();
+        // A void set says nothing about what was served.
+        let never_served = !record.served && !record.is_set_void;
+        let is_new = !self.engine.is_whole() && self.engine.log().end() == Seq::ZERO;
+        never_served && is_new && (is_member || may_return)
+    }
+
+    /// kvdb has committed a change to the volume's record.
+    pub fn on_view(&mut self, context: &mut Context<'_, R>, view: View, record: &VolumeRecord) {
+        if self.begins_whole(record) {
             self.with_engine(context, |engine, _, effects| engine.begin_whole(effects));
             self.rule_gaps_out();
         }

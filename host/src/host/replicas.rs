@@ -103,9 +103,7 @@ impl<D: Disk, R> Host<D, R> {
                 .is_none_or(|old| old.configuration.epoch <= view.configuration.epoch)
         {
             self.schedule.wake(volume);
-            // Where no set counts, nothing is known of what was served.
-            let never_served = !record.served && !catalog.is_set_void(volume);
-            replica.on_view(context!(self, now, outputs), view, never_served);
+            replica.on_view(context!(self, now, outputs), view, record);
         }
     }
 
