@@ -155,7 +155,10 @@ fn origin_cure(facts: &Facts, clone: VolumeId) -> String {
         None => "wait until its deleted origin volume has resynced on that node".to_owned(),
     };
     match facts.catalog.volumes.get(&clone) {
-        Some(_) if facts.catalog.is_flattening(clone) || origin.is_none() => {
+        Some(_) if facts.catalog.is_flattening(clone) && origin.is_some() => format!(
+            "{cure}; or, if another replica works, wait until the clone is flattened: domain-ctl get jobs"
+        ),
+        Some(_) if origin.is_none() => {
             "wait: it resyncs once the clone is flattened, see domain-ctl get jobs".to_owned()
         }
         Some(record) if facts.catalog.level >= isthmus_catalog::Level::THIRD => format!(

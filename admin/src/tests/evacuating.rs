@@ -101,7 +101,7 @@ async fn evacuate(memory: &Arc<Memory>, fail_first_target: bool) -> Vec<String> 
 }
 
 /// vm1 is deleted, and has the clone `child`.
-async fn with_deleted_origin() -> Arc<Memory> {
+pub async fn with_deleted_origin() -> Arc<Memory> {
     let memory = with_room([2000 * MIB, 2000 * MIB]).await;
     let volumes = Vec::from_iter((1..=11).map(|id| idle(VolumeId(id))));
     let said = heard(NodeTelemetry {

@@ -269,3 +269,24 @@ async fn a_suspend_volume_with_a_lost_replica_says_how_it_is_copied_again() {
     let degrade = "domain-ctl set volume demo --on-peer-loss degrade";
     assert!(consequence(&explanation, degrade).contains("without the replica on b1"));
 }
+
+#[tokio::test]
+async fn a_flatten_job_does_not_hide_that_a_replica_waits_for_its_origin() {
+    let (memory, volume) = (evacuating::with_deleted_origin().await, VolumeId(11));
+    memory.catalog.lock().level = Level::THIRD;
+    let flatten = Command::Job(isthmus_catalog::JobCommand::Flatten { volume });
+    assert_eq!(apply(&mut memory.catalog.lock(), 91, flatten), Answer::Done);
+    for node in [1, 2] {
+        let (mut said, mut replica) = (runtime(node), idle(volume));
+        replica.role = VolumeRole::Unable;
+        replica.disk.fault = Some(isthmus_api::ReplicaFault {
+            kind: isthmus_api::FaultKind::Origin,
+            reason: String::new(),
+            since_ms: 0,
+        });
+        said.volumes = vec![replica];
+        memory.observations.lock().insert(NodeId(node), heard(said));
+    }
+    let status = get(&memory, "/v1/status").await.1.to_string();
+    assert!(status.contains("origin volume has resynced"), "{status}");
+}
