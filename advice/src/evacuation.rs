@@ -114,7 +114,8 @@ pub fn done(facts: &Facts, moved: &MovedReplica) -> ReplicaMove {
 /// The obstacle, and what to do about it.
 fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (String, String) {
     let (name, old) = (volume_name(&facts.whole_catalog, id), facts.node_name(node));
-    let explain = format!("domain-ctl explain volume {name}");
+    let by_name = |next| crate::deleted::after_undeletion(&facts.whole_catalog, id, next);
+    let explain = by_name(format!("domain-ctl explain volume {name}"));
     let without_target = |has_mate: bool| {
         let next = "start or add a data node with enough room at that site";
         match has_mate {
@@ -135,7 +136,7 @@ fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (Str
             (format!("{site} is not active"), next)
         }
         Obstacle::Unproven => {
-            let next = format!("domain-ctl recover volume {name}");
+            let next = by_name(format!("domain-ctl recover volume {name}"));
             ("no replica has been chosen yet".to_owned(), next)
         }
         Obstacle::ReplicasDiffer => (

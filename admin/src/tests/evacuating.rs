@@ -162,3 +162,17 @@ async fn a_deleted_origin_follows_the_replicas_of_its_clone() {
     let removed = snapshots::delete(&memory, "/v1/volumes/child/replicas/a2").await;
     assert_eq!((removed.0, holders()), (StatusCode::OK, 2));
 }
+
+#[tokio::test]
+async fn a_deleted_volume_without_a_chosen_replica_must_be_undeleted_first() {
+    let memory = with_deleted_origin().await;
+    let force = Command::Cluster(ClusterCommand::ForceGeneration { id: 7 });
+    apply(&mut memory.catalog.lock(), 91, force);
+    snapshots::delete(&memory, "/v1/volumes/vm1?keep_seconds=0").await;
+    let moves = step(&memory).await.moves;
+    let advice = "undelete volume vm1 --id 1 first; then domain-ctl recover volume vm1";
+    assert!(
+        moves.iter().any(|it| it.next.ends_with(advice)),
+        "{moves:#?}"
+    );
+}

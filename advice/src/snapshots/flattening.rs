@@ -72,6 +72,7 @@ pub fn check_space(facts: &Facts, holdings: &Holdings, id: VolumeId) -> Result<(
 pub fn obstacle(facts: &Facts, reports: &Reports, id: VolumeId) -> Option<(String, String)> {
     let name = volume_name(&facts.whole_catalog, id);
     let explain = format!("domain-ctl explain volume {name}");
+    let explain = crate::deleted::after_undeletion(&facts.whole_catalog, id, explain);
     let reason = match flatten::obstacle(&facts.whole_catalog, reports, id)? {
         Obstacle::Unproven => format!("no replica of volume {name} is known to be current"),
         Obstacle::Silent(node) => {

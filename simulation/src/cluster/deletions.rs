@@ -8,7 +8,7 @@ use super::node::index_of;
 use super::settling::Awaited;
 use crate::clock::wall_ms;
 use isthmus_advice::deleted;
-use isthmus_catalog::{Catalog, Command, VolumeCommand};
+use isthmus_catalog::{Catalog, Command, JobKind, VolumeCommand};
 use isthmus_control::{Findings, View};
 use isthmus_engine::VolumeId;
 
@@ -44,6 +44,20 @@ impl Simulation {
         let planned = deleted::undeletion(self.kvdb.catalog(), &volume.0.to_string(), None, false);
         if let Some((_, command)) = self.unless_refused(planned) {
             self.ask_kvdb(command);
+        }
+    }
+
+    /// Follows a blocked job's advice to bring back a deleted volume, so that one of its replicas can be chosen.
+    pub(super) fn undelete_for(&mut self, catalog: &Catalog, job: &JobKind) {
+        for (id, _) in catalog.volumes.deleted() {
+            let is_concerned = match job {
+                JobKind::Evacuation(it) => catalog.volumes[&id].replicas.contains(&it.node),
+                JobKind::Flatten { volume } => *volume == id,
+                _ => false,
+            };
+            if is_concerned && catalog.is_unproven(id) {
+                self.undelete(id);
+            }
         }
     }
 

@@ -130,6 +130,9 @@ impl Simulation {
             if may_ask && needs_cancel && is_stuck {
                 self.cancel_job(id);
             }
+            if may_ask && is_stuck {
+                self.undelete_for(&catalog, &job.kind);
+            }
             awaited = Some(("jobs", format!("job {id} does not end: {job:?}")));
         }
         awaited

@@ -285,6 +285,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             23_000_004_966,
             Style::Swarm,
         ),
+        (
+            "a deleted volume blocks a job",
+            24_000_001_311,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
