@@ -16,9 +16,8 @@ use crate::error::KvdbError;
 use crate::group::{LogId, MemberId, Membership, SnapshotMeta, Vote, kind};
 use crate::runtime::{self, Tokio};
 
-/// Makes the store in `to` from the one in `from`, which stays as it is: its catalog is what `change` makes of all that the survivor holds
-/// in its log, also of what it does not know to be committed. For that may be: a commit that this member has not heard of counts, and of
-/// one that was none, a leader could have made one. What others had committed and this member does not hold is lost, which is why
+/// Makes the store in `to` from the one in `from`, which stays as it is: its catalog is what `change` makes of the entries that the
+/// survivor knows to be committed. Later commits are lost, which is why
 /// `change` has to make a new generation of it. The lineage of what `change` returns names the new group. `identity` is as for
 /// [`super::format()`].
 ///

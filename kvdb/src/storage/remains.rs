@@ -4,6 +4,7 @@ use bytes::Bytes;
 use isthmus_catalog::{Answer, Catalog, codec};
 use isthmus_engine::VolumeId;
 use isthmus_journal::{DamagedRecord, Disk, Journal, JournalError};
+use isthmus_mutation::Mutation;
 use openraft::EntryPayload;
 use std::collections::BTreeSet;
 
@@ -11,12 +12,12 @@ use super::retained::Replay;
 use super::snapshots::SnapshotFiles;
 use super::{Record, journal_folder};
 use crate::error::KvdbError;
-use crate::group::{Entry, kind};
+use crate::group::{Entry, LogId, kind};
 
 /// What is left of a store.
 #[derive(Debug)]
 pub struct Remains {
-    /// The newest snapshot, with the log applied up to its end or its first gap. Entries count whether they were committed or not.
+    /// The newest snapshot, with the committed log applied up to its end or its first gap.
     pub catalog: Catalog,
     /// Whether the store is damaged, so that later changes are missing.
     pub is_damaged: bool,
@@ -57,6 +58,8 @@ pub fn remains<D: Disk>(disk: &mut D, folder: &str) -> Result<Remains, KvdbError
     let mut catalog = decoded.map_err(|it| store(&it))?.unwrap_or_default();
 
     let mut heard: BTreeSet<VolumeId> = catalog.volumes.keys().copied().collect();
+    let committed = (log.committed.as_ref()).map(|it| codec::unseal::<LogId>(kind::LOG_ID, it));
+    let committed = committed.transpose().map_err(|it| store(&it))?;
     let first = applied.map_or(0, |index| index.saturating_add(1));
     for (expected, (index, bytes)) in (first..).zip(log.entries.range(first..)) {
         if *index != expected {
@@ -67,7 +70,9 @@ pub fn remains<D: Disk>(disk: &mut D, folder: &str) -> Result<Remains, KvdbError
             is_newer = true;
             break;
         };
-        if let EntryPayload::Normal(proposal) = entry.payload
+        // The majority may have replaced a later entry, and given its ids to other volumes or snapshots.
+        if (Some(entry.log_id) <= committed || Mutation::ForceUncommittedEntries.is_on())
+            && let EntryPayload::Normal(proposal) = entry.payload
             && let Answer::Volume(made) = catalog.apply(&proposal.0)
         {
             heard.insert(made);
@@ -77,7 +82,7 @@ pub fn remains<D: Disk>(disk: &mut D, folder: &str) -> Result<Remains, KvdbError
         let why = "the log has records of an unknown kind: use the release that wrote them";
         return Err(store(&why));
     }
-    // A deletion that is only in the log may never have been agreed on: others may have served the volume since. Their replicas are kept.
+    // The operator may want to undo a recent deletion, so replicas on nodes that have missed it are kept.
     let gone = heard.iter().filter(|id| !catalog.volumes.contains_key(*id));
     catalog.unheard.extend(gone.map(|id| (id.0, id.0 + 1)));
     Ok(Remains {

@@ -176,6 +176,8 @@ pub enum Mutation {
     ConfirmUnwrittenSnapshot,
     /// A new replica counts as uncopied if an unfinished first promotion has left it out.
     BeginWholeOnlyInSync,
+    /// A forced generation applies log entries that the majority may have replaced.
+    ForceUncommittedEntries,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -253,7 +255,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 108] = [
+    pub const ALL: [Mutation; 109] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -338,6 +340,7 @@ impl Mutation {
         Mutation::CommitUnseenEntries,
         Mutation::ConfirmUnwrittenSnapshot,
         Mutation::BeginWholeOnlyInSync,
+        Mutation::ForceUncommittedEntries,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

@@ -196,6 +196,7 @@ mod searching {
             Mutation::ServeHalfRestore | Mutation::ServeFailedRestore => "operations",
             Mutation::RestoreOnlyWhatWasSaved
             | Mutation::NameWithoutComparing
+            | Mutation::ForceUncommittedEntries
             | Mutation::WaitForSavedRun => "kvdb-restores",
             Mutation::GiveUpOriginalsGrants | Mutation::CommitUnseenEntries => "rollbacks",
             Mutation::ElectAloneAtOnce => "versions",

@@ -166,7 +166,7 @@ impl Catalog {
         }
     }
 
-    /// A forced or restored catalog may have missed that a volume was undeleted, or hold a deletion that was never agreed on.
+    /// A forced or restored catalog may have missed that a volume was undeleted.
     pub(super) fn undelete_all(&mut self) {
         let deleted: Vec<VolumeId> = self.volumes.deleted().map(|(id, _)| id).collect();
         // The newest is the likeliest to be in use, so it gets the name.
