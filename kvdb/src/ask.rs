@@ -3,6 +3,7 @@
 use futures_util::future::{Either, select};
 use isthmus_catalog::{Answer, Catalog, Cause, ClusterCommand, Command, Level, Refusal, Request};
 use isthmus_engine::NodeId;
+use isthmus_mutation::Mutation;
 use openraft::ReadPolicy;
 use openraft::errors::{
     ClientWriteError, Fatal, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
@@ -68,6 +69,12 @@ impl<R: Runtime> Kvdb<R> {
         within: Duration,
     ) -> Result<Answer, KvdbError> {
         let is_refused = matches!(answer, Answer::Refused(_));
+        let is_for_joining = matches!(request.command, Command::Node(_) | Command::Cluster(_));
+        let lacks_catalog = self.catalog().cluster_id == 0 && !Mutation::TrustEmptyLevel.is_on();
+        if is_refused && lacks_catalog && !is_for_joining {
+            // A new member learns the level only with the catalog. A node that is refused entry never gets one.
+            Box::pin(self.confirm_within(within)).await?;
+        }
         if self.catalog().level < Level::FOURTH {
             if !is_refused {
                 return Ok(answer);

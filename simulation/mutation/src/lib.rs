@@ -178,6 +178,8 @@ pub enum Mutation {
     BeginWholeOnlyInSync,
     /// A forced generation applies log entries that the majority may have replaced.
     ForceUncommittedEntries,
+    /// A kvdb member without a catalog assumes level 1, and so does not make its refusals final.
+    TrustEmptyLevel,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -255,7 +257,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 109] = [
+    pub const ALL: [Mutation; 110] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -341,6 +343,7 @@ impl Mutation {
         Mutation::ConfirmUnwrittenSnapshot,
         Mutation::BeginWholeOnlyInSync,
         Mutation::ForceUncommittedEntries,
+        Mutation::TrustEmptyLevel,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

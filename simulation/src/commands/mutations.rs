@@ -197,6 +197,7 @@ mod searching {
             Mutation::RestoreOnlyWhatWasSaved
             | Mutation::NameWithoutComparing
             | Mutation::ForceUncommittedEntries
+            | Mutation::TrustEmptyLevel
             | Mutation::WaitForSavedRun => "kvdb-restores",
             Mutation::GiveUpOriginalsGrants | Mutation::CommitUnseenEntries => "rollbacks",
             Mutation::ElectAloneAtOnce => "versions",
