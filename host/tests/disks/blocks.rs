@@ -1,6 +1,7 @@
 //! Row 12: a bad block is found, repaired from the peer, and never returned.
 
 use super::world::{BLOCKS_A_MIB, World};
+use isthmus_catalog::Level;
 use isthmus_engine::{BLOCK_BYTES, VolumeId};
 use isthmus_host::{ClientError, ClientRequest, ScrubPace, ScrubStart};
 use std::time::Duration;
@@ -124,6 +125,46 @@ fn a_replica_that_comes_back_never_returns_what_it_had_before_of_a_block_that_is
     world.attach(1, 1);
     world.write(1, 1, 5, 1, 3).unwrap();
     assert!(world.holds(1, 1, 5, 1, 3));
+}
+
+#[test]
+fn a_resync_of_layers_never_leaves_older_data_in_the_place_of_a_bad_block() {
+    for (fill, snapshots, volume) in
+        (0..32).map(|it| ([0, 9][it % 2], it / 2 % 8, 1 + it as u64 / 16))
+    {
+        let mut world = served(37);
+        world.raise_level(Level::THIRD);
+        if volume == 2 {
+            world.snapshot("origin", &[1]);
+            world.clone_of(1, "origin");
+            world.attach(0, volume);
+        }
+        let snapshot = |world: &mut World, bit: usize| {
+            if snapshots >> bit & 1 == 1 {
+                world.snapshot(&format!("s{bit}"), &[volume]);
+            }
+        };
+        snapshot(&mut world, 0);
+        world.crash(1);
+        world.run_until("alone", |it| !it.is_in_set(volume, 1));
+        snapshot(&mut world, 1);
+        world.write(0, volume, 5, 1, fill).unwrap();
+        snapshot(&mut world, 2);
+        world.checkpoint(0);
+        let data = format!("volumes/{volume}/data");
+        for page in world.disk(0).page_offsets(&data) {
+            world.disk(0).flip_bit(&data, page, 0);
+        }
+        world.start(1);
+        world.run_until("it is back", |it| it.is_in_set(volume, 1));
+        world.detach(0, volume);
+        world.attach(1, volume);
+        let read = world.read(1, volume, 5, 1).map(|it| it[0]);
+        assert!(
+            matches!(read, Err(ClientError::Unreadable(_))) || read == Ok(fill),
+            "{read:?} for {fill}, volume {volume}, snapshots {snapshots:03b}"
+        );
+    }
 }
 
 /// The only member writes `block`, and then loses all headers, and with them the checksums. The other node returns.

@@ -71,8 +71,8 @@ struct Question {
     /// What the primary has said of later images.
     next: Option<Seq>,
     hashes: Vec<BlockHash>,
-    /// What each block must have here; empty where this replica has not looked.
-    checksums: Vec<u32>,
+    /// What each block must have here; empty where this replica has not looked. None for a block that lies below the layers read.
+    checksums: Vec<Option<u32>>,
     /// The newest record that touched each block since its hash was taken.
     newer: Vec<Seq>,
     asked: Time,
@@ -302,7 +302,9 @@ impl<R> Replica<R> {
                 }
             })
             .collect();
-        question.checksums = checksums;
+        question.checksums = (checksums.into_iter().enumerate())
+            .map(|(index, checksum)| (unchanged & 1 << index == 0).then_some(checksum))
+            .collect();
         self.send_question(context, id);
     }
 

@@ -27,7 +27,7 @@ impl Question {
         let expected = expected.iter().map(|bytes| u32::from_le_bytes(*bytes));
         let lost = self.bad(mask).zip(expected).filter(|(index, expected)| {
             // What a record has brought meanwhile is good, or followed by what makes it so.
-            self.newer[*index] == Seq::ZERO && self.checksums[*index] != *expected
+            self.newer[*index] == Seq::ZERO && self.checksums[*index] != Some(*expected)
         });
         let lost = lost.map(|(index, expected)| {
             // Zeroes that don't have this checksum: bad, as there.
