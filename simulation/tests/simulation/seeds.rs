@@ -290,6 +290,7 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             24_000_001_311,
             Style::Swarm,
         ),
+        ("two equal rises", 26_000_024_968, Style::Snapshots),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
