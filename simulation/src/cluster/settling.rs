@@ -354,9 +354,11 @@ impl Simulation {
         let record = catalog.volumes.get(&volume);
         let is_removed = record.is_none_or(|record| !record.replicas.contains(&id_of(node)));
         if is_removed && matches!(outcome, Outcome::Failed(_)) {
-            // It is read elsewhere.
-            inspection.reads.clear();
-            inspection.visit = Visit::Away;
+            // It is read elsewhere, and that visit may have begun.
+            if inspection.node == node {
+                inspection.reads.clear();
+                inspection.visit = Visit::Away;
+            }
             self.checkers.failed(number);
             return;
         }

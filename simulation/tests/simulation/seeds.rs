@@ -291,6 +291,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             Style::Swarm,
         ),
         ("two equal rises", 26_000_024_968, Style::Snapshots),
+        (
+            "a removed replica answers late",
+            26_000_027_962,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
