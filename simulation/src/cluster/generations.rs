@@ -34,6 +34,8 @@ const PATIENCE: u64 = 12 * SECOND;
 pub(super) struct Generations {
     /// The replicas that hold every acknowledged write of each volume that is not proven.
     complete: BTreeMap<VolumeId, BTreeSet<ReplicaId>>,
+    /// The volumes that had `flush` durability when a generation was forced. An adopted record does not say so.
+    flush_volumes: BTreeSet<VolumeId>,
     /// Until when the operator waits for better replicas.
     patience_ends: u64,
     /// The catalog that the operator saved last.
@@ -93,6 +95,10 @@ impl Simulation {
             if before.is_set_void(*volume) {
                 continue;
             }
+            match record.policy.durability == Durability::Flush {
+                true => self.generations.flush_volumes.insert(*volume),
+                false => self.generations.flush_volumes.remove(volume),
+            };
             let complete = record.in_sync.intersection(&record.opened_set);
             let complete = complete.copied().collect();
             self.generations.complete.insert(*volume, complete);
@@ -189,7 +195,8 @@ impl Simulation {
             });
             let complete = self.generations.complete.get(&volume);
             let holds_all = complete.is_some_and(|complete| complete.contains(&replica));
-            let is_flush = record.policy.durability == Durability::Flush;
+            let is_flush = record.policy.durability == Durability::Flush
+                || self.generations.flush_volumes.contains(&volume);
             let loss = match (holds_all, is_safe && !is_flush) {
                 // What only kernels had went with the power.
                 (true, _) => is_flush.then_some(Loss::Unflushed),

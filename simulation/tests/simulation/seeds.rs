@@ -296,6 +296,7 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             26_000_027_962,
             Style::Swarm,
         ),
+        ("an adopted flush volume", 26_000_059_135, Style::Swarm),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
