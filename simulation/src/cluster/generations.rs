@@ -20,8 +20,7 @@ use isthmus_advice::facts::Facts;
 use isthmus_advice::{kvdb_recovery, older_copies, volume_recovery};
 use isthmus_api::{KvdbSnapshot, RecoverKvdb, RecoverVolume};
 use isthmus_catalog::{Catalog, Command, Durability, ReplicaCommand, VolumeCommand, VolumeRecord};
-use isthmus_engine::{NodeId, ReplicaId, Seq, VolumeId};
-use std::collections::{BTreeMap, BTreeSet};
+use isthmus_engine::{NodeId, Seq, VolumeId};
 use std::sync::Arc;
 
 /// How soon a node that is put on again hears of the newest generation.
@@ -32,10 +31,8 @@ const PATIENCE: u64 = 12 * SECOND;
 /// What is known of forced generations.
 #[derive(Debug, Default)]
 pub(super) struct Generations {
-    /// The replicas that hold every acknowledged write of each volume that is not proven.
-    complete: BTreeMap<VolumeId, BTreeSet<ReplicaId>>,
-    /// The volumes that had `flush` durability when a generation was forced. An adopted record does not say so.
-    flush_volumes: BTreeSet<VolumeId>,
+    /// The last catalog of each earlier generation.
+    ended: Vec<Arc<Catalog>>,
     /// Until when the operator waits for better replicas.
     patience_ends: u64,
     /// The catalog that the operator saved last.
@@ -91,18 +88,7 @@ impl Simulation {
         self.control = None;
         let now = self.schedule.now();
         self.generations.patience_ends = now + self.random.below(PATIENCE);
-        for (volume, record) in &before.volumes {
-            if before.is_set_void(*volume) {
-                continue;
-            }
-            match record.policy.durability == Durability::Flush {
-                true => self.generations.flush_volumes.insert(*volume),
-                false => self.generations.flush_volumes.remove(volume),
-            };
-            let complete = record.in_sync.intersection(&record.opened_set);
-            let complete = complete.copied().collect();
-            self.generations.complete.insert(*volume, complete);
-        }
+        self.generations.ended.push(before);
     }
 
     /// A node is about to start: whether it is to wait, because it is of an earlier generation and does not reach the newest one.
@@ -193,11 +179,19 @@ impl Simulation {
             self.note("operator", || {
                 format!("names {replica} for {volume}, without loss: {is_safe}")
             });
-            let complete = self.generations.complete.get(&volume);
-            let holds_all = complete.is_some_and(|complete| complete.contains(&replica));
-            let is_flush = record.policy.durability == Durability::Flush
-                || self.generations.flush_volumes.contains(&volume);
-            let loss = match (holds_all, is_safe && !is_flush) {
+            let last = (self.generations.ended.iter()).rfind(|it| {
+                it.was_deleted(volume) || it.volumes.get(&volume).is_some_and(|it| !it.is_set_void)
+            });
+            // An erased volume comes back from a node that missed the deletion, and maybe some writes.
+            let was_erased = last.is_some_and(|it| it.was_deleted(volume));
+            let last = last.and_then(|it| it.volumes.get(&volume));
+            let holds_all = last.is_some_and(|it| {
+                it.in_sync.contains(&replica) && it.opened_set.contains(&replica)
+            });
+            // An adopted record has the default policy.
+            let is_flush =
+                (last.iter().chain([&record])).any(|it| it.policy.durability == Durability::Flush);
+            let loss = match (holds_all, is_safe && !is_flush && !was_erased) {
                 // What only kernels had went with the power.
                 (true, _) => is_flush.then_some(Loss::Unflushed),
                 (false, true) => Some(Loss::Nothing),

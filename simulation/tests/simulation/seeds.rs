@@ -297,6 +297,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             Style::Swarm,
         ),
         ("an adopted flush volume", 26_000_059_135, Style::Swarm),
+        (
+            "an erased volume is adopted",
+            26_000_067_344,
+            Style::Streams,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
