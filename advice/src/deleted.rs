@@ -105,14 +105,3 @@ pub fn idle_epoch(facts: &Facts, volume: VolumeId) -> Option<Epoch> {
     let is_idle = runtime.role == VolumeRole::Primary && runtime.may_serve && runtime.clients == 0;
     (is_idle && epoch == record.epoch).then_some(epoch)
 }
-
-/// The advice `next` for a volume that blocks a job. Commands can't name a deleted volume, so that must come back first.
-pub fn after_undeletion(catalog: &Catalog, id: VolumeId, next: String) -> String {
-    match catalog.volumes.get(&id).filter(|it| it.deletion.is_some()) {
-        Some(volume) => format!(
-            "the volume is deleted, so run domain-ctl undelete volume {} --id {} first; then {next}",
-            volume.name, id.0
-        ),
-        None => next,
-    }
-}

@@ -4,7 +4,7 @@ use crate::facts::Facts;
 use crate::observation::reports;
 use crate::rejection::Rejection;
 use crate::reports::LIMITS;
-use crate::snapshots::names::volume_name;
+use crate::snapshots::names::{after_undeletion, volume_name};
 use crate::{causes, replicas};
 use isthmus_api::{ApiError, MoveState, ReplicaMove, size};
 use isthmus_catalog::{Command, JobCommand, JobId, MovedReplica};
@@ -114,7 +114,7 @@ pub fn done(facts: &Facts, moved: &MovedReplica) -> ReplicaMove {
 /// The obstacle, and what to do about it.
 fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (String, String) {
     let (name, old) = (volume_name(&facts.whole_catalog, id), facts.node_name(node));
-    let by_name = |next| crate::deleted::after_undeletion(&facts.whole_catalog, id, next);
+    let by_name = |next| after_undeletion(&facts.whole_catalog, id, next);
     let explain = by_name(format!("domain-ctl explain volume {name}"));
     let without_target = |has_mate: bool| {
         let next = "start or add a data node with enough room at that site";

@@ -1,7 +1,7 @@
 //! Whether a clone can be flattened, and what its job waits for.
 
 use super::held::Holdings;
-use super::names::volume_name;
+use super::names::{after_undeletion, volume_name};
 use crate::facts::Facts;
 use crate::observation::reports;
 use crate::rejection::Rejection;
@@ -72,7 +72,7 @@ pub fn check_space(facts: &Facts, holdings: &Holdings, id: VolumeId) -> Result<(
 pub fn obstacle(facts: &Facts, reports: &Reports, id: VolumeId) -> Option<(String, String)> {
     let name = volume_name(&facts.whole_catalog, id);
     let explain = format!("domain-ctl explain volume {name}");
-    let explain = crate::deleted::after_undeletion(&facts.whole_catalog, id, explain);
+    let explain = after_undeletion(&facts.whole_catalog, id, explain);
     let reason = match flatten::obstacle(&facts.whole_catalog, reports, id)? {
         Obstacle::Unproven => format!("no replica of volume {name} is known to be current"),
         Obstacle::Silent(node) => {

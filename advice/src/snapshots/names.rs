@@ -100,6 +100,17 @@ pub fn volume_name(catalog: &Catalog, volume: VolumeId) -> String {
     record.map_or_else(|| volume.to_string(), |it| it.name.clone())
 }
 
+/// The advice `next` for a volume that blocks a job. Commands can't name a deleted volume, so that must come back first.
+pub fn after_undeletion(catalog: &Catalog, id: VolumeId, next: String) -> String {
+    match catalog.volumes.get(&id).filter(|it| it.deletion.is_some()) {
+        Some(volume) => format!(
+            "the volume is deleted, so run domain-ctl undelete volume {} --id {} first; then {next}",
+            volume.name, id.0
+        ),
+        None => next,
+    }
+}
+
 /// The names of a snapshot's volumes.
 pub fn members(catalog: &Catalog, record: &SnapshotRecord) -> Vec<String> {
     let ids = record.members.keys();
