@@ -7,6 +7,7 @@
 
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_journal::Shape;
+use isthmus_volume::ballast_for;
 
 /// An extent's bytes, header included, rounded up.
 const EXTENT_BYTES: u64 = (1 << 20) + (64 << 10);
@@ -39,7 +40,10 @@ pub fn check_bounds(shape: Shape, held: &Held) -> Result<(), String> {
         .map(|(_, blocks)| 2 * 2 * extents(*blocks) + 16 * EXTENT_BYTES)
         .sum();
     let images: u64 = held.images.iter().map(|blocks| 2 * extents(*blocks)).sum();
-    let bound = journal + held.ballast_bytes.min(journal) + volumes + images + FIXED_BYTES;
+    // The worst case is a journal full of single blocks: each reserves the headers of two extents too.
+    let records = journal / BLOCK_BYTES;
+    let ballast_max = u64::from(ballast_for(records, 2 * records)) << 20;
+    let bound = journal + held.ballast_bytes.min(ballast_max) + volumes + images + FIXED_BYTES;
     if held.disk_bytes > bound {
         return Err(format!(
             "its files take {} bytes, more than {bound}: {held:?}",
@@ -60,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ballast_excuses_only_itself_and_at_most_one_journal() {
+    fn ballast_excuses_only_itself_and_at_most_what_a_full_journal_needs() {
         let shape = Shape {
             segment_bytes: 1 << 20,
             segments: 8,
@@ -73,7 +77,7 @@ mod tests {
             };
             check_bounds(shape, &held).is_ok()
         };
-        assert!(fits(0, 0) && fits(8, 8));
-        assert!(!fits(1, 0) && !fits(3, 2) && !fits(9, 9));
+        assert!(fits(0, 0) && fits(44, 44));
+        assert!(!fits(1, 0) && !fits(3, 2) && !fits(45, 45));
     }
 }

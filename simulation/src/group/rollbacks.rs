@@ -92,7 +92,14 @@ impl Group {
     /// only a learner still has.
     #[must_use]
     pub fn needs_operator(&self) -> bool {
-        let mut voters = (self.voters.iter()).map(|node| &self.members[node.0 as usize - 1].past);
+        // A member that is a learner by its own log does not vote, whatever the last leader has said.
+        let mut voters = self.voters.iter().filter_map(|node| {
+            let index = node.0 as usize - 1;
+            let is_learner = self
+                .metrics(index)
+                .is_some_and(|it| it.learners.contains(node));
+            (!is_learner).then_some(&self.members[index].past)
+        });
         (0..self.members.len()).any(|index| self.admission(index) == Some(Admission::Outvoted))
             || (voters.clone().any(|past| past.is_forgetful)
                 && voters.all(|past| past.looks_behind >= LOOKS_BEHIND))

@@ -302,6 +302,13 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             26_000_067_344,
             Style::Streams,
         ),
+        ("ballast of small records", 26_000_002_145, Style::Swarm),
+        ("restored learners", 26_000_003_677, Style::Swarm),
+        (
+            "a sole voter goes back at once",
+            26_000_005_642,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
