@@ -180,6 +180,8 @@ pub enum Mutation {
     ForceUncommittedEntries,
     /// A kvdb member without a catalog assumes level 1, and so does not make its refusals final.
     TrustEmptyLevel,
+    /// A move's new replica keeps blocks that nothing can verify, and so never joins.
+    SpareHalfCopiedSuccessor,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -257,7 +259,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 110] = [
+    pub const ALL: [Mutation; 111] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -344,6 +346,7 @@ impl Mutation {
         Mutation::BeginWholeOnlyInSync,
         Mutation::ForceUncommittedEntries,
         Mutation::TrustEmptyLevel,
+        Mutation::SpareHalfCopiedSuccessor,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

@@ -182,6 +182,7 @@ mod searching {
         Some(match mutation {
             Mutation::FinishMoveEarly
             | Mutation::WaitForLostBlocks
+            | Mutation::SpareHalfCopiedSuccessor
             | Mutation::DemandFlawlessSuccessor => "evacuations",
             Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => "rebuilds",
             Mutation::AdmitStaleWorker => "intakes",

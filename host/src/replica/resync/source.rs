@@ -264,6 +264,10 @@ impl<R> Replica<R> {
                 body.extend_from_slice(block);
             }
         }
+        // The unfinished copy of a move is not worth keeping: cancelling the move would delete it.
+        let is_successor = (context.catalog.volumes.get(&self.volume))
+            .is_some_and(|it| it.successors.values().any(|new| *new == asker.node))
+            && !Mutation::SpareHalfCopiedSuccessor.is_on();
         // Nobody else can have good ones, and these are bad for good: what they must have is known, and they were bad before.
         let are_lost = self.engine.is_serving()
             && lost.iter().all(|(block, checksum)| {
@@ -275,6 +279,7 @@ impl<R> Replica<R> {
                     || theirs == UNKNOWN || theirs == block_hash(&[0; BLOCK_BYTES as usize]);
                 self.is_bad_everywhere(*block)
                     && (is_final
+                        || is_successor
                         || is_empty()
                         || *checksum != unknown_checksum(self.volume, *block))
             });
