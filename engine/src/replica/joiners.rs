@@ -105,7 +105,7 @@ impl Member {
                     // It may be at it.
                     return (!joiner.owes()).then_some(Finding::HasToShow);
                 }
-                joiner.place = Place::Awaited;
+                joiner.become_awaited();
                 None
             }
             Place::Watched | Place::Awaited | Place::Asked => None,
@@ -304,7 +304,7 @@ impl Replica {
                 continue;
             }
             if !joiner.is_late {
-                joiner.place = Place::Awaited;
+                joiner.become_awaited();
             } else if joiner.has_endless_backlog() {
                 too_slow = Some(*node);
             }

@@ -5,6 +5,7 @@
 //! answered only while the right to serve holds, checked again after the fetch; it sees committed entries only, because only those
 //! reach the extents. What waits, waits in here, and is failed when the replica steps down.
 
+use super::trial::Joiner;
 use super::wait::Wait;
 use super::{Phase, Primary, ReadState, Replica, Role, Stage, mistakes};
 use crate::blocks::BlockRange;
@@ -240,13 +241,15 @@ impl Replica {
         }
     }
 
-    /// I1: no further than the slowest member that is awaited.
+    /// I1: no further than the slowest member. An awaited joiner limits only the records that it has not released.
     fn progress(&self, primary: &Primary) -> Progress {
         let (mut durable, mut held) = (self.log.durable(), self.log.held());
         for member in primary.members.values() {
             if member.is_awaited() && !self.overlooks_by_mistake(member) {
-                durable = durable.min(member.durable);
-                held = held.min(member.held);
+                let released = member.joiner.as_ref().and_then(Joiner::released);
+                let released = released.unwrap_or(Seq::ZERO);
+                durable = durable.min(member.durable.max(released));
+                held = held.min(member.held.max(released));
             }
         }
         Progress {

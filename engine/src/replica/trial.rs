@@ -36,6 +36,8 @@ const BACKLOG_BLOCKS_MAX: u64 = 4096;
 const BACKLOG_LATE: u64 = 4;
 /// How exactly that is known.
 const MARK_BLOCKS: u64 = 64;
+/// An awaited joiner persists this many blocks for each one released to clients. Clients get half of its throughput, and the rest shrinks the backlog.
+const CATCH_UP_RATIO: u64 = 2;
 
 /// What a primary remembers of another replica, in the set or not.
 #[derive(Clone, Debug)]
@@ -223,6 +225,18 @@ impl Joiner {
         self.owes_since.get_or_insert(now);
     }
 
+    /// Paces later writes by this joiner's progress, until its backlog is gone.
+    pub(super) fn become_awaited(&mut self) {
+        assert_eq!(self.place, Place::Watched);
+        self.place = Place::Awaited;
+        self.backlog.release(self.backlog.sent);
+    }
+
+    /// The last record that may be committed before this joiner holds it. Once kvdb may have added the joiner, no record may (I6).
+    pub(super) fn released(&self) -> Option<Seq> {
+        (self.place == Place::Awaited).then_some(self.backlog.released_through)
+    }
+
     /// A record goes to it. Returns whether more is on its way than may be while nobody waits for it.
     pub(super) fn is_sent(&mut self, now: Time, entry: &Entry) -> bool {
         self.owes_since.get_or_insert(now);
@@ -320,6 +334,9 @@ struct Backlog {
     durable: u64,
     /// How much was sent in all up to some of the records that are not, in order.
     marks: VecDeque<(Seq, u64)>,
+    /// The part of `sent` that clients need not wait for, and the last record known to lie within it.
+    released: u64,
+    released_through: Seq,
 }
 
 impl Backlog {
@@ -336,6 +353,7 @@ impl Backlog {
     }
 
     fn note_durable(&mut self, durable: Seq) {
+        let before = self.durable;
         while let Some((seq, sent)) = self.marks.front().copied()
             && seq <= durable
         {
@@ -344,6 +362,20 @@ impl Backlog {
         }
         if durable >= self.last {
             self.durable = self.sent;
+        }
+        self.release((self.durable - before) / CATCH_UP_RATIO);
+    }
+
+    /// Releases up to `blocks` more. Unused credit is dropped, so that the backlog cannot grow again.
+    fn release(&mut self, blocks: u64) {
+        self.released = self.sent.min(self.released + blocks);
+        let within = self
+            .marks
+            .partition_point(|(_, sent)| *sent <= self.released);
+        if self.released == self.sent {
+            self.released_through = self.last;
+        } else if let Some((seq, _)) = self.marks.range(..within).next_back() {
+            self.released_through = self.released_through.max(*seq);
         }
     }
 }

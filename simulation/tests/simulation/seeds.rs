@@ -309,6 +309,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             26_000_005_642,
             Style::Swarm,
         ),
+        (
+            "a write behind the backlog of a joiner",
+            1_808_624_116_069,
+            Style::Streams,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {

@@ -134,6 +134,43 @@ fn a_joiner_that_falls_behind_is_waited_for_while_it_goes_on() {
 }
 
 #[test]
+fn writes_get_half_of_a_joiners_progress_until_its_backlog_is_gone() {
+    let mut a = copied_from(1);
+    holds(&mut a, 211, Seq(1));
+    write_much(&mut a, 220);
+    a.take();
+    let last = write_much(&mut a, 221);
+    assert_eq!(a.acknowledged(), []);
+    has_copied(&mut a, 222);
+    for durable in (3..last.0 - 2).step_by(2) {
+        holds(&mut a, 230, Seq(durable));
+        assert_eq!(a.acknowledged().len(), 1, "at {durable}");
+    }
+    a.tick(at(300));
+    assert_eq!(a.asked(), [], "it lacks a committed record");
+    holds(&mut a, 301, last);
+    a.tick(at(400));
+    assert_eq!(a.asked(), [ProposalKind::Grow]);
+
+    write_much(&mut a, 401);
+    holds(&mut a, 402, Seq(last.0 + 2));
+    assert_eq!(a.acknowledged().len(), 2);
+}
+
+#[test]
+fn a_released_write_waits_again_once_kvdb_is_asked_to_add_the_joiner() {
+    let mut a = copied_from(1);
+    holds(&mut a, 211, Seq(1));
+    let seq = write(&mut a, at(220), 1);
+    has_copied(&mut a, 300);
+    assert_eq!(a.asked(), [ProposalKind::Grow]);
+    a.persist(at(301));
+    assert_eq!(a.acknowledged(), []);
+    holds(&mut a, 302, seq);
+    assert_eq!(a.acknowledged(), [ClientOp(1)]);
+}
+
+#[test]
 fn a_joiner_that_falls_behind_and_is_late_is_told_to_stop() {
     let mut a = copied_from(1);
     holds(&mut a, 211, Seq(1));
