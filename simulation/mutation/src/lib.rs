@@ -182,6 +182,8 @@ pub enum Mutation {
     TrustEmptyLevel,
     /// A move's new replica keeps blocks that nothing can verify, and so never joins.
     SpareHalfCopiedSuccessor,
+    /// An idle replica reserves its ballast again instead of giving it back.
+    LeakBallast,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -259,7 +261,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 111] = [
+    pub const ALL: [Mutation; 112] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -347,6 +349,7 @@ impl Mutation {
         Mutation::ForceUncommittedEntries,
         Mutation::TrustEmptyLevel,
         Mutation::SpareHalfCopiedSuccessor,
+        Mutation::LeakBallast,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

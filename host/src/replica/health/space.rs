@@ -11,6 +11,7 @@ use crate::wire::{COPY_BLOCKS_MAX, Copying};
 use bytes::Bytes;
 use isthmus_engine::{BlockRange, NodeId, Position, Seq, Time};
 use isthmus_journal::Disk;
+use isthmus_mutation::Mutation;
 use isthmus_volume::{EXTENT_BLOCKS, Steps, StoreEvent, ballast_for};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -278,7 +279,10 @@ impl<R> Replica<R> {
         self.space.idle = Some((now + BALLAST_KEPT, position));
         if seen == position && self.requests.count() == 0 && self.slots_needed(&[]) == 0 {
             self.space.idle = None;
-            self.store.give_spare_slots_back(kept);
+            match Mutation::LeakBallast.is_on() {
+                true => self.space.wanted = 2 * self.store.slots_ready(),
+                false => self.store.give_spare_slots_back(kept),
+            }
             self.works.wake();
         }
     }
