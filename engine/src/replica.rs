@@ -300,8 +300,16 @@ impl Replica {
         // Without the epochs of those entries, too: replaying them notes these again.
         let mut history = self.log.history().clone();
         history.cut(self.log.committed());
+        // A restart infers its promise from the primary named here. kvdb can end that primary before the promise ends (I3).
+        let mut configuration = self.configuration.clone();
+        if let Some(given) = self.given
+            && !Mutation::CheckpointForgetsPromise.is_on()
+        {
+            let promised = configuration.in_sync.iter().find(|it| it.node == given.to);
+            configuration.primary = configuration.primary.or(promised.copied());
+        }
         Durable {
-            configuration: self.configuration.clone(),
+            configuration,
             history,
             committed: self.log.committed(),
             tail: Vec::new(),

@@ -184,6 +184,8 @@ pub enum Mutation {
     SpareHalfCopiedSuccessor,
     /// An idle replica reserves its ballast again instead of giving it back.
     LeakBallast,
+    /// A checkpoint omits a primary that kvdb has ended, although a promise to it is still out.
+    CheckpointForgetsPromise,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -261,7 +263,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 112] = [
+    pub const ALL: [Mutation; 113] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -350,6 +352,7 @@ impl Mutation {
         Mutation::TrustEmptyLevel,
         Mutation::SpareHalfCopiedSuccessor,
         Mutation::LeakBallast,
+        Mutation::CheckpointForgetsPromise,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,
