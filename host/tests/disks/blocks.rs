@@ -167,6 +167,26 @@ fn a_resync_of_layers_never_leaves_older_data_in_the_place_of_a_bad_block() {
     }
 }
 
+#[test]
+fn a_resync_does_not_mark_restored_zeroes_as_bad() {
+    let mut world = served(38);
+    // The last record stays in doubt, so this limits the resync to one block.
+    world.write(0, 1, 5, 1, 8).unwrap();
+    world.crash(1);
+    world.run_until("alone", |it| !it.is_in_set(1, 1));
+    world.write(0, 1, 5, 1, 0).unwrap();
+    world.checkpoint(0);
+    for page in world.disk(0).page_offsets(DATA) {
+        world.disk(0).flip_bit(DATA, page, 0);
+    }
+    world.start(1);
+    world.run_until("it is back", |it| it.is_in_set(1, 1));
+    assert_eq!(world.status(1, 1).bad_blocks, 0);
+    world.detach(0, 1);
+    world.attach(1, 1);
+    assert!(world.holds(1, 1, 5, 1, 0));
+}
+
 /// The only member writes `block`, and then loses all headers, and with them the checksums. The other node returns.
 fn comes_back_to_lost_headers(block: u64) -> World {
     let mut world = served(36);

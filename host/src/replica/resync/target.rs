@@ -465,7 +465,9 @@ impl<R> Replica<R> {
             changes.extend(question.zeroes(volume, answer));
         }
         let lost = question.lost(bad, expected);
+        // A block that held zeroes is intact once zeroes are written over it.
         let lost_blocks: Vec<u64> = (lost.iter().flatten())
+            .filter(|(range, payload)| !payload.is_sound(volume, *range))
             .map(|(range, _)| range.start)
             .collect();
         let is_settled = lost.is_some();
