@@ -162,6 +162,7 @@ mod searching {
                 | Mutation::RestoreSkipsZeroes
                 | Mutation::FlattenOnlyTheVolume
                 | Mutation::TrustEqualLogs
+                | Mutation::LeakBallast
                 | Mutation::WaitForDeletedOrigin
                 | Mutation::PauseAsLongAsTheHang
         )
@@ -200,7 +201,9 @@ mod searching {
             | Mutation::ForceUncommittedEntries
             | Mutation::TrustEmptyLevel
             | Mutation::WaitForSavedRun => "kvdb-restores",
-            Mutation::GiveUpOriginalsGrants | Mutation::CommitUnseenEntries => "rollbacks",
+            Mutation::GiveUpOriginalsGrants
+            | Mutation::CommitUnseenEntries
+            | Mutation::CheckpointForgetsPromise => "rollbacks",
             Mutation::ElectAloneAtOnce => "versions",
             Mutation::IgnoreOverdueRequests => "sick-disk",
             Mutation::AcceptLossUnasked | Mutation::CountStaleReplicas => "operations",
