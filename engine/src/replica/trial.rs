@@ -36,7 +36,7 @@ const BACKLOG_BLOCKS_MAX: u64 = 4096;
 const BACKLOG_LATE: u64 = 4;
 /// How exactly that is known.
 const MARK_BLOCKS: u64 = 64;
-/// An awaited joiner persists this many blocks for each one released to clients. Clients get half of its throughput, and the rest shrinks the backlog.
+/// An awaited joiner persists this many blocks for each one released to clients. Clients get up to half of its throughput, and the rest shrinks the backlog.
 const CATCH_UP_RATIO: u64 = 2;
 
 /// What a primary remembers of another replica, in the set or not.
