@@ -3,7 +3,10 @@
 use crate::facts::Facts;
 use isthmus_api::{ByteRange, FaultKind, Remedy, Replica, VolumeRole};
 use isthmus_catalog::{Level, OnPeerLoss};
-use isthmus_engine::{NodeId, VolumeId};
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+
+/// A secondary applies a snapshot's record a little after the snapshot is ready.
+const SNAPSHOT_GRACE_MS: u64 = 10_000;
 
 /// Whether the node's replica has lost records from its journal.
 pub fn has_lost_records(facts: &Facts, node: NodeId, volume: VolumeId) -> bool {
@@ -60,6 +63,41 @@ pub fn degrade(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
             "I/O goes on without the replica on {}, which is copied again; set `suspend` again once it is in sync",
             facts.node_name(lost)
         ),
+    })
+}
+
+/// The way forward if every in-sync replica has bad blocks.
+pub fn rewrite(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
+    let is_bad = |node| {
+        facts
+            .runtime(node, volume)
+            .is_some_and(|it| it.disk.bad_blocks > 0)
+    };
+    members(facts, volume).all(is_bad).then(|| Remedy {
+        command: "if the ranges above stay bad, write them again from a backup".to_owned(),
+        consequence: "they are readable again, and a resync that waits for them goes on".to_owned(),
+    })
+}
+
+/// The name of the oldest snapshot that this replica lacks although it is in sync. No resync will bring it.
+pub fn missing_snapshot(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<&str> {
+    let id = SnapshotId(facts.runtime(node, volume)?.images?.missing_snapshot?);
+    let snapshot = facts.catalog.snapshots.get(&id)?;
+    let is_due = facts.now_ms.abs_diff(snapshot.created_ms) >= SNAPSHOT_GRACE_MS;
+    (is_due && !snapshot.is_deleted && is_member(facts, node, volume)).then_some(&snapshot.name)
+}
+
+/// The way forward if an in-sync replica lacks a snapshot.
+pub fn delete_snapshot(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
+    members(facts, volume).find_map(|node| {
+        let name = missing_snapshot(facts, node, volume)?;
+        Some(Remedy {
+            command: format!("domain-ctl delete snapshot {name}"),
+            consequence: format!(
+                "removes a snapshot that {} lacks; if you need it, first copy it from a node that `describe snapshot {name}` shows as Held",
+                facts.node_name(node)
+            ),
+        })
     })
 }
 

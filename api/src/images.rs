@@ -27,4 +27,7 @@ pub struct ImagesRuntime {
     /// Set while the replica of a clone can't read its origin.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub origin_missing: bool,
+    /// The id of the oldest ready snapshot that this replica lacks, unless it is being resynced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_snapshot: Option<u64>,
 }

@@ -321,3 +321,27 @@ async fn a_node_that_answers_on_any_path_is_not_to_be_started() {
     });
     assert!(!advice().await, "it answers the witness over TCP");
 }
+
+#[tokio::test]
+async fn a_resync_from_bad_blocks_is_not_left_to_waiting() {
+    let memory = healthy().await;
+    shrink_to_a1(&memory);
+    says(&memory, 1, |said| {
+        said.volumes[0].disk.bad_blocks = 1;
+        said.volumes[0].absent = vec![ReplicaProgress {
+            node: 2,
+            resyncing: true,
+            dirty_bytes: 4096,
+            done_bytes: 0,
+            total_bytes: 4096,
+            bytes_per_second: 0,
+            since_ms: None,
+            slow: None,
+        }];
+    });
+    let findings = verdict(&memory).await.findings;
+    let resync = findings.iter().find(|it| it.text.contains("resyncing"));
+    assert_eq!(resync.unwrap().next, "domain-ctl explain volume demo");
+    let remedies = get(&memory, "/v1/volumes/demo/explain").await.1["remedies"].to_string();
+    assert!(remedies.contains("write them again"), "{remedies}");
+}

@@ -45,6 +45,8 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     if remedies.is_empty() {
         remedies = overdue::remedies(facts, id, record);
     }
+    remedies.extend(last_copy::rewrite(facts, id));
+    remedies.extend(last_copy::delete_snapshot(facts, id));
     remedies.extend(far::remedies(&facts.whole_catalog, id));
     remedies.extend(story.distant_primary().map(|(_, remedy)| remedy));
     let mut said = BTreeSet::new();

@@ -8,6 +8,7 @@ use isthmus_api::{
 use isthmus_catalog::Catalog;
 use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time, VolumeId};
 use isthmus_host::{CopyProgress, VolumeStatus};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// One moment on both clocks. The host counts by a clock that starts with the machine; people read the wall's.
@@ -132,9 +133,17 @@ fn summary(status: &VolumeStatus, catalog: &Catalog) -> Option<ImagesRuntime> {
         flattening: images.flattening.map(|it| progress(it.progress)),
         bad_origin_offset: (images.flattening).and_then(|it| Some(it.bad_block? * BLOCK_BYTES)),
         origin_missing: images.lacks_origin,
+        missing_snapshot: missing_snapshot(status, catalog),
     };
     let is_clone = (catalog.volumes.get(&status.volume)).is_some_and(|it| it.origin.is_some());
     (is_clone || summary != ImagesRuntime::default()).then_some(summary)
+}
+
+fn missing_snapshot(status: &VolumeStatus, catalog: &Catalog) -> Option<u64> {
+    let held = BTreeSet::from_iter(status.images.held.iter().map(|it| it.snapshot));
+    let (id, _) = (catalog.snapshots.of(status.volume))
+        .find(|(id, it)| it.is_ready() && !it.is_deleted && !held.contains(id))?;
+    status.whole.then_some(id.0)
 }
 
 fn ms(duration: Duration) -> u64 {

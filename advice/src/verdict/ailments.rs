@@ -3,7 +3,7 @@
 use super::groups::{Ailment, Groups};
 use super::silence::{self, Silences};
 use crate::facts::Facts;
-use crate::{causes, differences, majority, overdue, replicas, volumes};
+use crate::{causes, differences, last_copy, majority, overdue, replicas, volumes};
 use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     Finding, NodeProblemKind, OlderCopy, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
@@ -37,6 +37,7 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
         for (replica, node) in shown.replicas.iter().zip(&record.replicas) {
             safety.add(shown, case.bad_blocks(replica, *node));
             safety.add(shown, case.lack(replica, *node));
+            safety.add(shown, case.missing_snapshot(replica, *node));
             safety.add(shown, case.no_older_copy(replica, *node));
         }
     }
@@ -205,6 +206,12 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
 })
     }
 
+    fn missing_snapshot(&self, replica: &Replica, node: NodeId) -> Option<Ailment> {
+        let name = last_copy::missing_snapshot(self.facts, node, self.id)?;
+        let text = format!("[lacks|lack] snapshot {name} on {}", replica.node);
+        Some(Ailment::new(Warning, text, self.explain()).at(node, None))
+    }
+
     fn difference(&self) -> Option<Ailment> {
         differences::are_known(self.facts, self.id, self.record).then(|| {
             let text = "[has|have] in-sync replicas that hold different data";
@@ -240,7 +247,10 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
                 ..
             } => {
                 let text = format!("[is|are] resyncing to {name}");
-                let next = "wait, and take no node down: domain-ctl status --watch";
+                let next = match last_copy::rewrite(facts, self.id) {
+                    Some(_) => self.explain(),
+                    None => "wait, and take no node down: domain-ctl status --watch".to_owned(),
+                };
                 Ailment {
                     progress: [done_bytes, total_bytes, bytes_per_second],
                     ..Ailment::new(Warning, text, next).at(node, None)

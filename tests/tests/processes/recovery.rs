@@ -89,6 +89,39 @@ fn a_survivor_goes_on_alone_with_every_acknowledged_write_and_the_others_follow(
 }
 
 #[test]
+fn status_warns_of_a_snapshot_that_an_in_sync_replica_lacks() {
+    let mut cluster = Cluster::start(&Options::with_volume(4 << 20));
+    cluster.done(&["create", "snapshot", "kept", "--volume", DEMO]);
+    cluster.kill(Node::B1);
+    cluster.done(&["create", "snapshot", "lost", "--volume", DEMO]);
+    cluster.kill(Node::A1);
+    cluster.start_node(Node::B1);
+    wait_until("kvdb has a majority", SOON, || {
+        let status: Status = cluster.get_at(Node::B1, &["status"])?;
+        status.observed.confirmed.then_some(())
+    });
+    cluster.done(&[
+        "deactivate",
+        "clusterdomain",
+        "site-a",
+        "--accept-data-loss",
+        "--wait",
+    ]);
+
+    let warning = || {
+        let status: Status = cluster.get_at(Node::B1, &["status"]).unwrap();
+        let mut texts = status.verdict?.findings.into_iter().map(|it| it.text);
+        texts.find(|text| text.contains("lacks snapshot"))
+    };
+    let text = wait_until("status warns", SOON, warning);
+    assert!(text.contains("demo lacks snapshot lost on b1"), "{text}");
+    let why = cluster.done(&["explain", "volume", DEMO]);
+    assert!(why.contains("delete snapshot lost"), "{why}");
+    cluster.done(&["delete", "snapshot", "lost"]);
+    assert_eq!(warning(), None);
+}
+
+#[test]
 fn a_saved_kvdb_is_restored_and_what_the_replicas_got_since_is_kept() {
     let mut cluster = Cluster::start(&Options::with_volume(64 << 20));
     let history = history(0x5a7e);
