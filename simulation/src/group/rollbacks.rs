@@ -15,15 +15,22 @@ const LOOKS_BEHIND: u32 = 100;
 #[derive(Debug)]
 pub struct MemberCopy {
     disk: SharedDisk,
+    point: CopyPoint,
+}
+
+/// The state of a member when its disk was copied.
+#[derive(Clone, Copy, Debug)]
+struct CopyPoint {
     taken: u64,
+    applied: Option<u64>,
     is_of_learner: bool,
 }
 
 /// What is true of a member's past, whatever it believes.
 #[derive(Debug, Default)]
 pub(super) struct Past {
-    /// If its disk ever went back: when the last copy was taken, and whether the member was a learner then.
-    copied: Option<(u64, bool)>,
+    /// The last copy that its disk went back to, if any.
+    copied: Option<CopyPoint>,
     /// Whether it did, and the member has not applied a start of its own since.
     pub is_forgetful: bool,
     /// Looks that found it forgetful, calling, and somebody out of its reach.
@@ -41,8 +48,14 @@ impl Group {
     pub fn copy_disk(&mut self, index: usize) -> MemberCopy {
         MemberCopy {
             disk: self.members[index].disk.snapshot(self.random.next_u64()),
-            taken: self.now(),
-            is_of_learner: !self.voters.contains(&self.members[index].node),
+            point: CopyPoint {
+                taken: self.now(),
+                applied: self
+                    .metrics(index)
+                    .and_then(|it| it.last_applied)
+                    .max(self.members[index].past.applied),
+                is_of_learner: !self.voters.contains(&self.members[index].node),
+            },
         }
     }
 
@@ -55,7 +68,7 @@ impl Group {
         );
         member.disk = copy.disk.snapshot(self.random.next_u64());
         member.past = Past {
-            copied: Some((copy.taken, copy.is_of_learner)),
+            copied: Some(copy.point),
             is_forgetful: true,
             ..Past::default()
         };
@@ -77,9 +90,14 @@ impl Group {
     /// All disks were restored: the history goes on from a revision that was committed before any of them was copied.
     pub fn rewind(&mut self, revision: u64) {
         self.history_of(0).lock().rewind(revision);
-        // What only a learner's copy holds is lost.
-        let newest = self.members.iter().filter_map(|it| it.past.copied).max();
-        self.may_fork |= newest.is_some_and(|(_, is_of_learner)| is_of_learner);
+        // What only a learner's copy holds is lost. A later copy of a voter may hold less, if that voter was behind.
+        let copies = || self.members.iter().filter_map(|it| it.past.copied);
+        let newest = copies().max_by_key(|it| (it.taken, it.is_of_learner));
+        let furthest = copies().max_by_key(|it| (it.applied, !it.is_of_learner));
+        self.may_fork |= newest
+            .into_iter()
+            .chain(furthest)
+            .any(|it| it.is_of_learner);
     }
 
     /// Whether kvdb has lost what it had committed, where it may. Nothing is promised of what rests on it then.

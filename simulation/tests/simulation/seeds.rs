@@ -314,6 +314,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             1_808_624_116_069,
             Style::Streams,
         ),
+        (
+            "only the copy of a learner holds a commit",
+            28_000_014_349,
+            Style::Streams,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
