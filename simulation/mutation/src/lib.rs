@@ -186,6 +186,8 @@ pub enum Mutation {
     LeakBallast,
     /// A checkpoint omits a primary that kvdb has ended, although a promise to it is still out.
     CheckpointForgetsPromise,
+    /// The catalog ends the move of an incomplete replica although the successor has just left the in-sync set.
+    FinishMoveUnchecked,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -263,7 +265,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 113] = [
+    pub const ALL: [Mutation; 114] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -353,6 +355,7 @@ impl Mutation {
         Mutation::SpareHalfCopiedSuccessor,
         Mutation::LeakBallast,
         Mutation::CheckpointForgetsPromise,
+        Mutation::FinishMoveUnchecked,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

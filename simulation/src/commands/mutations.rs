@@ -183,6 +183,7 @@ mod searching {
         Some(match mutation {
             Mutation::FinishMoveEarly
             | Mutation::WaitForLostBlocks
+            | Mutation::FinishMoveUnchecked
             | Mutation::SpareHalfCopiedSuccessor
             | Mutation::DemandFlawlessSuccessor => "evacuations",
             Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => "rebuilds",

@@ -4,10 +4,12 @@ use super::completed;
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
 use crate::command::MoveStep;
+use crate::level::Level;
 use crate::record::{
     Catalog, EvacuationJob, JobId, JobKind, JobOutcome, JobRecord, MovedReplica, Purpose, Switch,
 };
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_mutation::Mutation;
 
 impl Catalog {
     /// Whether an evacuation moves the volume. A deleted one moves only if a live volume is of its family; the others are erased when
@@ -90,7 +92,16 @@ impl Catalog {
                 Ok(outcome)
             }
             MoveStep::Finish(to) if successor == Some(to) => {
-                // Refused unless the successor is in the set.
+                // The successor may have left the set since the controller looked. `remove_replica` notices that only if the old replica
+                // is complete. Below level 4, every node must decide as 0.3 does.
+                if self.level >= Level::FOURTH
+                    && !record.in_sync.iter().any(|member| member.node == to)
+                    && !Mutation::FinishMoveUnchecked.is_on()
+                    && !Mutation::FinishMoveEarly.is_on()
+                    && !Mutation::RebuildWithoutSource.is_on()
+                {
+                    return Err(refusal());
+                }
                 let outcome = self.remove_replica(volume, old, &[to].into(), at_ms)?;
                 if switch.is_some_and(|it| !it.has_clients) {
                     self.volumes.set_relocation(volume, None);
