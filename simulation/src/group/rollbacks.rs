@@ -110,17 +110,18 @@ impl Group {
     /// only a learner still has.
     #[must_use]
     pub fn needs_operator(&self) -> bool {
-        // A member that is a learner by its own log does not vote, whatever the last leader has said.
-        let mut voters = self.voters.iter().filter_map(|node| {
-            let index = node.0 as usize - 1;
-            let is_learner = self
-                .metrics(index)
-                .is_some_and(|it| it.learners.contains(node));
-            (!is_learner).then_some(&self.members[index].past)
-        });
+        let voters = || (self.voters.iter()).map(|node| node.0 as usize - 1);
+        let is_stuck = |index: usize| self.members[index].past.looks_behind >= LOOKS_BEHIND;
         (0..self.members.len()).any(|index| self.admission(index) == Some(Admission::Outvoted))
-            || (voters.clone().any(|past| past.is_forgetful)
-                && voters.all(|past| past.looks_behind >= LOOKS_BEHIND))
+            || (voters().any(|index| self.members[index].past.is_forgetful)
+                && voters().any(is_stuck)
+                && voters().all(|index| is_stuck(index) || self.acts_as_learner(index)))
+    }
+
+    /// A member that is a learner by its own log does not vote, whatever the last leader has said.
+    fn acts_as_learner(&self, index: usize) -> bool {
+        let node = self.members[index].node;
+        (self.metrics(index)).is_some_and(|it| it.learners.contains(&node))
     }
 
     /// How far a member takes part, if it runs.

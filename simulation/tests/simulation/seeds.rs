@@ -319,6 +319,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             28_000_014_349,
             Style::Streams,
         ),
+        (
+            "the sole voter goes back to when it was a learner",
+            1_808_638_088_202,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
