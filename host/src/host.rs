@@ -32,9 +32,10 @@ use crate::writers::Submission;
 use bytes::Bytes;
 use chores::Chores;
 use closed::{answer_for_closed, say_unable};
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, Level};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Lsn, OpId};
+use isthmus_mutation::Mutation;
 use marks::Marking;
 use schedule::{Needs, Schedule};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -459,9 +460,17 @@ impl<D: Disk, R> Host<D, R> {
 
     /// Whether the replica lacks records that it has acknowledged. The node has to end then.
     fn has_gone_back(&self, volume: VolumeId, outputs: &mut Outputs<R>) -> bool {
-        let is_short = (self.replicas.get(&volume)).is_some_and(|it| it.engine().is_short());
+        let engine = self.replicas.get(&volume).map(Replica::engine);
+        let Some(engine) = engine.filter(|it| it.is_short()) else {
+            return false;
+        };
+        // An accepted loss drops the mark, and may leave this stopped replica as the only member. Only a new incarnation can be recovered.
+        let is_overtaken = self.catalog.level >= Level::SECOND
+            && (self.catalog.volumes.get(&volume))
+                .is_some_and(|it| it.epoch > engine.configuration().epoch)
+            && !Mutation::ForgetRollbackWithMark.is_on();
         // Without a mark the members were never reconciled, and may differ.
-        let has_gone_back = is_short && self.catalog.mark(volume).is_some();
+        let has_gone_back = is_overtaken || self.catalog.mark(volume).is_some();
         if has_gone_back {
             outputs.went_back = Some(volume);
         }

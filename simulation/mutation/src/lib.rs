@@ -188,6 +188,8 @@ pub enum Mutation {
     CheckpointForgetsPromise,
     /// The catalog ends the move of an incomplete replica although the successor has just left the in-sync set.
     FinishMoveUnchecked,
+    /// A rolled-back replica stays stopped if an accepted loss has just dropped its mark.
+    ForgetRollbackWithMark,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -265,7 +267,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 114] = [
+    pub const ALL: [Mutation; 115] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -356,6 +358,7 @@ impl Mutation {
         Mutation::LeakBallast,
         Mutation::CheckpointForgetsPromise,
         Mutation::FinishMoveUnchecked,
+        Mutation::ForgetRollbackWithMark,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

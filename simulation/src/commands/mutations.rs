@@ -204,6 +204,7 @@ mod searching {
             | Mutation::WaitForSavedRun => "kvdb-restores",
             Mutation::GiveUpOriginalsGrants
             | Mutation::CommitUnseenEntries
+            | Mutation::ForgetRollbackWithMark
             | Mutation::CheckpointForgetsPromise => "rollbacks",
             Mutation::ElectAloneAtOnce => "versions",
             Mutation::IgnoreOverdueRequests => "sick-disk",
