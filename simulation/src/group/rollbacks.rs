@@ -112,10 +112,16 @@ impl Group {
     pub fn needs_operator(&self) -> bool {
         let voters = || (self.voters.iter()).map(|node| node.0 as usize - 1);
         let is_stuck = |index: usize| self.members[index].past.looks_behind >= LOOKS_BEHIND;
+        let is_out = |index: usize| is_stuck(index) || self.acts_as_learner(index);
+        // A voter that never had the entry gets no vote from a majority that waits for it.
+        let cannot_win = |index: usize| {
+            voters().filter(|it| is_out(*it)).count() * 2 >= self.voters.len()
+                && self.members[index].past.applied < self.history_of(0).lock().last_index()
+        };
         (0..self.members.len()).any(|index| self.admission(index) == Some(Admission::Outvoted))
             || (voters().any(|index| self.members[index].past.is_forgetful)
                 && voters().any(is_stuck)
-                && voters().all(|index| is_stuck(index) || self.acts_as_learner(index)))
+                && voters().all(|index| is_out(index) || cannot_win(index)))
     }
 
     /// A member that is a learner by its own log does not vote, whatever the last leader has said.

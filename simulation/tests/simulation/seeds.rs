@@ -324,6 +324,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             1_808_638_088_202,
             Style::Swarm,
         ),
+        (
+            "two voters go back, and the third was cut off",
+            26_000_027_137,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
