@@ -2,23 +2,19 @@
 
 use crate::facts::Facts;
 use isthmus_api::{Overdue, Remedy};
-use isthmus_catalog::VolumeRecord;
 use isthmus_engine::{NodeId, VolumeId};
 
 /// The volume's oldest overdue request, and its node. Any replica may have one, because any serves snapshots.
-pub fn oldest<'a>(
-    facts: &'a Facts,
-    id: VolumeId,
-    record: &VolumeRecord,
-) -> Option<(NodeId, &'a Overdue)> {
-    let of = |node: &NodeId| Some((*node, facts.runtime(*node, id)?.overdue.as_ref()?));
-    let all = record.replicas.iter().filter_map(of);
+/// That includes a replica which the catalog has removed while its disk hangs.
+pub fn oldest(facts: &Facts, id: VolumeId) -> Option<(NodeId, &Overdue)> {
+    let nodes = facts.observations.iter();
+    let all = nodes.filter_map(|(node, seen)| Some((*node, seen.replica(id)?.overdue.as_ref()?)));
     all.min_by_key(|(_, overdue)| overdue.since_ms)
 }
 
 /// A line for `explain`.
-pub fn fact(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<String> {
-    let (node, overdue) = oldest(facts, id, record)?;
+pub fn fact(facts: &Facts, id: VolumeId) -> Option<String> {
+    let (node, overdue) = oldest(facts, id)?;
     Some(format!(
         "a request at {} has waited {} s for {}; {}",
         facts.node_name(node),
@@ -32,8 +28,8 @@ pub fn fact(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Option<String
 }
 
 /// What to do if nothing else explains the wait.
-pub fn remedies(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Vec<Remedy> {
-    let Some((node, overdue)) = oldest(facts, id, record) else {
+pub fn remedies(facts: &Facts, id: VolumeId) -> Vec<Remedy> {
+    let Some((node, overdue)) = oldest(facts, id) else {
         return Vec::new();
     };
     let remedy = |command: String, consequence: &str| Remedy {

@@ -43,7 +43,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     }
     remedies.extend(differences::remedies(facts, id, record));
     if remedies.is_empty() {
-        remedies = overdue::remedies(facts, id, record);
+        remedies = overdue::remedies(facts, id);
     }
     remedies.extend(last_copy::rewrite(facts, id));
     remedies.extend(last_copy::delete_snapshot(facts, id));
@@ -80,7 +80,7 @@ impl Story<'_> {
                 self.facts.now_ms.saturating_sub(since_ms) / 1000
             )
         }));
-        facts.extend(overdue::fact(self.facts, self.id, self.record));
+        facts.extend(overdue::fact(self.facts, self.id));
         facts.extend(self.path_faults().map(|it| it.reason));
         let catalog = &self.facts.whole_catalog;
         facts.extend(far::facts(catalog, self.id));

@@ -106,7 +106,7 @@ impl Case<'_> {
 
     /// A request that a replica has seen waiting, for whatever cause.
     fn overdue(&self) -> Option<Ailment> {
-        let (node, overdue) = overdue::oldest(self.facts, self.id, self.record)?;
+        let (node, overdue) = overdue::oldest(self.facts, self.id)?;
         let (level, text) = match overdue.stalled {
             true => (Down, "[is|are] stalled"),
             false => (Warning, "[is|are] slow"),
