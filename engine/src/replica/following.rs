@@ -109,7 +109,8 @@ impl Replica {
             },
             dirty,
         };
-        if self.whole && self.log.end() > Seq::ZERO {
+        // A replica without records is a usable copy too, and an accepted loss may be about to name it.
+        if self.whole && (self.log.end() > Seq::ZERO || !Mutation::KeepNoUnwrittenCopy.is_on()) {
             let (history, end) = (Box::new(self.log.history().clone()), self.log.end());
             effects.push(Effect::LogEnds { history, end });
         }

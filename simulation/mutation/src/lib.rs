@@ -190,6 +190,8 @@ pub enum Mutation {
     FinishMoveUnchecked,
     /// A rolled-back replica stays stopped if an accepted loss has just dropped its mark.
     ForgetRollbackWithMark,
+    /// A whole replica without records keeps no older copy during its resync.
+    KeepNoUnwrittenCopy,
     /// A record names the place of its blocks before they are durable there.
     NameBlocksTooEarly,
     /// A checkpoint frees a successor that records in doubt name.
@@ -267,7 +269,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 115] = [
+    pub const ALL: [Mutation; 116] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -359,6 +361,7 @@ impl Mutation {
         Mutation::CheckpointForgetsPromise,
         Mutation::FinishMoveUnchecked,
         Mutation::ForgetRollbackWithMark,
+        Mutation::KeepNoUnwrittenCopy,
         Mutation::NameBlocksTooEarly,
         Mutation::ReuseNamedSuccessor,
         Mutation::ReuseReplayedSuccessor,

@@ -163,6 +163,7 @@ mod searching {
                 | Mutation::FlattenOnlyTheVolume
                 | Mutation::TrustEqualLogs
                 | Mutation::LeakBallast
+                | Mutation::KeepNoUnwrittenCopy
                 | Mutation::WaitForDeletedOrigin
                 | Mutation::PauseAsLongAsTheHang
         )
