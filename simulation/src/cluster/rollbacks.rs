@@ -25,6 +25,8 @@ struct Snapshot {
     taken: Stamp,
     /// What was committed then.
     catalog: Arc<Catalog>,
+    /// The writes that its replicas may have lacked even then, after an earlier rollback.
+    lacking: BTreeMap<VolumeId, Loss>,
 }
 
 /// What is true of the nodes' pasts.
@@ -81,6 +83,10 @@ impl Simulation {
             replicas: (index != WITNESS).then(|| self.nodes[index].disk_mut().snapshot(seed)),
             taken: self.checkers.stamp(),
             catalog: Arc::clone(self.kvdb.catalog()),
+            lacking: (self.rollbacks.lacking.iter())
+                .filter(|((of, _), _)| *of == index)
+                .map(|((_, volume), loss)| (*volume, *loss))
+                .collect(),
         };
         self.rollbacks.snapshots.insert(index, snapshot);
     }
@@ -141,6 +147,10 @@ impl Simulation {
             let then = snapshot.catalog.volumes.get(volume);
             let member = then.filter(|record| record.opened_set.contains(&replica));
             let loss = member.map_or(Loss::Accepted, |record| snapshot.loss(record));
+            let loss = snapshot
+                .lacking
+                .get(volume)
+                .map_or(loss, |it| loss.max(*it));
             let lacking = self
                 .rollbacks
                 .lacking

@@ -329,6 +329,16 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             26_000_027_137,
             Style::Swarm,
         ),
+        (
+            "a rolled-back disk is copied, and restored again",
+            1_808_642_194_127,
+            Style::Swarm,
+        ),
+        (
+            "the sole voter and its predecessor go back",
+            1_808_642_191_430,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
