@@ -139,5 +139,9 @@ impl Drop for Process {
         // It may have ended already.
         let _ = self.0.kill();
         let _ = self.0.wait();
+        // libfaketime removes these only at a regular exit, and `faketime` fails if it later gets the same process id.
+        for name in ["faketime_shm", "sem.faketime_sem"] {
+            let _ = fs::remove_file(format!("/dev/shm/{name}_{}", self.0.id()));
+        }
     }
 }

@@ -57,7 +57,9 @@ fn row_17_jumps_of_the_wall_clocks_have_no_effect() {
     );
     assert_eq!(volume.in_sync, ["a1", "b1"]);
     // A failover between sites whose clocks are years apart.
+    let semaphore = format!("/dev/shm/sem.faketime_sem_{}", cluster.process_id(Node::A1));
     cluster.kill(Node::A1);
+    assert!(!std::fs::exists(&semaphore).unwrap(), "{semaphore} leaked");
     let _ = load.join();
     cluster.deactivate(Node::A1);
     check_at(&cluster, Node::B1, &history, REGION_SECTORS);
