@@ -5,7 +5,7 @@ use isthmus_api::{
     Overwritten, Progress, ReplicaFault, ReplicaProgress, ScrubState, SlowReplica, VolumeRole,
     VolumeRuntime,
 };
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, SnapshotRecord};
 use isthmus_engine::{BLOCK_BYTES, NodeId, Standing, Time, VolumeId};
 use isthmus_host::{CopyProgress, VolumeStatus};
 use std::collections::BTreeSet;
@@ -141,8 +141,14 @@ fn summary(status: &VolumeStatus, catalog: &Catalog) -> Option<ImagesRuntime> {
 
 fn missing_snapshot(status: &VolumeStatus, catalog: &Catalog) -> Option<u64> {
     let held = BTreeSet::from_iter(status.images.held.iter().map(|it| it.snapshot));
-    let (id, _) = (catalog.snapshots.of(status.volume))
-        .find(|(id, it)| it.is_ready() && !it.is_deleted && !held.contains(id))?;
+    // A secondary whose primary died holds its last records in doubt until the next promotion.
+    let is_in_doubt = |snapshot: &SnapshotRecord| {
+        let cut = snapshot.members.get(&status.volume).and_then(|it| it.cut);
+        cut.is_some_and(|it| status.committed < it.position.seq && it.position.seq <= status.end)
+    };
+    let (id, _) = (catalog.snapshots.of(status.volume)).find(|(id, it)| {
+        it.is_ready() && !it.is_deleted && !held.contains(id) && !is_in_doubt(it)
+    })?;
     status.whole.then_some(id.0)
 }
 

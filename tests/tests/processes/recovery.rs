@@ -6,6 +6,7 @@ use crate::processes::rounds::{
 use isthmus_api::{KvdbSnapshot, Status, VolumeRecovery};
 use tests::Node;
 use tests::cluster::{Cluster, Options};
+use tests::nbd::Session;
 use tests::patience::wait_until;
 
 const SECTORS: u64 = (64 << 20) / 512;
@@ -119,6 +120,26 @@ fn status_warns_of_a_snapshot_that_an_in_sync_replica_lacks() {
     assert!(why.contains("delete snapshot lost"), "{why}");
     cluster.done(&["delete", "snapshot", "lost"]);
     assert_eq!(warning(), None);
+}
+
+#[test]
+fn a_snapshot_is_not_called_missing_if_the_primary_dies_just_after_it() {
+    let mut options = Options::with_volume(4 << 20).with_wall_clocks();
+    // An idle secondary hears of a commit only when the lease is renewed.
+    options.timing.lease_ms = 10_000;
+    let mut cluster = Cluster::start(&options);
+    let _client = Session::open(&cluster.nbd(Node::A1), DEMO).unwrap();
+    cluster.done(&["create", "snapshot", "last", "--volume", DEMO]);
+    cluster.kill(Node::A1);
+    // Past the grace period of a new snapshot.
+    cluster.set_wall_clock(Node::B1, 60);
+
+    let verdict = wait_until("kvdb has a majority", SOON, || {
+        let status: Status = cluster.get_at(Node::B1, &["status"])?;
+        status.verdict.filter(|_| status.observed.confirmed)
+    });
+    let mut texts = verdict.findings.iter().map(|it| &it.text);
+    assert_eq!(texts.find(|text| text.contains("lacks snapshot")), None);
 }
 
 #[test]
