@@ -92,7 +92,12 @@ impl Simulation {
                 other == index
                     || (node.session_with(*other).is_some() && !self.links.is_cut(*index, *other))
             };
-            takes_part && node.answers() && !node.disk_is_bad && members.iter().all(reaches)
+            // A restarted node serves only once kvdb has noted its start. The rule `liveness` checks that it does.
+            takes_part
+                && node.registered
+                && node.answers()
+                && !node.disk_is_bad
+                && members.iter().all(reaches)
         };
         let slows_down = |planned: &PlannedFault| {
             let (node, for_us) = match planned.fault {

@@ -339,6 +339,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             1_808_642_191_430,
             Style::Swarm,
         ),
+        (
+            "restarted members wait for a kvdb that lost a commit",
+            1_808_669_623_282,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
