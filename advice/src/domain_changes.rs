@@ -5,7 +5,9 @@ use crate::facts::Facts;
 use crate::older_copies;
 use crate::rejection::Rejection;
 use isthmus_api::{DomainChange, DomainChanged, UpdateAction};
-use isthmus_catalog::{Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState};
+use isthmus_catalog::{
+    Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState, Level,
+};
 use isthmus_engine::{DomainId, NodeId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
@@ -77,7 +79,7 @@ pub fn deactivation(
     if change.dry_run {
         let (plan, refusal) = match planned {
             Ok(plan) => {
-                let steps = steps(facts, &name, &plan);
+                let steps = steps(facts, domain, &plan);
                 let refused = !plan.lost.is_empty() && !change.accept_data_loss;
                 let refusal = if refused {
                     format!(
@@ -114,7 +116,7 @@ pub fn deactivation(
     {
         return Err(facts.whole_catalog.would_lose(domain, plan)?.into());
     }
-    let described = planned.map(|plan| (steps(facts, &name, &plan), newest(facts, &plan)));
+    let described = planned.map(|plan| (steps(facts, domain, &plan), newest(facts, domain, &plan)));
     let (plan, newest) = described.unwrap_or_default();
     let command = DomainCommand::Deactivate {
         domain,
@@ -126,8 +128,28 @@ pub fn deactivation(
 }
 
 /// Of volumes with several replicas left, or only half-copied ones, the node whose replica holds the most.
-fn newest(facts: &Facts, plan: &DeactivationPlan) -> BTreeMap<VolumeId, NodeId> {
-    plan.newest(|node, volume| older_copies::last_record(facts, node, volume))
+///
+/// The catalog counts a rolled-back replica as complete, although its disk may predate the volume. If only such replicas are left, this
+/// names a node of the deactivated domain, and the volume waits for that domain.
+fn newest(facts: &Facts, domain: DomainId, plan: &DeactivationPlan) -> BTreeMap<VolumeId, NodeId> {
+    let (catalog, answering) = (&facts.whole_catalog, facts.answering());
+    let inside = facts.nodes_of(domain).map(|(node, _)| node).next();
+    let mut newest = plan.newest(|node, volume| older_copies::last_record(facts, node, volume));
+    for (id, volume) in &catalog.volumes {
+        let survivors = catalog.survivors(volume, &answering, domain).into_iter();
+        let (whole, empty): (Vec<_>, Vec<_>) = survivors
+            .map(|it| it.node)
+            .partition(|it| older_copies::has_copy(facts, *it, *id));
+        if let Some(node) = whole
+            .first()
+            .copied()
+            .or(inside)
+            .filter(|_| !empty.is_empty())
+        {
+            newest.entry(*id).or_insert(node);
+        }
+    }
+    newest
 }
 
 /// The answer where the domain is there already, or on its way: asking twice does no harm.
@@ -182,11 +204,12 @@ fn names(catalog: &Catalog, volumes: &[VolumeId]) -> String {
     names.join(", ")
 }
 
-fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
-    let catalog = &facts.whole_catalog;
-    let is_data = facts
-        .domain_named(name)
-        .is_some_and(|(_, domain)| domain.role == DomainRole::Data);
+fn steps(facts: &Facts, domain: DomainId, plan: &DeactivationPlan) -> Vec<String> {
+    let (catalog, name) = (&facts.whole_catalog, facts.domain_name(domain));
+    let is_data = catalog
+        .domains
+        .get(&domain)
+        .is_some_and(|it| it.role == DomainRole::Data);
     let mut steps = Vec::new();
     if is_data {
         steps.push(format!("{name} is marked inactive, its replicas leave every in-sync set, and they can no longer accept writes (all in one step)"));
@@ -218,10 +241,11 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
         ));
     }
     let mut kept: BTreeMap<NodeId, Vec<VolumeId>> = BTreeMap::new();
-    let mut older = Vec::new();
-    let newest = newest(facts, plan).into_iter();
+    let (mut older, mut without_copy) = (Vec::new(), Vec::new());
+    let newest = newest(facts, domain, plan).into_iter();
     for (volume, node) in newest.filter(|(it, _)| plan.lost.binary_search(it).is_ok()) {
         match older_copies::lack(facts, node, volume) {
+            _ if catalog.domain_of(node) == Some(domain) => without_copy.push(volume),
             Some(lack) => older.push(format!(
                 "if you accept the loss, volume {} continues at {} from {lack}",
                 names(catalog, &[volume]),
@@ -237,6 +261,16 @@ fn steps(facts: &Facts, name: &str, plan: &DeactivationPlan) -> Vec<String> {
         ));
     }
     steps.extend(older);
+    if !without_copy.is_empty() {
+        let outcome = match catalog.level >= Level::FOURTH {
+            true => "they wait until it is active again",
+            false => "only isthmusd salvage can read them there",
+        };
+        steps.push(format!(
+            "volumes {}: only {name} has a copy; if you accept the loss, {outcome}",
+            names(catalog, &without_copy)
+        ));
+    }
     for (node, volumes) in kept {
         let (node, volumes) = (facts.node_name(node), names(catalog, &volumes));
         steps.push(format!(

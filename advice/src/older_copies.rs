@@ -20,6 +20,12 @@ pub fn last_record(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Epo
     Some((Epoch { generation, number }, Seq(seq)))
 }
 
+/// Whether the node has a whole copy, even if it can't serve it now.
+pub fn has_copy(facts: &Facts, node: NodeId, volume: VolumeId) -> bool {
+    let said = facts.runtime(node, volume);
+    said.is_some_and(|it| it.whole || matches!(it.disk.older_copy, Some(OlderCopy::Kept { .. })))
+}
+
 /// What such an older copy lacks, if the node has one.
 pub fn lack(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<String> {
     let said = facts.runtime(node, volume)?;

@@ -188,6 +188,8 @@ pub enum Mutation {
     CheckpointForgetsPromise,
     /// The catalog ends the move of an incomplete replica although the successor has just left the in-sync set.
     FinishMoveUnchecked,
+    /// An accepted loss goes on from a replica that was rolled back to before it held the volume.
+    AcceptLossOntoNothing,
     /// A rolled-back replica stays stopped if an accepted loss has just dropped its mark.
     ForgetRollbackWithMark,
     /// A whole replica without records keeps no older copy during its resync.
@@ -269,7 +271,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 116] = [
+    pub const ALL: [Mutation; 117] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -360,6 +362,7 @@ impl Mutation {
         Mutation::LeakBallast,
         Mutation::CheckpointForgetsPromise,
         Mutation::FinishMoveUnchecked,
+        Mutation::AcceptLossOntoNothing,
         Mutation::ForgetRollbackWithMark,
         Mutation::KeepNoUnwrittenCopy,
         Mutation::NameBlocksTooEarly,

@@ -164,6 +164,7 @@ mod searching {
                 | Mutation::TrustEqualLogs
                 | Mutation::LeakBallast
                 | Mutation::KeepNoUnwrittenCopy
+                | Mutation::AcceptLossOntoNothing
                 | Mutation::WaitForDeletedOrigin
                 | Mutation::PauseAsLongAsTheHang
         )

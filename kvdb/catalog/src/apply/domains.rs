@@ -213,7 +213,7 @@ impl Catalog {
     }
 
     /// The set after an accepted loss: the newest of the survivors, or all where that is not known. Where there is none, a replica that was being
-    /// copied over, if it is named: it has said that it kept an older copy.
+    /// copied over, if it is named: it has said that it kept an older copy. From level 4, nobody if a node of the lost domain is named.
     fn successors(
         &self,
         volume: &VolumeRecord,
@@ -221,6 +221,12 @@ impl Catalog {
         lost: DomainId,
         newest: Option<&NodeId>,
     ) -> BTreeSet<ReplicaId> {
+        if self.level >= Level::FOURTH
+            && newest.is_some_and(|it| self.domain_of(*it) == Some(lost))
+            && !Mutation::AcceptLossOntoNothing.is_on()
+        {
+            return BTreeSet::new();
+        }
         let survivors = self.survivors(volume, answering, lost);
         let candidates = match survivors.is_empty() {
             true => self.half_copied(volume, answering, lost),
@@ -243,7 +249,8 @@ impl Catalog {
     }
 
     /// The replicas that count from now on where the operator accepts the loss of what a volume's set holds beyond them.
-    pub(crate) fn survivors(
+    #[must_use]
+    pub fn survivors(
         &self,
         volume: &VolumeRecord,
         answering: &BTreeSet<NodeId>,
