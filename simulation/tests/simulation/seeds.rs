@@ -344,6 +344,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             1_808_669_623_282,
             Style::Swarm,
         ),
+        (
+            "a clone of a lost snapshot, whose origin has no set",
+            1_808_671_989_821,
+            Style::Swarm,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {

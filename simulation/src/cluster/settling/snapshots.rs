@@ -65,7 +65,16 @@ impl Simulation {
             let status = self.status_at(member.node, origin.volume);
             status.is_some_and(|status| !has_whole(&status, image))
         });
-        lacks_it && self.checkers.keeping.is_excused(image)
+        // After a forced generation the origin's set says nothing. The clone is lost if no node has both it and the image.
+        let has_both = |node: &NodeId| {
+            self.status_at(*node, volume).is_none_or(|it| it.whole)
+                && self
+                    .status_at(*node, origin.volume)
+                    .is_none_or(|it| has_whole(&it, image))
+        };
+        let is_nowhere = record.is_some_and(|it| it.is_set_void && it.deletion.is_some())
+            && !catalog.volumes[&volume].replicas.iter().any(has_both);
+        (lacks_it || is_nowhere) && self.checkers.keeping.is_excused(image)
             || self.lacks_origin(catalog, origin.volume)
     }
 
