@@ -185,6 +185,8 @@ pub enum Question {
     Made(VolumeId),
     /// Whether its disk has room for what a snapshot will keep.
     Space,
+    /// Whether its disk completes a durable write now. Version 0.3 does not answer this.
+    Disk,
 }
 
 /// What stands against it at each node that has answered.

@@ -39,6 +39,11 @@ impl Handler for endpoints::evacuate_node {
             return Err(HttpError::conflict(error));
         }
         let mut facts = settled(api.cluster.as_ref()).await?;
+        // Clients repeat this request to follow the job.
+        if catalog.jobs.moving_off(node).is_none() {
+            let probed = crate::survivors::probed(api.cluster.as_ref(), facts, |it| it != node);
+            facts = confirmed(probed.await)?;
+        }
         if wanted.whole_machine {
             facts.whole_catalog = Arc::new(facts.whole_catalog.vacated(node));
         }

@@ -3,9 +3,9 @@
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
-use crate::gather;
 use crate::handler::{Call, Handler, IdCheck, Reply};
 use crate::modify::shown;
+use crate::{gather, survivors};
 use axum::http::HeaderMap;
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
@@ -121,8 +121,9 @@ impl Handler for endpoints::relocate_volume {
         let Self { name, body: wanted } = self;
         api.confirmed_volume(&name).await?;
         let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-        let (volume, record) = facts.volume_named(&name)?;
         let nodes = goals(&facts, &wanted.to)?;
+        let facts = survivors::probed(api.cluster.as_ref(), facts, |it| nodes.contains(&it)).await;
+        let (volume, record) = facts.volume_named(&name)?;
         let to = goal(&facts, (volume, record), &nodes).map_err(|reason| {
             refused(
                 &format!("volume {name} can't be moved to {}", wanted.to),
@@ -152,6 +153,7 @@ impl Handler for endpoints::relocate_domain {
             .into_iter()
             .filter(|node| domain_of(&facts.catalog, *node) != Some(from))
             .collect();
+        let facts = survivors::probed(api.cluster.as_ref(), facts, |it| to.contains(&it)).await;
         let mut answer = DomainRelocated {
             cluster_domain: self.name,
             moving: Vec::new(),

@@ -1,9 +1,10 @@
+//! The nodes that remain after a planned step. Their disks are probed first.
 //! A deactivation waits a moment for survivors that are busy or have just started, before it counts them as lost.
 
-use crate::access::ClusterAccess;
+use crate::access::{ClusterAccess, Question};
 use crate::gather;
 use isthmus_advice::facts::Facts;
-use isthmus_engine::DomainId;
+use isthmus_engine::{DomainId, NodeId};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +24,29 @@ pub async fn awaited<A: ClusterAccess>(cluster: &A, mut facts: Facts, domain: Do
             facts = again;
         }
     }
-    facts
+    let catalog = std::sync::Arc::clone(&facts.catalog);
+    probed(cluster, facts, |node| {
+        catalog.domain_of(node) != Some(domain)
+    })
+    .await
+}
+
+/// The facts, once each answering node that `remains` has tried a durable write (decision 83).
+pub async fn probed(
+    cluster: &impl ClusterAccess,
+    facts: Facts,
+    remains: impl Fn(NodeId) -> bool,
+) -> Facts {
+    let mut nodes = facts.answering();
+    nodes.retain(|it| remains(*it) && !facts.catalog.is_diskless(*it));
+    let (begun, asked) = (Instant::now(), nodes.len());
+    let answers = cluster.objections(nodes, Question::Disk).await;
+    let sound = answers.values().filter(|it| it.is_empty()).count();
+    // Asking again would make a failover wait for its silent nodes twice.
+    match sound == asked && begun.elapsed() < LOOK_PERIOD {
+        true => facts,
+        false => gather::facts(cluster).await,
+    }
 }
 
 fn patience(facts: &Facts, domain: DomainId) -> Duration {

@@ -1,6 +1,7 @@
 //! Causes that are known, so that nobody is told to start a node that runs, or to wait for what will not come.
 
 use crate::facts::Facts;
+use crate::reports::OUTAGES;
 use crate::telemetry::NodeTelemetry;
 use crate::{network, problems};
 use isthmus_api::{FaultKind, NodeProblem, NodeProblemKind as Kind};
@@ -39,7 +40,7 @@ pub fn of_node(facts: &Facts, node: NodeId) -> Vec<NodeProblem> {
 
 /// What a node says whose kvdb has stopped.
 pub fn of_kvdb(facts: &Facts, node: NodeId) -> Option<NodeProblem> {
-    first_of(facts, node, &[Kind::KvdbStopped, Kind::DiskHangs])
+    first_of(facts, node, &OUTAGES)
 }
 
 /// Whether a node answers, and its kvdb runs.
@@ -56,11 +57,7 @@ pub fn against_majority(facts: &Facts) -> Vec<NodeProblem> {
         .filter(|node| is_voter(facts, **node))
     {
         let problem = match facts.answers(*node) {
-            true => first_of(
-                facts,
-                *node,
-                &[Kind::EmptyStore, Kind::KvdbStopped, Kind::DiskHangs],
-            ),
+            true => of_kvdb(facts, *node).or_else(|| first_of(facts, *node, &[Kind::EmptyStore])),
             false => of_silence(facts, *node),
         };
         if let Some(problem) = problem.filter(|problem| !found.contains(problem)) {
@@ -119,6 +116,7 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
         node,
         &[
             Kind::DiskHangs,
+            Kind::DiskFails,
             Kind::Inodes,
             Kind::OpenFiles,
             Kind::FileSize,

@@ -4,7 +4,7 @@ use crate::domains::find;
 use crate::facts::Facts;
 use crate::older_copies;
 use crate::rejection::Rejection;
-use isthmus_api::{DomainChange, DomainChanged, UpdateAction};
+use isthmus_api::{ApiError, DomainChange, DomainChanged, UpdateAction};
 use isthmus_catalog::{
     Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState, Level,
 };
@@ -81,7 +81,11 @@ pub fn deactivation(
             Ok(plan) => {
                 let steps = steps(facts, domain, &plan);
                 let refused = !plan.lost.is_empty() && !change.accept_data_loss;
-                let refusal = if refused {
+                let refusal = if let Some(error) =
+                    failed_survivor(facts, domain, &plan, change.accept_data_loss)
+                {
+                    error.to_string()
+                } else if refused {
                     format!(
                         "these volumes would be left without a reachable in-sync replica: {}; \
                          bring another replica in sync first, or accept the loss with \
@@ -108,6 +112,12 @@ pub fn deactivation(
             command: None,
         });
     }
+    if let Ok(plan) = &planned
+        && !is_retry
+        && let Some(error) = failed_survivor(facts, domain, plan, change.accept_data_loss)
+    {
+        return Err(Rejection::conflict(error));
+    }
     // kvdb refuses it where no in-sync replica answers; whether one that does can serve, only the nodes know.
     if let Ok(plan) = &planned
         && !plan.lost.is_empty()
@@ -125,6 +135,43 @@ pub fn deactivation(
         name: change.name,
     };
     Ok(Decision::new(name, plan, Some(command)))
+}
+
+/// The refusal if the site would leave its votes or its volumes to a disk that fails or hangs. It replaces the usual advice, to start
+/// that node or to accept a loss.
+fn failed_survivor(
+    facts: &Facts,
+    domain: DomainId,
+    plan: &DeactivationPlan,
+    accepts_loss: bool,
+) -> Option<ApiError> {
+    let catalog = &facts.whole_catalog;
+    let voters = plan
+        .voters
+        .iter()
+        .copied()
+        .filter(|_| plan.stops_kvdb.is_some());
+    // A site that is lost leaves no choice but to accept the loss.
+    let is_optional = !accepts_loss && facts.nodes_of(domain).any(|(node, _)| facts.answers(node));
+    let lost = plan
+        .lost
+        .iter()
+        .filter(|_| is_optional)
+        .filter_map(|id| catalog.volumes.get(id));
+    let holders = lost.flat_map(|it| it.replicas.iter().copied());
+    let mut needed = voters
+        .chain(holders)
+        .filter(|it| catalog.domain_of(*it) != Some(domain));
+    let problem = needed.find_map(|it| facts.disk_problem(it))?;
+    let error = ApiError::new(format!(
+        "{} can't be deactivated",
+        facts.domain_name(domain)
+    ));
+    let why = format!(
+        "node {} would have to take over, but {}",
+        problem.node, problem.reason
+    );
+    Some(error.because(why).next(problem.next.clone()))
 }
 
 /// Of volumes with several replicas left, or only half-copied ones, the node whose replica holds the most.

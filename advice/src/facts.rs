@@ -3,7 +3,7 @@
 use crate::observation::Observations;
 use crate::rejection::{Rejection, Unavailable};
 use crate::reports::{can_serve, process};
-use isthmus_api::{KvdbView, Observed, VolumeRuntime};
+use isthmus_api::{KvdbView, NodeProblem, NodeProblemKind, Observed, VolumeRuntime};
 use isthmus_catalog::{
     Catalog, DeactivationPlan, DomainRecord, DomainState, NodeRecord, Refusal, VolumeRecord,
 };
@@ -155,7 +155,21 @@ impl Facts {
 
     /// Whether a node answers, and its replica of a volume is able to serve, as far as that is known.
     pub fn can_serve(&self, node: NodeId, volume: VolumeId) -> bool {
-        self.answers(node) && self.runtime(node, volume).is_none_or(can_serve)
+        self.answers(node)
+            && self.runtime(node, volume).is_none_or(can_serve)
+            // The last replica on a hung disk keeps its clients, and goes on when the disk does.
+            && self.disk_problem(node).is_none_or(|it| it.kind == NodeProblemKind::DiskHangs)
+    }
+
+    /// A node's own report that its disk fails or hangs. Its idle replicas know nothing of that.
+    pub fn disk_problem(&self, node: NodeId) -> Option<&NodeProblem> {
+        let mut problems = self.observations.get(&node)?.said()?.problems.iter();
+        problems.find(|it| {
+            matches!(
+                it.kind,
+                NodeProblemKind::DiskFails | NodeProblemKind::DiskHangs
+            )
+        })
     }
 
     /// What deactivating a domain would do, as things are now.

@@ -103,6 +103,9 @@ pub fn goal(
     ready.sort_by_key(|node| (!is_primary(**node), rebooted(node)));
     let ready = ready.first().copied();
     ready.copied().ok_or_else(|| {
+        if let Some(problem) = holders.iter().find_map(|it| facts.disk_problem(*it)) {
+            return format!("node {}: {}", problem.node, problem.reason);
+        }
         let why = match holders.iter().any(in_sync) {
             true => "does not answer, or can't serve it",
             false => "is not in sync",

@@ -27,6 +27,9 @@ pub fn state(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId) -
     if in_set && facts.answers(node) && !facts.is_registered(node) {
         return ReplicaState::Unknown; // Just started: its disk is not proven current yet.
     }
+    if in_set && facts.disk_problem(node).is_some() && !facts.can_serve(node, id) {
+        return ReplicaState::Unknown; // It leaves the set at the next write.
+    }
     // The first set of a volume is agreed on before any replica is made.
     let is_unmade = !volume.served && facts.answers(node) && !facts.can_serve(node, id);
     if in_set && !is_unmade {

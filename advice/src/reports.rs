@@ -11,7 +11,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 /// The problems for which a node gets no further replica.
-pub const LIMITS: [NodeProblemKind; 7] = [
+pub const LIMITS: [NodeProblemKind; 9] = [
     NodeProblemKind::Space,
     NodeProblemKind::Inodes,
     NodeProblemKind::OpenFiles,
@@ -19,6 +19,15 @@ pub const LIMITS: [NodeProblemKind; 7] = [
     NodeProblemKind::Memory,
     NodeProblemKind::FileSize,
     NodeProblemKind::KvdbStopped,
+    NodeProblemKind::DiskHangs,
+    NodeProblemKind::DiskFails,
+];
+
+/// The problems with which a node can neither vote nor take volumes over.
+pub const OUTAGES: [NodeProblemKind; 3] = [
+    NodeProblemKind::KvdbStopped,
+    NodeProblemKind::DiskHangs,
+    NodeProblemKind::DiskFails,
 ];
 
 /// All that a node has said.
@@ -84,12 +93,7 @@ pub fn process(catalog: &Catalog, node: NodeId, said: &NodeTelemetry) -> Process
         incarnation: known.filter(|known| known.to_string() == said.incarnation),
         starts: said.starts,
         acted_on_revision: said.acted_on_revision,
-        has_kvdb: !problems.any(|it| {
-            matches!(
-                it.kind,
-                NodeProblemKind::KvdbStopped | NodeProblemKind::DiskHangs
-            )
-        }),
+        has_kvdb: !problems.any(|it| OUTAGES.contains(&it.kind)),
     }
 }
 

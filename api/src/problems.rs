@@ -52,6 +52,8 @@ pub enum NodeProblemKind {
     FileSize,
     /// The disk of its data directory completes no I/O.
     DiskHangs,
+    /// The disk of its data directory refuses writes.
+    DiskFails,
     /// Its kvdb can't write a snapshot, and keeps appending to its log.
     KvdbSnapshot,
     /// Its kvdb has stopped: it does not vote.

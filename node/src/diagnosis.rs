@@ -166,6 +166,14 @@ pub fn disk_hangs(node: &str, hangs_for: Duration) -> NodeProblem {
     problem(node, Kind::DiskHangs, reason, next)
 }
 
+/// A disk refuses a durable write.
+pub fn disk_fails(node: &str, error: &str) -> NodeProblem {
+    let reason = format!("its disk fails: {error}");
+    let next =
+        format!("check the disk of {node} (dmesg); remount or replace it, and restart the node");
+    problem(node, Kind::DiskFails, reason, next)
+}
+
 /// A node goes on without its kvdb.
 pub fn kvdb_stopped(node: &str, why: &str) -> NodeProblem {
     let reason = format!("its kvdb has stopped and does not vote: {why}");

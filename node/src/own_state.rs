@@ -13,6 +13,7 @@ use crate::links::Links;
 use crate::neighbours::Neighbours;
 use crate::secrets::SecretKeys;
 use crate::store::Store;
+use crate::store::probe::DiskProbe;
 use crate::store::space::StoreSpace;
 use crate::transfer_reports::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
@@ -73,6 +74,8 @@ pub struct OwnState {
     pub needs: Needs,
     /// Its data directory.
     pub data_dir: PathBuf,
+    /// Whether its disk works.
+    pub probe: Arc<DiskProbe>,
     /// How much room its data directory has.
     pub space: StoreSpace,
     /// Whether its data directory was on dm-crypt when it started, if that is known.
@@ -163,7 +166,7 @@ impl OwnState {
     fn problems(&self, disk_hangs_for: Option<Duration>) -> Vec<NodeProblem> {
         let (name, mut problems) = (&self.name, Vec::new());
         let hangs_for = disk_hangs_for.max(self.kvdb.metrics().log_hangs_for);
-        problems.extend(hangs_for.map(|time| diagnosis::disk_hangs(name, time)));
+        problems.extend(self.disk_problem(hangs_for));
         problems.extend(self.removals.problem());
         problems.extend(report::warnings(&self.keeper).into_iter().map(|it| it.1));
         problems.extend(
@@ -181,6 +184,14 @@ impl OwnState {
         }
         problems.extend(self.troubles());
         problems
+    }
+
+    /// The disk's fault, from the probe and from the age of any other operation that hangs.
+    pub fn disk_problem(&self, hangs_for: Option<Duration>) -> Option<NodeProblem> {
+        match hangs_for.max(self.probe.hangs_for()) {
+            Some(time) => Some(diagnosis::disk_hangs(&self.name, time)),
+            None => Some(diagnosis::disk_fails(&self.name, &self.probe.error()?)),
+        }
     }
 
     /// What kvdb can't write here, and the limits at which the node is.

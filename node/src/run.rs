@@ -192,6 +192,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         job_progress: job_progress.clone(),
         transfers: Transfers::default(),
         secret_keys: SecretKeys::load(&config.data_dir),
+        probe: store::probe::DiskProbe::start(&config.data_dir),
         space: StoreSpace::follow(&config.data_dir),
         encrypted: store::encryption::of_directory(&config.data_dir),
         links: Links::new(

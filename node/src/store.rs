@@ -9,6 +9,7 @@
 
 pub mod encryption;
 mod past;
+pub mod probe;
 pub mod space;
 
 use anyhow::{Context, bail};
@@ -200,6 +201,7 @@ fn is_a_nodes(name: &str) -> bool {
         "journal",
         "journal-damaged",
         "lock",
+        "probe",
         "raft",
         "store",
         "volumes",

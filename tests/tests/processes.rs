@@ -11,6 +11,7 @@ mod configuration;
 mod console;
 mod contention;
 mod database;
+mod dead_disks;
 mod deletions;
 mod diskless;
 mod domains;

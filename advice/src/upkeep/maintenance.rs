@@ -151,6 +151,7 @@ fn survivors(facts: &Facts, id: VolumeId, volume: &VolumeRecord) -> impl Iterato
         facts.in_active_domain(*it)
             && facts.is_registered(*it)
             && facts.can_serve(*it, id)
+            && facts.disk_problem(*it).is_none()
             && !facts.catalog.is_in_maintenance(*it)
     })
 }

@@ -22,6 +22,8 @@ struct World {
     silent: Vec<u32>,
     /// What every replica says.
     said: ReplicaReport,
+    /// Changes the report of each node.
+    amend: fn(u32, &mut isthmus_control::Report),
     second: u64,
 }
 
@@ -65,6 +67,7 @@ impl World {
             runner: Runner::default(),
             silent: Vec::new(),
             said,
+            amend: |_, _| {},
             second: 0,
         }
     }
@@ -170,6 +173,7 @@ impl World {
             let held =
                 (self.catalog.volumes.iter()).filter(|it| it.1.replicas.contains(&NodeId(node)));
             report.replicas = held.map(|(id, _)| (*id, self.said)).collect();
+            (self.amend)(node, &mut report);
             (NodeId(node), report)
         });
         reports.collect()

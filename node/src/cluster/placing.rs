@@ -1,5 +1,5 @@
 //! What a node is asked about a new replica: before, whether it has room; afterwards, whether it has made it. While all is well, neither
-//! answer takes time in the number of volumes.
+//! answer takes time in the number of volumes. Before a planned step, it is also asked whether its disk works.
 
 use crate::diagnosis;
 use crate::own_state::OwnState;
@@ -60,6 +60,7 @@ fn within(question: Question) -> Duration {
         Question::Room => ROOM_WITHIN,
         Question::Made(_) => MADE_WITHIN,
         Question::Space => SPACE_WITHIN,
+        Question::Disk => isthmus_host::DISK_HANGS_AFTER + SPACE_WITHIN,
     }
 }
 
@@ -70,6 +71,10 @@ async fn objections(own: Arc<OwnState>, question: Question) -> Option<Vec<NodePr
             Question::Space => spawn_blocking(move || Vec::from_iter(fullness(&own)))
                 .await
                 .ok(),
+            Question::Disk => {
+                own.probe.refresh().await;
+                Some(Vec::from_iter(own.disk_problem(None)))
+            }
             Question::Made(volume) => Some(Vec::from_iter(unmade(&own, volume).await)),
         }
     };

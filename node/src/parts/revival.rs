@@ -31,7 +31,7 @@ pub async fn due(own: Arc<OwnState>) {
         tokio::time::sleep(to_beat(LOOK_PERIOD)).await;
         own.needs.measure();
         clients::fit_payload();
-        for problem in own.troubles() {
+        for problem in own.disk_problem(None).into_iter().chain(own.troubles()) {
             tracing::warn!(kind = ?problem.kind, reason = problem.reason, next = problem.next, "the node needs attention");
         }
         let kvdb = own.kvdb.metrics();

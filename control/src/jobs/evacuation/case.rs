@@ -71,7 +71,7 @@ impl<'a> Case<'a> {
         members.any(|it| {
             it.node == node && catalog.is_of_known_store(it) && !catalog.is_rebooted(id, it)
         }) && !catalog.is_unproven(id)
-            && (self.reports.get(&node)).is_some_and(|it| it.process.is_registered(catalog, node))
+            && (self.reports.get(&node)).is_some_and(|it| it.process.takes_part(catalog, node))
             && (self.said(node)).is_some_and(|it| it.can_serve() && it.is_whole)
     }
 

@@ -313,3 +313,12 @@ fn the_evacuation_of_a_dead_node_goes_on_beside_a_blocked_volume() {
     world.evacuate();
     assert_eq!(world.moving(), [(other, NodeId(5))]);
 }
+
+#[test]
+fn a_move_keeps_its_old_replica_while_the_targets_disk_fails() {
+    let mut world = World::new();
+    world.evacuate();
+    world.amend = |node, report| report.process.has_kvdb = node != 4;
+    world.copy_all();
+    assert!(world.holders(DEMO).contains(&1));
+}
