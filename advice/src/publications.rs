@@ -10,7 +10,7 @@ use isthmus_engine::{NodeId, VolumeId};
 /// lease with its drift, and a second for kvdb. For people and orchestrators, who ask again then; nothing is decided by it.
 const FENCED_WITHIN_SECONDS: u64 = 5;
 
-/// Refuses to end the publication to a node that holds a replica and forwards a client, as it does after its disk hung. The catalog
+/// Refuses to end the publication to a node that holds a replica and forwards a client, as it does after a disk fault. The catalog
 /// takes such a node for replaced.
 pub fn check_not_forwarding(
     facts: &Facts,

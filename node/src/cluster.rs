@@ -122,12 +122,13 @@ impl ClusterAccess for Cluster {
     }
 
     async fn confirmed(&self, within: Duration) -> Result<Arc<Catalog>, Unavailable> {
-        if self.own.kvdb.metrics().log_hangs_for.is_some() {
+        let kvdb = self.own.kvdb.metrics();
+        if kvdb.log_hangs_for.is_some() || kvdb.stopped.is_some() {
             // This node's own copy stands still.
             let peers = Arc::new(self.own.outlet.clone());
             let detour = isthmus_kvdb::Detour::new(self.own.kvdb.clone(), peers, Vec::new());
             let catalog = tokio::time::timeout(within, detour.confirm_boxed(within)).await;
-            let why = "the disk of this node hangs, and no peer has confirmed the catalog";
+            let why = "this node can't write kvdb's log, and no peer has confirmed the catalog";
             return catalog
                 .ok()
                 .flatten()

@@ -195,7 +195,7 @@ impl Replicas {
             detour.clone(),
             Handle::current(),
         );
-        let (alarms, disk_hangs) = (alarms.clone(), host_loop.disk_hangs.subscribe());
+        let alarms = alarms.clone();
         let living = data.spawn(async move {
             let mut cache = cache;
             host_loop.live(completions, alarms, &mut cache).await;
@@ -230,7 +230,6 @@ impl Replicas {
                     inputs.clone(),
                     forwarded,
                     images.clone(),
-                    disk_hangs,
                 );
                 let exports = Arc::new(exports);
                 let limits = Limits {

@@ -96,3 +96,26 @@ fn no_planned_step_counts_on_a_disk_that_has_just_died() {
         repair(&cluster, B1);
     }
 }
+
+#[test]
+fn a_published_volume_is_forwarded_when_its_nodes_disk_fails() {
+    let cluster = cluster();
+    cluster.done(&["publish", "volume", DEMO, "--node", "a1"]);
+    let mut session = client(&cluster);
+    session.write(8192, &[7; 4096]).unwrap();
+    cluster.disk(A1).set_faults(failing(""));
+    assert!(session.write(0, &[1; 4096]).is_err());
+
+    let mut session = tests::verify::open(&cluster.nbd(A1), DEMO, SOON);
+    assert_served(&mut session, 4096);
+    let mut read = [0; 4096];
+    session.read(8192, &mut read).unwrap();
+    assert_eq!(read, [7; 4096]);
+    // The CSI driver's device goes on only once its own node confirms the publication.
+    wait_until("a1 confirms the catalog", SOON, || {
+        let status: isthmus_api::Status = cluster.get_at(A1, &["status"])?;
+        status.observed.confirmed.then_some(())
+    });
+    let said = cluster.refused(&["publish", "volume", DEMO, "--node", "b1"]);
+    assert!(said.contains("a1 forwards its clients"), "{said}");
+}

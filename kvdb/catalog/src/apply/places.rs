@@ -211,7 +211,7 @@ impl Catalog {
     }
 
     /// Whether a primary may take requests of clients that came to `node`: the node that the volume is published to, if it is to any. The node
-    /// of a client that was forwarded is in an active data domain (I8). It holds no replica, or its disk hung when the client came.
+    /// of a client that was forwarded is in an active data domain (I8). It holds no replica, or could not use it when the client came.
     #[must_use]
     pub fn lets_in(&self, volume: VolumeId, primary: NodeId, node: NodeId) -> bool {
         let published = self.published(volume);

@@ -109,7 +109,8 @@ impl ForwardedExports {
         self.acted_on.load(Ordering::Acquire)
     }
 
-    fn newest(&self) -> Arc<Catalog> {
+    /// The newest catalog that is known here.
+    pub fn newest(&self) -> Arc<Catalog> {
         self.catalogs.borrow().clone()
     }
 
@@ -131,10 +132,10 @@ impl ForwardedExports {
         // The primary enforces this. Here it only sets the flag that the client sees.
         info.read_only = access(catalog, Some(record), &applicant) == Ok(Access::Read);
         let mut not_there = None;
-        // A node whose disk hangs forwards before kvdb has noted that it gave the volume up.
+        // A node whose replica is unusable forwards before kvdb has noted that it gave the volume up.
         if first == Some(self.me) {
             return Err(NotThere::OtherEpoch(
-                "this node is still releasing the volume, because its disk hangs".to_owned(),
+                "this node is still releasing the volume".to_owned(),
             ));
         }
         for place in first.into_iter().chain(others).filter(|it| *it != self.me) {

@@ -1,7 +1,7 @@
 //! Volumes as NBD exports: the export's name is the volume's.
 
 use super::images::Images;
-use super::inputs::{Attached, Client, Inputs, Served, Ticket};
+use super::inputs::{AttachError, Attached, Client, Inputs, Served, Ticket};
 use crate::export_name;
 use crate::export_name::Manner;
 use crate::export_name::entries;
@@ -17,10 +17,8 @@ use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
     RefusalKind, Reply, Request,
 };
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use tokio::sync::watch;
 
 /// The volumes of the cluster as this node offers them: its own by its host, the others by their primaries.
 pub struct NodeExports {
@@ -29,8 +27,6 @@ pub struct NodeExports {
     inputs: Inputs,
     forwarded: Arc<ForwardedExports>,
     images: Images,
-    /// The volumes whose replicas here are unable because the disk hangs.
-    disk_hangs: watch::Receiver<BTreeSet<VolumeId>>,
 }
 
 /// A volume that was asked for by name.
@@ -50,7 +46,6 @@ impl NodeExports {
         inputs: Inputs,
         forwarded: Arc<ForwardedExports>,
         images: Images,
-        disk_hangs: watch::Receiver<BTreeSet<VolumeId>>,
     ) -> NodeExports {
         NodeExports {
             kvdb,
@@ -58,7 +53,6 @@ impl NodeExports {
             inputs,
             forwarded,
             images,
-            disk_hangs,
         }
     }
 
@@ -70,6 +64,23 @@ impl NodeExports {
             info: info(found.record),
             is_held: found.record.replicas.contains(&self.node),
             manner: found.manner,
+        })
+    }
+
+    /// Whether to forward a client that the replica here has refused. The client of a published volume can connect nowhere else, so it
+    /// is forwarded during a resync too.
+    fn forwards_after(&self, volume: VolumeId, error: &AttachError) -> bool {
+        // kvdb's copy on this node stands still if the disk has failed.
+        let catalog = self.forwarded.newest();
+        catalog.volumes.get(&volume).is_some_and(|record| {
+            let mut members = record.in_sync.iter();
+            match error {
+                AttachError::Unusable(_) => members.any(|it| it.node != self.node),
+                _ => {
+                    record.published.is_some_and(|it| it.node == self.node)
+                        && members.all(|it| it.node != self.node)
+                }
+            }
         })
     }
 
@@ -136,8 +147,7 @@ impl Exports for NodeExports {
                 is_held,
                 manner,
             } = self.find(name)?;
-            let has_left = self.disk_hangs.borrow().contains(&volume);
-            if !is_held || has_left {
+            if !is_held {
                 return self.forwarded.open(name, client).await;
             }
             // If that fails, the primary may be gone, and this replica may take over.
@@ -148,15 +158,15 @@ impl Exports for NodeExports {
                 return Ok(export);
             }
             let machine = client.machine();
-            let client = Client {
-                connection: client,
+            let opening = Client {
+                connection: client.clone(),
                 applicant: Applicant {
                     came_to: self.node,
                     address: export_name::address_of(&machine),
                     manner,
                 },
             };
-            match self.inputs.attach(volume, client, None).await {
+            match self.inputs.attach(volume, opening, None).await {
                 Some(Ok(Served {
                     access,
                     bytes,
@@ -177,6 +187,13 @@ impl Exports for NodeExports {
                         fenced: None,
                     });
                     Ok(export)
+                }
+                Some(Err(error)) if self.forwards_after(volume, &error) => {
+                    let forwarded = self.forwarded.open(name, client).await;
+                    forwarded.map_err(|refusal| Refusal {
+                        message: format!("{error}; forwarding failed too: {}", refusal.message),
+                        ..refusal
+                    })
                 }
                 Some(Err(error)) => Err(Refusal {
                     kind: RefusalKind::Policy,

@@ -28,7 +28,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 /// Inputs taken before the host runs: what comes in together is made durable together.
@@ -65,8 +65,6 @@ pub struct HostLoop {
     pub(super) confirm_again: bool,
     /// The newest that the host has acted on.
     pub(super) catalog: Arc<Catalog>,
-    /// The volumes whose clients are forwarded because the disk hangs.
-    pub(super) disk_hangs: watch::Sender<BTreeSet<VolumeId>>,
     kept_back_until: Option<Time>,
     stopping: Option<(Time, oneshot::Sender<()>)>,
     /// The last step of a stop: frames are dropped, so that the journal can become durable to its end.
@@ -128,7 +126,6 @@ impl HostLoop {
             confirming: false,
             confirm_again: false,
             catalog: Arc::default(),
-            disk_hangs: watch::Sender::default(),
             kept_back_until: None,
             stopping: None,
             is_draining: false,

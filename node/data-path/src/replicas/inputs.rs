@@ -182,6 +182,9 @@ impl Drop for Attached {
 pub enum AttachError {
     #[error("{0}")]
     Client(ClientError),
+    /// The replica here is missing, unable or stopped. Another one may serve.
+    #[error("{0}")]
+    Unusable(ClientError),
     /// kvdb has been asked to end an abandoned attachment: try again in a moment.
     #[error("{0}")]
     Yielding(String),

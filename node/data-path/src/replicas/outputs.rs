@@ -9,7 +9,7 @@ use crate::counters;
 use isthmus_catalog::{Catalog, Concerned};
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::writers::Access;
-use isthmus_host::{ClientError, Event, FaultKind, Lane, Outcome, OutgoingFrame};
+use isthmus_host::{ClientError, Lane, Outcome, OutgoingFrame};
 use isthmus_nbd::{Connection, succeed};
 
 /// With so many bytes of resyncs on their way to a peer, no more is read for it. What is read already fits into the transport's queue as well.
@@ -41,7 +41,6 @@ impl HostLoop {
             // Clients of a replica that was removed: one that is made in its place knows nothing of them.
             if !self.host.replicas().contains_key(volume) {
                 self.clients.remove(volume);
-                self.disk_hangs.send_modify(|it| _ = it.remove(volume));
             }
         }
         for (volume, proposal) in std::mem::take(&mut self.outputs.proposals) {
@@ -66,13 +65,6 @@ impl HostLoop {
             let (me, catalog) = (self.host.me().node, self.host.catalog());
             self.freezes.note(now_ms(), me, name, &event, catalog);
             counters::note_event(event.kind());
-            match &event {
-                Event::Unable { reason } if reason.kind() == FaultKind::Hung => {
-                    self.disk_hangs.send_modify(|it| _ = it.insert(volume));
-                }
-                Event::Able => self.disk_hangs.send_modify(|it| _ = it.remove(&volume)),
-                _ => {}
-            }
             let words = event.words(volume, catalog);
             if event.is_trouble() {
                 tracing::warn!(volume = name, id = %volume, %epoch, "{words}");
@@ -269,8 +261,15 @@ impl HostLoop {
                 let _ = answer.send(answered);
             }
             Outcome::Failed(error) => {
+                let engine = self.host.replicas().get(&volume).map(|it| it.engine());
+                let error = match engine
+                    .is_none_or(|it| it.unable_because().is_some() || it.is_damaged())
+                {
+                    true => AttachError::Unusable(error),
+                    false => AttachError::Client(error),
+                };
                 // The client may have gone.
-                let _ = answer.send(Err(AttachError::Client(error)));
+                let _ = answer.send(Err(error));
             }
             other => {
                 tracing::error!(%volume, ?other, "unexpected response to an attach request")

@@ -199,10 +199,12 @@ async fn attach(
         Some(Ok(served)) => served,
         Some(Err(error)) => {
             let kind = match &error {
-                AttachError::OtherEpoch { .. } | AttachError::Client(ClientError::NoReplica) => {
+                AttachError::OtherEpoch { .. } | AttachError::Unusable(ClientError::NoReplica) => {
                     RefusedKind::OtherEpoch
                 }
-                AttachError::Client(_) | AttachError::Yielding(_) => RefusedKind::Told,
+                AttachError::Client(_) | AttachError::Unusable(_) | AttachError::Yielding(_) => {
+                    RefusedKind::Told
+                }
             };
             return Err((kind, error.to_string()));
         }
