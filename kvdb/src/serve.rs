@@ -65,6 +65,10 @@ impl<R: Runtime> Shared<R> {
         }
         let failed = |error: &dyn std::fmt::Display| Reply::Failed(error.to_string());
         match protocol {
+            // The leader's retries would pile up in memory for as long as the disk hangs.
+            Protocol::Append(_) | Protocol::Snapshot(_) if self.storage.hangs_for().is_some() => {
+                failed(&"the disk of this node hangs")
+            }
             Protocol::Append(mut request) => {
                 request.leader_commit = self.provable_commit(&request);
                 let came = runtime::now::<R>();

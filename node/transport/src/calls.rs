@@ -94,11 +94,12 @@ async fn answer(
         // The caller gave up.
         return Ok(());
     };
-    let answer = session
-        .gate
-        .handler
-        .call(session.gate.node, service, request)
-        .await;
+    let answer = tokio::select! {
+        biased;
+        answer = session.gate.handler.call(session.gate.node, service, request) => answer,
+        // The caller gave up. A stuck service must not keep the streams that all services share.
+        _ = send.stopped() => return Ok(()),
+    };
     if answer.len() > CALL_BYTES_MAX {
         tracing::error!(
             service,

@@ -39,3 +39,18 @@ fn calls_are_answered_in_both_directions_and_end_in_time() {
         "none of this cost the session"
     );
 }
+
+#[test]
+fn abandoned_calls_do_not_keep_others_out() {
+    let (one, _two, _, _) = Cluster::new().pair();
+    let call = |service, within| one.transport.call(TWO, service, Bytes::new(), within);
+    runtime().block_on(async {
+        for _ in 0..2 * crate::session::CALLS_MAX {
+            assert_eq!(
+                call(2, Duration::from_millis(2)).await,
+                Err(CallError::TimedOut)
+            );
+            assert_eq!(call(1, PATIENCE).await, Ok(Bytes::new()));
+        }
+    });
+}
