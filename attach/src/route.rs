@@ -65,6 +65,8 @@ pub struct Route {
     /// What was found while the connection was silent, for the next dial.
     spare: Option<Dialed>,
     failed_rounds: u32,
+    /// The rounds since `was_away` was set.
+    rounds_away: usize,
 }
 
 impl Route {
@@ -85,6 +87,7 @@ impl Route {
             was_away: false,
             spare: None,
             failed_rounds: 0,
+            rounds_away: 0,
         }
     }
 
@@ -163,17 +166,29 @@ impl Route {
         }
         let mut places = self.places.lock().clone();
         places.sort_by_key(|place| self.is_last(place));
-        for place in places {
-            let is_asked = match self.is_last(&place) {
+        // The places are stale while this machine's node is down: a replica may have been rebuilt anywhere. Any node serves or forwards,
+        // but may take seconds to refuse, so they take turns.
+        self.rounds_away = if self.was_away {
+            self.rounds_away + 1
+        } else {
+            0
+        };
+        let others = Vec::from_iter(places.iter().filter(|it| !it.holds_replica));
+        let turn = self
+            .rounds_away
+            .checked_sub(DIRECT_ROUNDS as usize)
+            .and_then(|it| it.checked_rem(others.len()));
+        for place in &places {
+            let is_asked = match self.is_last(place) {
                 true if !self.was_away => {
                     self.was_away = !nbd::answers(&place.address);
                     false
                 }
                 true => true,
-                false => place.holds_replica,
+                false => place.holds_replica || turn.is_some_and(|it| others[it] == place),
             };
             let silent = self.link.take();
-            match is_asked.then(|| self.ask(&place)) {
+            match is_asked.then(|| self.ask(place)) {
                 Some(Ok(dialed)) => {
                     self.spare = Some(dialed);
                     silent.iter().for_each(Link::cut);

@@ -101,6 +101,29 @@ fn a_mounted_file_system_loses_nothing_to_restarts_moves_and_failovers() {
 }
 
 #[test]
+fn a_device_finds_a_replica_that_was_made_while_its_own_node_was_down() {
+    let (mut cluster, volume) = cluster("rebuilt");
+    crate::processes::evacuation::add_store(&mut cluster);
+    let a1 = Machine::new(&cluster, "a1", &volume);
+    let device = a1.done("attach");
+    tool::run("mkfs.ext4", &["-q", &device]);
+    a1.mount(&device);
+    let writer = Writer::start(&a1.mount_point);
+    cluster.done(&["relocate", "volume", &volume, "--to", "site-b", "--wait"]);
+    cluster.stop_node(A1);
+    cluster.done(&["evacuate", "node", "a1"]);
+    wait_until("a1's vote has moved", SOON, || {
+        (cluster.status()?.kvdb.quorum_margin == Some(1)).then_some(())
+    });
+    writer.goes_on();
+
+    cluster.signal(B1, Signal::STOP);
+    cluster.deactivate(B1);
+    writer.goes_on();
+    Writer::check(&a1.mount_point, writer.stop());
+}
+
+#[test]
 fn a_primary_returns_to_its_mounted_device_unless_it_was_relocated() {
     if short_or_long(true, false) {
         return;
