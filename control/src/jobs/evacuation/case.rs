@@ -57,10 +57,11 @@ impl<'a> Case<'a> {
         self.is_in_sync(node) && self.said(node).is_some_and(|it| !it.has_bad_blocks)
     }
 
-    /// Whether the node's replica is in sync, and can read every block that the old one can.
+    /// Whether the node's replica is in sync, and can read every block that the old one can. A lost node can read none.
     pub fn replaces_old(&self, node: NodeId) -> bool {
         let bad = |node| self.said(node)?.bad_blocks_hash;
         self.is_sound(node)
+            || (self.is_in_sync(node) && self.is_lost)
             || (self.is_in_sync(node) && bad(node).is_some() && bad(node) == bad(self.old))
     }
 

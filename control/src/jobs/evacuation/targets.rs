@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A target keeps a twentieth of its disk free, within these bounds: its own volumes go on growing.
 const RESERVE_BYTES: (u64, u64) = (32 << 20, 1 << 30);
+/// Nobody watches a rebuild, so it leaves more: this share of the disk.
+const REBUILD_RESERVE_PERCENT: u64 = 10;
 /// What a replica weighs beyond its data when targets are compared, so that empty volumes are spread, too.
 const REPLICA_WEIGHT_BYTES: i128 = 256 << 20;
 
@@ -18,6 +20,8 @@ pub struct Targets<'a> {
     /// A rebalancing has chosen its targets beforehand.
     pub planned: BTreeMap<VolumeId, NodeId>,
     able: BTreeMap<NodeId, Room>,
+    /// The bytes that even an empty replica needs.
+    room_min: u64,
     /// Why the others are not.
     unable: Vec<(NodeId, Unfit)>,
     /// Those that have failed for a volume in the running job.
@@ -70,7 +74,13 @@ impl<'a> Targets<'a> {
             };
             match free {
                 Err(why) => unable.push((node, why)),
-                Ok(free) => {
+                Ok(mut free) => {
+                    if let (Purpose::Rebuild, Some(space)) =
+                        (purpose, reports.get(&node).and_then(|it| it.space))
+                    {
+                        let reserve = space.total_bytes / 100 * REBUILD_RESERVE_PERCENT;
+                        free = free.min(space.free_bytes.saturating_sub(reserve));
+                    }
                     let room = Room {
                         bytes: free.saturating_sub(owed.get(&node).copied().unwrap_or(0)),
                         replicas: catalog.volumes.replicas_on(node),
@@ -92,6 +102,7 @@ impl<'a> Targets<'a> {
             old,
             planned,
             able,
+            room_min: u64::from(*purpose == Purpose::Rebuild),
             unable,
             failed,
         }
@@ -111,7 +122,7 @@ impl<'a> Targets<'a> {
         for (node, room) in self.able.iter_mut().filter(|(node, _)| is_wanted(node)) {
             let why = unfitness(self.catalog, (id, volume), self.old, *node)
                 .or(self.failed.contains(&(id, *node)).then_some(Unfit::Failed))
-                .or((room.bytes < bytes).then_some(Unfit::Room(room.bytes)));
+                .or((room.bytes < bytes.max(self.room_min)).then_some(Unfit::Room(room.bytes)));
             match why {
                 Some(why) => unfit.push((*node, why)),
                 None => fitting.push((node, room)),

@@ -322,3 +322,28 @@ fn a_move_keeps_its_old_replica_while_the_targets_disk_fails() {
     world.copy_all();
     assert!(world.holders(DEMO).contains(&1));
 }
+
+#[test]
+fn a_rebuild_carries_bad_blocks_along() {
+    let (mut world, mut rebuilds) = World::without(&[1]);
+    world.said.has_bad_blocks = true;
+    world.watch(&mut rebuilds, 2 * AFTER);
+    world.copy_all();
+    assert_eq!(world.outcome(), Some(JobOutcome::Succeeded));
+    assert_eq!(world.holders(DEMO), [2, 4]);
+}
+
+#[test]
+fn a_rebuild_fills_no_disk_beyond_nine_tenths() {
+    for used_bytes in [0, 4096] {
+        let (mut world, mut rebuilds) = World::without(&[1]);
+        world.said.used_bytes = Some(used_bytes);
+        world.amend = |_, report| report.space.as_mut().unwrap().free_bytes = 102 << 20;
+        world.watch(&mut rebuilds, 2 * AFTER);
+        assert_eq!(world.moving(), []);
+        assert!(world.is_blocked());
+        world.amend = |_, report| report.space.as_mut().unwrap().free_bytes = 103 << 20;
+        world.run(1);
+        assert_eq!(world.moving(), [(DEMO, NodeId(4))]);
+    }
+}
