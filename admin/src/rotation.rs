@@ -51,7 +51,7 @@ impl Handler for endpoints::rotate_authority {
         };
         let plan = Plan {
             key: new.key.as_ref().map(|(id, _)| id.as_str()),
-            pause_until_ms: expiry::now_ms(&facts) + pause_seconds(&self.body, &facts)? * 1000,
+            pause_until_ms: facts.agreed_ms() + pause_seconds(&self.body, &facts)? * 1000,
             certificates: &new.certificates,
         };
         let authority = plan.text();
@@ -163,7 +163,7 @@ struct NewAuthority {
 impl NewAuthority {
     fn of(wanted: &RotateAuthority, facts: &Facts, number: u32) -> Result<NewAuthority, HttpError> {
         let wrong = |why: &dyn std::fmt::Display| HttpError::field("authority", why.to_string());
-        let (cluster, now) = (facts.catalog.cluster_id, expiry::now_ms(facts) / 1000);
+        let (cluster, now) = (facts.catalog.cluster_id, facts.agreed_ms() / 1000);
         let (pem, key) = match (&wanted.authority, &wanted.authority_key) {
             (None, Some(_)) => return Err(wrong(&"a key needs its authority's certificate")),
             (Some(pem), key) => (pem.clone(), key.clone()),

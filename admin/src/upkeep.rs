@@ -43,10 +43,11 @@ impl Handler for endpoints::list_maintenance {
 
 impl Handler for endpoints::change_maintenance {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
-        let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
+        let (cluster, mut cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         cluster.confirmed(DECIDED_WITHIN).await?;
         let begins = self.body.seconds > 0;
         let before = crate::survivors::probed(cluster, facts(cluster).await, |_| begins).await;
+        cause.at_ms = before.agreed_ms();
         let command = maintenance::change(&before, &self.body)?;
         propose(&api, call.id, cause, command).await?;
         Ok(maintenance::list(&facts(cluster).await))

@@ -1,6 +1,6 @@
 //! What an answer is made from.
 
-use crate::observation::Observations;
+use crate::observation::{Observations, reports};
 use crate::rejection::{Rejection, Unavailable};
 use crate::reports::{can_serve, process};
 use isthmus_api::{KvdbView, NodeProblem, NodeProblemKind, Observed, VolumeRuntime};
@@ -45,6 +45,13 @@ impl Facts {
             at_ms: self.now_ms,
             confirmed: self.confirmed,
         }
+    }
+
+    /// The time by the clocks of most nodes, in ms since 1970.
+    pub fn agreed_ms(&self) -> u64 {
+        let reports = reports(&self.catalog, &self.observations);
+        let passed = isthmus_control::time::passed_ms(&self.catalog, &reports);
+        passed.unwrap_or(self.now_ms.max(self.catalog.access.agreed_ms))
     }
 
     /// A node's name; its number where the catalog does not know it.

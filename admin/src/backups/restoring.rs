@@ -2,7 +2,6 @@
 
 use super::asking;
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::certificates::expiry;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
@@ -25,7 +24,7 @@ impl Handler for endpoints::restore_backup {
         // An earlier try of this very request has created the volumes.
         let is_repeat = earlier(&catalog, call.id).is_some();
         wanted.in_place |= is_repeat;
-        let (plan, answer) = restore::plan(&catalog, &list, &wanted, expiry::now_ms(&facts))?;
+        let (plan, answer) = restore::plan(&catalog, &list, &wanted, facts.agreed_ms())?;
         let existing = plan.volumes.iter().filter_map(|it| match it.destination {
             Destination::Existing(id) if !is_repeat => Some(id),
             _ => None,

@@ -1,7 +1,6 @@
 //! Beginning a backup, or another job in a repository.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
-use crate::certificates::expiry;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
@@ -20,7 +19,7 @@ impl Handler for endpoints::create_backup {
         let (wanted, cluster) = (self.body, api.cluster.as_ref());
         let mut cause = call.cause(&wanted.reason)?;
         // This becomes the backup's time, by which a restore finds the newest one.
-        cause.at_ms = expiry::now_ms(&gather::facts_of_nodes(cluster).await);
+        cause.at_ms = gather::facts_of_nodes(cluster).await.agreed_ms();
         let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
         if let Some(Answer::Job(job)) = earlier(&catalog, call.id) {
             return shown(&api, *job).await;

@@ -11,7 +11,6 @@ use isthmus_api::expiry::{
 };
 use isthmus_catalog::{self as stored, CredentialKind};
 use isthmus_control::rotation::{Plan, Wait, pause_left, waits};
-use isthmus_control::time::passed_ms;
 use isthmus_engine::NodeId;
 use isthmus_transport::Certificate;
 use std::collections::BTreeSet;
@@ -28,7 +27,7 @@ pub fn list(facts: &Facts) -> CertificateList {
     }));
     items.extend(warnings::clients(
         &facts.catalog.access,
-        now_ms(facts) / 1000,
+        facts.agreed_ms() / 1000,
     ));
     CertificateList {
         items,
@@ -40,15 +39,6 @@ pub fn list(facts: &Facts) -> CertificateList {
             .map(|it| rotation(facts, it)),
         observed: facts.observed(),
     }
-}
-
-/// The time by the clocks of most nodes.
-pub fn now_ms(facts: &Facts) -> u64 {
-    let passed = passed_ms(
-        &facts.catalog,
-        &reports(&facts.catalog, &facts.observations),
-    );
-    passed.unwrap_or(facts.now_ms.max(facts.catalog.access.agreed_ms))
 }
 
 /// The nodes that had this key when they answered last.
@@ -121,7 +111,9 @@ pub fn rotation(facts: &Facts, record: &stored::Rotation) -> Rotation {
             .map(warnings::name_of)
             .unwrap_or_default(),
         signers: plan.key.map(|key| signers(facts, key)).unwrap_or_default(),
-        pause_seconds_left: pause_left(record, now_ms(facts)).as_millis().div_ceil(1000) as u64,
+        pause_seconds_left: pause_left(record, facts.agreed_ms())
+            .as_millis()
+            .div_ceil(1000) as u64,
         nodes: catalog.nodes.len() as u32,
         waits_for: waits
             .into_iter()
@@ -168,7 +160,7 @@ pub fn wait(facts: &Facts, plan: Plan<'_>, node: NodeId, why: Wait) -> RotationW
 
 /// Who may open volumes over TLS. They verify the nodes with a file of their own, which no node can update.
 pub fn nbd_clients(facts: &Facts) -> Vec<String> {
-    let now_ms = now_ms(facts);
+    let now_ms = facts.agreed_ms();
     let valid = facts.catalog.access.credentials.values().filter(|it| {
         it.kind == CredentialKind::Certificate && it.revoked_ms.is_none() && it.expires_ms > now_ms
     });

@@ -55,7 +55,7 @@ pub fn change(facts: &Facts, wanted: &ChangeMaintenance) -> Result<Command, Reje
         primaries: primaries.collect(),
         nodes,
         until_ms: facts
-            .now_ms
+            .agreed_ms()
             .saturating_add(u64::from(wanted.seconds) * 1000),
     }))
 }

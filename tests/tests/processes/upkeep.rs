@@ -106,6 +106,17 @@ fn maintenance_moves_the_primary_and_says_when_a_stop_would_do_harm() {
 }
 
 #[test]
+fn a_maintenance_begun_at_a_node_with_a_slow_clock_lasts_its_time() {
+    let cluster = Cluster::start(&Options::with_volume(BYTES).with_wall_clocks());
+    let begun_ms = cluster.status().unwrap().observed.at_ms;
+    cluster.set_wall_clock(Node::B1, -7200);
+    let list: isthmus_api::MaintenanceList = cluster
+        .get_at(Node::B1, &words("maintenance node b1 --for 1h"))
+        .unwrap();
+    assert!(list.items[0].until_ms >= begun_ms + 3_600_000, "{list:?}");
+}
+
+#[test]
 fn overcommitment_draws_a_warning_and_a_limit_refuses_it() {
     let cluster = Cluster::start(&Options::with_volume(BYTES));
     let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);

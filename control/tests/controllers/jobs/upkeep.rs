@@ -347,3 +347,26 @@ fn a_rebuild_fills_no_disk_beyond_nine_tenths() {
         assert_eq!(world.moving(), [(DEMO, NodeId(4))]);
     }
 }
+
+#[test]
+fn a_maintenance_expires_by_the_clocks_of_most_nodes() {
+    let (mut world, until_ms) = (World::new(), 1_800_000_000_000);
+    let (nodes, primaries) = ([NodeId(4)].into(), [].into());
+    world.done(Command::from(UpkeepCommand::BeginMaintenance {
+        nodes,
+        until_ms,
+        primaries,
+    }));
+    for (clocks_past, commands) in [(2, 0), (3, 1)] {
+        let mut reports = world.reports();
+        for (node, report) in &mut reports {
+            report.clock_ms = Some(until_ms - u64::from(node.0 > clocks_past));
+        }
+        assert_eq!(
+            look(&mut Expiry, &world.catalog, &reports, 0)
+                .commands
+                .len(),
+            commands
+        );
+    }
+}
