@@ -48,6 +48,9 @@ pub fn undeletion(
             taken.next("give the deleted one another name, with --as"),
         ));
     }
+    if let Some(record) = catalog.volumes.get(&volume).filter(|_| !is_retry) {
+        catalog.check_provisioning(record.lasting_replicas(), record.bytes)?;
+    }
     let answer = VolumeCreated {
         name: name.clone(),
         id: volume.0,

@@ -206,3 +206,25 @@ fn votes_spread_over_machines_and_then_stay() {
         assert_eq!(catalog.voters(&all, &voters), voters, "{machines}");
     }
 }
+
+#[test]
+fn an_undeletion_respects_the_overcommit_limit() {
+    for level in [Level::THIRD, Level::FOURTH] {
+        let (mut catalog, volume) = (Catalog { level, ..site("a") }, VolumeId(1));
+        catalog.upkeep.overcommit_percent_max = Some(100);
+        catalog.upkeep.disk_bytes.insert(NodeId(1), GIB);
+        create(&mut catalog, GIB, &Placement::new(1, None)).unwrap();
+        let discard = VolumeCommand::Discard {
+            volume,
+            idle: None,
+            keep_ms: 1000,
+        };
+        assert!(accepts(&mut catalog, Command::Volume(discard)));
+        let plan = |it: &Catalog| isthmus_advice::deleted::undeletion(it, "1", None, false);
+        let (_, overtaken) = plan(&catalog).unwrap();
+
+        create(&mut catalog, GIB, &Placement::new(1, None)).unwrap();
+        assert!(plan(&catalog).is_err());
+        assert_eq!(accepts(&mut catalog, overtaken), level == Level::THIRD);
+    }
+}

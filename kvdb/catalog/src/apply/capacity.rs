@@ -46,7 +46,10 @@ impl Catalog {
     }
 
     /// Refuses to promise `bytes` more on each of these nodes if a site would exceed its limit.
-    pub(super) fn check_provisioning(
+    ///
+    /// # Errors
+    /// Names that site.
+    pub fn check_provisioning(
         &self,
         nodes: impl Iterator<Item = NodeId>,
         bytes: u64,

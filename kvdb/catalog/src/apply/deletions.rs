@@ -64,6 +64,10 @@ impl Catalog {
         if self.volumes.named(name).is_some() {
             return Err(Refusal::VolumeExists(name.to_owned()));
         }
+        // Below level 4, every node must decide as 0.3 does, and only the planner checks this.
+        if self.level >= crate::level::Level::FOURTH {
+            self.check_provisioning(volume.lasting_replicas(), volume.bytes)?;
+        }
         let what = format!("undeleted volume {} ({id}) as {name}", volume.name);
         self.volumes.edit(id, |volume| {
             name.clone_into(&mut volume.name);
