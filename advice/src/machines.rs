@@ -54,3 +54,25 @@ pub fn doubled_replicas(catalog: &Catalog) -> Option<Finding> {
         ..Finding::new(VerdictLevel::Warning, text, next)
     })
 }
+
+/// Warns of data nodes of one site that have one address, and count as two machines. Naming both machines ends the warning, as behind NAT.
+pub fn shared_address(catalog: &Catalog) -> Option<Finding> {
+    let has_machines = catalog.level >= isthmus_catalog::Level::THIRD;
+    let mut firsts = BTreeMap::new();
+    let mut nodes = catalog
+        .nodes
+        .iter()
+        .filter(|(_, it)| !it.is_diskless && has_machines);
+    nodes.find_map(|(id, node)| {
+        let ip = node.peer_address.parse::<std::net::SocketAddr>().ok()?.ip();
+        let (first_id, first) = *firsts.entry((node.domain, ip)).or_insert((*id, node));
+        let are_named = first.machine.is_some() && node.machine.is_some();
+        if ip.is_loopback() || are_named || catalog.share_machine(first_id, *id) {
+            return None;
+        }
+        let (name, machine) = (&node.name, catalog.machine_of(first_id));
+        let text = format!("{} and {name} both have the address {ip}, but count as two machines", first.name);
+        let next = format!("set machine = \"{machine}\" in the file of {name}, and restart it; if they are two machines, set the key on both");
+        Some(Finding { node: Some(name.clone()), ..Finding::new(VerdictLevel::Warning, text, next) })
+    })
+}

@@ -71,6 +71,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     let peers = crate::far::view::peers(&facts.catalog, facts.now_ms);
     findings.extend(far::findings(&status.protections, &peers));
     findings.extend(crate::machines::doubled_replicas(&facts.catalog));
+    findings.extend(crate::machines::shared_address(&facts.catalog));
     findings.extend(crate::backups::view::findings(facts));
     findings.extend(schedules::view::findings(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));

@@ -228,3 +228,21 @@ fn an_undeletion_respects_the_overcommit_limit() {
         assert_eq!(accepts(&mut catalog, overtaken), level == Level::THIRD);
     }
 }
+
+#[test]
+fn nodes_on_one_address_draw_a_warning_until_their_machines_are_named() {
+    for (ip, machines, warns) in [
+        ("10.0.0.1", [None, None], true),
+        ("127.0.0.1", [None, None], false),
+        ("10.0.0.1", [None, Some("n1")], false),
+        ("10.0.0.1", [Some("x"), Some("y")], false),
+    ] {
+        let mut catalog = site("ab");
+        for (id, machine) in (1..).zip(machines) {
+            let node = catalog.nodes.get_mut(&NodeId(id)).unwrap();
+            (node.peer_address, node.machine) = (format!("{ip}:{id}"), machine.map(String::from));
+        }
+        let finding = isthmus_advice::machines::shared_address(&catalog);
+        assert_eq!(finding.is_some(), warns, "{ip} {machines:?}");
+    }
+}

@@ -139,10 +139,20 @@ fn configurations(wanted: &NewCluster) -> anyhow::Result<Vec<Config>> {
     Ok(own
         .map(|(member, listen)| Config {
             node: member.name.clone(),
+            machine: shared_machine(&shared.members, member),
             listen,
             ..shared.clone()
         })
         .collect())
+}
+
+/// Nodes of one site on one address are one machine, named after the first. Trials on loopback keep a machine for each node.
+fn shared_machine(members: &[Member], own: &Member) -> Option<String> {
+    let ip = own.peer_address.ip();
+    let first = members
+        .iter()
+        .find(|it| it.domain == own.domain && it.peer_address.ip() == ip)?;
+    (first.name != own.name && !ip.is_loopback()).then(|| first.name.clone())
 }
 
 /// Adds the node's site if it is new. Data nodes come first, so their sites are known by the time that the others ask.

@@ -397,3 +397,14 @@ fn certificates_keep_within_an_authoritys_name_constraints() {
     ));
     shell.run(&format!("rm -r prod; {NEW} --authority ca.pem; {SIGN}; {INSTALL} signed prod/a1.tar --certificate a1.pem"));
 }
+
+#[test]
+fn nodes_of_one_site_on_one_address_are_one_machine() {
+    let shell = Shell::new();
+    shell.run(&format!(
+        "{NEW} --node a2@site-a=10.0.1.10:9541 --node a3@site-a=10.0.1.11 --output prod"
+    ));
+    for (node, machine) in [("a1", "a1"), ("a2", "a1"), ("a3", "a3")] {
+        assert_eq!(shell.install(node).machine(), machine);
+    }
+}
