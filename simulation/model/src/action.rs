@@ -81,6 +81,8 @@ pub enum Action {
     Activated { domain: u8 },
     /// An operator forces a new generation and names the replica that counts; every other node that is down is declared off.
     Force { node: u8 },
+    /// kvdb's leader takes a member for lost, rightly or not.
+    Evict { node: u8 },
     /// Mutation: a primary drops a member by itself.
     DropMember { primary: u8, node: u8 },
     /// Mutation: a primary that has only asked for a shrink counts the member no more.
@@ -217,6 +219,7 @@ impl Action {
             A::Activate { domain } => format!("{} is activated", site(domain)),
             A::Activated { domain } => format!("{} has caught up", site(domain)),
             A::Force { node } => format!("an operator forces a new generation from {}", name(node)),
+            A::Evict { node } => format!("kvdb's leader evicts {}", name(node)),
             A::DropMember { primary, node } => {
                 format!("{} drops {} by itself", name(primary), name(node))
             }

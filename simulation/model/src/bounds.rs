@@ -27,6 +27,8 @@ pub struct Bounds {
     pub replacements: u8,
     /// Sessions lost while both ends live.
     pub disconnects: u8,
+    /// Members evicted by kvdb's leader.
+    pub evictions: u8,
 }
 
 impl Bounds {
@@ -37,6 +39,7 @@ impl Bounds {
         out.push(self.deactivations | self.activations << 4);
         out.push(self.releases | self.forced << 4);
         out.push(self.replacements | self.disconnects << 4);
+        out.push(self.evictions);
     }
 }
 
@@ -55,6 +58,7 @@ impl std::fmt::Display for Bounds {
             (self.forced, "forced generations"),
             (self.replacements, "replaced disks"),
             (self.disconnects, "disconnects"),
+            (self.evictions, "evictions"),
         ];
         let named: Vec<String> = counts
             .iter()

@@ -50,6 +50,24 @@ impl Kvdb {
         true
     }
 
+    /// A lost member leaves the set. Unless another primary serves, it stays in the last opened one.
+    pub fn evict(&mut self, node: usize) -> bool {
+        let gone = self.registered_name(node);
+        let (primary, stay) = (self.configuration.primary, self.opened_set & !gone);
+        if self.configuration.in_sync & gone == 0 || stay == 0 {
+            return false;
+        }
+        if usize::from(primary) == node {
+            self.end_taken();
+        } else if primary != NOBODY {
+            return self.shrink(usize::from(primary), self.configuration.epoch, gone);
+        }
+        self.configuration.epoch = next_epoch(self.configuration.epoch);
+        self.configuration.opened = false;
+        self.configuration.in_sync = stay;
+        true
+    }
+
     /// The registered replica of a node.
     #[must_use]
     pub fn registered_name(&self, node: usize) -> u8 {

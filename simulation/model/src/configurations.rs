@@ -29,10 +29,23 @@ const NONE: Bounds = Bounds {
     forced: 0,
     replacements: 0,
     disconnects: 0,
+    evictions: 0,
 };
 
 /// Small, for the tests and for a first look: all kinds of events, each with few others.
-pub const QUICK: [Configuration; 6] = [
+pub const QUICK: [Configuration; 7] = [
+    Configuration {
+        name: "node",
+        replicas: 2,
+        bounds: Bounds {
+            writes: 1,
+            promotions: 1,
+            grows: 1,
+            evictions: 1,
+            ..NONE
+        },
+        reaches: &[0, 2],
+    },
     Configuration {
         name: "crash",
         replicas: 2,
@@ -112,7 +125,32 @@ pub const QUICK: [Configuration; 6] = [
 
 /// The large ones, each explored to its end within minutes. Between them they have three writes, two crashes, two deactivations
 /// and activations, two shrinks and growths, and a forced generation.
-pub const FULL: [Configuration; 12] = [
+pub const FULL: [Configuration; 14] = [
+    Configuration {
+        name: "nodes",
+        replicas: 2,
+        bounds: Bounds {
+            writes: 1,
+            crashes: 1,
+            promotions: 2,
+            grows: 1,
+            evictions: 2,
+            ..NONE
+        },
+        reaches: &[0, 1, 2],
+    },
+    Configuration {
+        name: "node-and-site",
+        replicas: 2,
+        bounds: Bounds {
+            writes: 2,
+            promotions: 2,
+            deactivations: 1,
+            evictions: 1,
+            ..NONE
+        },
+        reaches: &[0, 5, 6],
+    },
     Configuration {
         name: "crashes",
         replicas: 2,
@@ -335,6 +373,12 @@ pub fn refuting(mutation: Mutation) -> (Configuration, Option<&'static str>) {
             crashes: 1,
             promotions: 1,
             replacements: 1,
+            ..NONE
+        },
+        M::EvictionReleases => Bounds {
+            writes: 1,
+            promotions: 1,
+            evictions: 1,
             ..NONE
         },
         M::CopyAheadOfLog => Bounds { forced: 1, ..set },

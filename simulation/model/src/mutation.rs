@@ -59,4 +59,6 @@ pub enum Mutation {
     CopyOverNewer,
     /// A forced generation leaves the old set in force.
     ForcedKeepsSet,
+    /// An evicted primary counts as one that has given its grants back (I3).
+    EvictionReleases,
 }

@@ -103,6 +103,7 @@ impl<const N: usize> Protocol<N> {
             | A::Deactivated { .. }
             | A::Activate { .. }
             | A::Activated { .. } => self.on_domain(state, action),
+            A::Evict { node } => self.on_evict(state, at(node)),
             A::Force { node } => self.on_force(state, at(node)),
             A::DropMember { .. } | A::AskShrink { .. } | A::OpenAlone { .. } => {
                 self.on_mutated(state, action)

@@ -10,6 +10,7 @@ impl<const N: usize> Protocol<N> {
         use Action as A;
         for node in 0..N as u8 {
             let replica = &state.replicas[usize::from(node)];
+            out.push(A::Evict { node });
             if replica.role == Role::Down {
                 out.extend([A::Restart { node }, A::ReplaceDisk { node }]);
                 continue;

@@ -88,6 +88,16 @@ impl<const N: usize> Protocol<N> {
         }
     }
 
+    /// The leader may be wrong about a node, so this can happen at any time.
+    pub(super) fn on_evict(&self, state: &mut State<N>, node: usize) -> bool {
+        if state.spent.evictions >= self.bounds.evictions || !state.kvdb.evict(node) {
+            return false;
+        }
+        state.spent.evictions += 1;
+        state.kvdb.released |= self.breaks(Mutation::EvictionReleases);
+        true
+    }
+
     pub(super) fn on_grow(
         &self,
         state: &mut State<N>,
