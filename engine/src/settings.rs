@@ -10,6 +10,8 @@ pub struct Settings {
     pub lease: Duration,
     /// After how long without an answer a member counts as lost.
     pub replica_timeout: Duration,
+    /// The same for a member that still answers while its disk is late. At least `replica_timeout`.
+    pub stall_timeout: Duration,
 }
 
 /// Two clocks run apart by at most this many parts in a hundred.
@@ -72,6 +74,8 @@ impl Default for Settings {
         Settings {
             lease: Duration::from_secs(3),
             replica_timeout: Duration::from_secs(2),
+            // A drive for servers retries a bad sector for up to 7 s.
+            stall_timeout: Duration::from_secs(8),
         }
     }
 }

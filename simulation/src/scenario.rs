@@ -67,6 +67,9 @@ pub struct World {
     pub lease_ms: u64,
     /// After how long a silent replica is shrunk out.
     pub replica_timeout_ms: u64,
+    /// The same for one that answers while its disk is late, if that is longer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_timeout_ms: Option<u64>,
     /// Size of a journal segment.
     pub segment_kib: u64,
     /// Segments in each journal.
@@ -185,6 +188,9 @@ impl World {
         Settings {
             lease: Duration::from_millis(self.lease_ms),
             replica_timeout: Duration::from_millis(self.replica_timeout_ms),
+            stall_timeout: Duration::from_millis(
+                self.stall_timeout_ms.unwrap_or(self.replica_timeout_ms),
+            ),
         }
     }
 

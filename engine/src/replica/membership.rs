@@ -288,16 +288,23 @@ impl Replica {
         }
         // It is asked at a tick, and heard before the one after the next.
         let silence_min = self.settings.renewal() + TICK * 2;
-        let silent = now.since(member.heard) >= timeout.max(silence_min) + extra;
+        let stall_max = self.settings.stall_timeout.max(timeout + extra);
+        let mut silence_max = timeout.max(silence_min) + extra;
+        // A member says nothing until a new epoch is durable there. Meanwhile, only its session shows that it lives.
+        let owes_epoch = member.stage == Stage::Prepared || member.heard <= self.epoch_heard;
+        if owes_epoch && self.sessions.contains(&member.replica.node) {
+            silence_max = silence_max.max(stall_max);
+        }
+        let silent = now.since(member.heard) >= silence_max;
         let waits_since = self.waits_since(primary, member);
-        let is_overdue = waits_since.is_some_and(|since| now.since(since) >= timeout + extra);
+        let is_overdue = waits_since.is_some_and(|since| now.since(since) >= stall_max);
         // One that makes clients wait for most of the time, and never that long, is as good as lost, too.
-        let is_slow = member.kept_waiting >= (timeout + extra) * 2;
+        let is_slow = member.kept_waiting >= stall_max * 2;
         // One whose journal has no room for this log still gives its grants.
         let holds_opening_up = primary.phase == Phase::Promoting
             && member.stage == Stage::Aligned
             && member.durable < self.log.durable()
-            && now.since(member.could_since.max(member.prepared)) >= (timeout + extra) * 2;
+            && now.since(member.could_since.max(member.prepared)) >= stall_max * 2;
         silent || is_overdue || is_slow || holds_opening_up
     }
 

@@ -218,7 +218,7 @@ impl Config {
             ("timing.lease_ms", timing.lease_ms, 500, 60_000),
             (
                 "timing.replica_timeout_ms",
-                timing.replica_timeout_ms,
+                timing.replica_timeout_ms.unwrap_or(100),
                 100,
                 60_000,
             ),

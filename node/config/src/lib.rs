@@ -225,8 +225,10 @@ pub enum Bulk {
 pub struct Timing {
     /// How long a replica promises not to accept a new primary: 500 to 60,000.
     pub lease_ms: u64,
-    /// How long a replica may be silent before it counts as lost: 100 to 60,000.
-    pub replica_timeout_ms: u64,
+    /// How long a replica may be silent, or keep a write waiting, before it counts as lost: 100 to 60,000. If unset, a silent replica
+    /// gets 2,000, and one that answers while its disk is late gets 8,000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replica_timeout_ms: Option<u64>,
     /// kvdb's heartbeat interval: 10 to 10,000. Raised to three times `link.max_rtt_ms` if that is longer. Doubled while kvdb is idle, if the
     /// election timeout is at least five heartbeats.
     pub heartbeat_ms: u64,
@@ -239,7 +241,7 @@ impl Default for Timing {
     fn default() -> Timing {
         Timing {
             lease_ms: 3000,
-            replica_timeout_ms: 2000,
+            replica_timeout_ms: None,
             heartbeat_ms: 100,
             election_timeout_ms: 500,
         }

@@ -149,9 +149,11 @@ impl Replicas {
             node: life.node,
             incarnation: life.incarnation,
         };
+        let timeout = config.timing.replica_timeout_ms.map(Duration::from_millis);
         let settings = Settings {
             lease: config.timing.lease(),
-            replica_timeout: Duration::from_millis(config.timing.replica_timeout_ms),
+            replica_timeout: timeout.unwrap_or(Settings::default().replica_timeout),
+            stall_timeout: timeout.unwrap_or(Settings::default().stall_timeout),
         };
         let shape = Shape {
             segment_bytes: u64::from(config.journal.segment_mib) << 20,

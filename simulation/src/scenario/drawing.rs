@@ -293,6 +293,7 @@ fn draw_world(random: &mut Random) -> World {
     World {
         lease_ms,
         replica_timeout_ms,
+        stall_timeout_ms: None,
         drift_millionths: vec![drift(), drift(), drift()],
         segment_kib: pick(random, &[512, 512, 768, 1024]),
         segments: pick(random, &[12, 16]) as u32,

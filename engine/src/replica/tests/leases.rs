@@ -81,6 +81,7 @@ fn a_member_that_nobody_writes_to_is_not_lost_whatever_the_times_are() {
         a.replica.settings = Settings {
             lease: Duration::from_millis(lease_ms),
             replica_timeout: Duration::from_millis(replica_timeout_ms),
+            stall_timeout: Duration::from_millis(replica_timeout_ms),
         };
         a.replica.primary_mut().expect("it serves").next_renewal = at(100);
         let asks = |effect: &Effect| {
