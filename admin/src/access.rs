@@ -94,6 +94,11 @@ pub trait ClusterAccess: Send + Sync + 'static {
         async { Err("this node holds no data".to_owned()) }
     }
 
+    /// The paths of this node's PEM files, if it has any.
+    fn certificate_files(&self) -> Option<isthmus_api::CertificateFiles> {
+        None
+    }
+
     /// What this node does for peers, and asks of them; none if it can't.
     fn peering(&self) -> Option<&dyn crate::peering::Peering> {
         None

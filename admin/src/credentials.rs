@@ -14,6 +14,7 @@ use isthmus_api::{
     CredentialState, endpoints,
 };
 use isthmus_catalog::{self as stored, AccessCommand, Command, Fingerprint, Level};
+use isthmusd_data_path::clock::corrected_ms;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ impl Handler for endpoints::create_credential {
                     .next("install this version on all nodes, then run domain-ctl upgrade finish"),
             ));
         }
-        let now_ms = cause.at_ms.max(catalog.access.agreed_ms);
+        let now_ms = corrected_ms().max(catalog.access.agreed_ms);
         let credential = Box::new(record(self.body, now_ms)?);
         let created = shown(fingerprint, &credential, now_ms);
         let command = AccessCommand::Admit {
@@ -141,7 +142,7 @@ fn record(wanted: CreateCredential, now_ms: u64) -> Result<stored::Credential, H
 
 fn listed(facts: &Facts) -> CredentialList {
     let access = &facts.catalog.access;
-    let now_ms = facts.now_ms.max(access.agreed_ms);
+    let now_ms = corrected_ms().max(access.agreed_ms);
     let all = access.credentials.iter();
     let mut items: Vec<_> = all.map(|(id, it)| shown(*id, it, now_ms)).collect();
     let tokens = tokens::valid(access, now_ms / 1000, usize::MAX).into_iter();

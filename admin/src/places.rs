@@ -9,7 +9,7 @@ use crate::{gather, survivors};
 use axum::http::HeaderMap;
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
-use isthmus_advice::publications::{check_not_forwarding, way_out};
+use isthmus_advice::publications::{check_not_forwarding, is_idle, way_out};
 use isthmus_advice::relocation::{domain_of, goal, goals, primaries_in, returning_to};
 use isthmus_api::{ApiError, DomainRelocated, endpoints};
 use isthmus_catalog::{Catalog, Cause, Command, Refusal, RequestId, VolumeCommand};
@@ -74,20 +74,12 @@ impl Handler for endpoints::unpublish_volume {
         let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
         let node = node_named(&facts.catalog, &self.body.node)?;
         check_not_forwarding(&facts, volume, node)?;
-        // What is forwarded is attached at the primary.
-        let served_by = match facts.catalog.volumes.get(&volume) {
-            Some(record) if facts.catalog.forwards(record, node) => {
-                record.primary.map_or(node, |primary| primary.node)
-            }
-            Some(_) | None => node,
-        };
-        let idle = facts
-            .runtime(served_by, volume)
-            .is_some_and(|runtime| runtime.clients == 0);
+        let idle = is_idle(&facts, volume, node);
         let command = Command::Volume(VolumeCommand::Unpublish { volume, node, idle });
         let cause = call.cause("")?;
         let (request, held_by) = ((call.id, cause), Some(node));
         place(&api, request, command, &facts.catalog, volume, held_by).await?;
+        until_primary_has_acted(&api, &self.name).await;
         shown(&api, &self.name).await
     }
 }

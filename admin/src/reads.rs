@@ -99,7 +99,10 @@ impl Handler for endpoints::list_latencies {
 
 impl Handler for endpoints::get_own_node {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
-        Ok(api.cluster.own_runtime().await.into())
+        Ok(isthmus_api::NodeRuntime {
+            certificate_files: api.cluster.certificate_files(),
+            ..api.cluster.own_runtime().await.into()
+        })
     }
 }
 

@@ -4,8 +4,8 @@ use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, earlier, propose};
 use crate::gather::{self, facts, facts_of_nodes};
 use crate::handler::{Call, Handler, Reply};
-use isthmus_advice::jobs;
 use isthmus_advice::upkeep::{capacity, maintenance, rebalance, settings};
+use isthmus_advice::{jobs, losses};
 use isthmus_api::{Rebalance, endpoints};
 use std::sync::Arc;
 
@@ -51,6 +51,17 @@ impl Handler for endpoints::change_maintenance {
         let command = maintenance::change(&before, &self.body)?;
         propose(&api, call.id, cause, command).await?;
         Ok(maintenance::list(&facts(cluster).await))
+    }
+}
+
+impl Handler for endpoints::acknowledge_losses {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
+        cluster.confirmed(DECIDED_WITHIN).await?;
+        let (command, answer) =
+            losses::acknowledgement(&facts_of_nodes(cluster).await, &self.body.volumes)?;
+        propose(&api, call.id, cause, command).await?;
+        Ok(answer)
     }
 }
 

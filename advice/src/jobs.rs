@@ -95,7 +95,7 @@ pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
         Kind::Export(_) => JobKind::Export,
         Kind::Evacuation(it) => match it.purpose {
             Purpose::Evacuate => JobKind::Evacuation,
-            Purpose::Rebuild => JobKind::Rebuild,
+            Purpose::Rebuild | Purpose::Repair(_) => JobKind::Rebuild,
             Purpose::Rebalance(_) => JobKind::Rebalance,
         },
         Kind::Flatten { .. } => JobKind::Flatten,

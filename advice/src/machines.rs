@@ -64,7 +64,7 @@ pub fn shared_address(catalog: &Catalog) -> Option<Finding> {
         .iter()
         .filter(|(_, it)| !it.is_diskless && has_machines);
     nodes.find_map(|(id, node)| {
-        let ip = node.peer_address.parse::<std::net::SocketAddr>().ok()?.ip();
+        let ip = node.peer_address.parse::<core::net::SocketAddr>().ok()?.ip();
         let (first_id, first) = *firsts.entry((node.domain, ip)).or_insert((*id, node));
         let are_named = first.machine.is_some() && node.machine.is_some();
         if ip.is_loopback() || are_named || catalog.share_machine(first_id, *id) {

@@ -41,6 +41,25 @@ pub fn check_not_forwarding(
     )))
 }
 
+/// Whether the publication to `node` may end: the volume has no client, or that node is down. Its device may then still come through
+/// another node, and the primary closes that connection.
+pub fn is_idle(facts: &Facts, volume: VolumeId, node: NodeId) -> bool {
+    let forwarded = facts
+        .catalog
+        .volumes
+        .get(&volume)
+        .filter(|it| facts.catalog.forwards(it, node));
+    let served_by = forwarded
+        .and_then(|it| it.primary)
+        .map_or(node, |it| it.node);
+    let is_down = forwarded.is_some_and(|it| it.published_device().is_some())
+        && !facts.answers(node)
+        && crate::network::heard_by(facts, node).is_none();
+    facts
+        .runtime(served_by, volume)
+        .is_some_and(|it| it.clients == 0 || is_down)
+}
+
 /// What ends a node's right to a volume.
 pub fn way_out(
     error: ApiError,

@@ -27,7 +27,8 @@ pub fn state(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId) -
     if in_set && facts.answers(node) && !facts.is_registered(node) {
         return ReplicaState::Unknown; // Just started: its disk is not proven current yet.
     }
-    if in_set && facts.disk_problem(node).is_some() && !facts.can_serve(node, id) {
+    let is_down = || !facts.answers(node) && crate::network::heard_by(facts, node).is_none();
+    if in_set && (facts.disk_problem(node).is_some() || (volume.primary.is_none() && is_down())) {
         return ReplicaState::Unknown; // It leaves the set at the next write.
     }
     // The first set of a volume is agreed on before any replica is made.
@@ -170,6 +171,9 @@ pub fn replica(facts: &Facts, id: VolumeId, volume: &VolumeRecord, node: NodeId)
         }
         (ReplicaState::Unknown, _) if facts.catalog.is_unproven(id) => {
             "no replica has been chosen yet".to_owned()
+        }
+        (ReplicaState::Unknown, _) if facts.disk_problem(node).is_some() => {
+            "its disk fails or hangs".to_owned()
         }
         (ReplicaState::Unknown, _) => "the volume's primary does not answer".to_owned(),
     };

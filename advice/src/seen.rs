@@ -2,6 +2,7 @@
 
 use crate::facts::Facts;
 use isthmus_api::{LinkRuntime, LinkState, SeenEvent, SeenKind};
+use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
 
 /// Events in one answer.
@@ -19,7 +20,39 @@ pub fn events(facts: &Facts) -> Vec<SeenEvent> {
         }
     }
     events.sort_by_key(|event| event.at_ms);
-    events.split_off(events.len().saturating_sub(EVENTS_MAX))
+    events.drain(..events.len().saturating_sub(EVENTS_MAX));
+    events.extend(at_one_site(&facts.catalog));
+    events.sort_by_key(|event| event.at_ms);
+    events
+}
+
+/// The beginnings and ends of the last intervals that volumes have spent at one site.
+fn at_one_site(catalog: &Catalog) -> impl Iterator<Item = SeenEvent> {
+    let ended = catalog
+        .unprotected
+        .iter()
+        .map(|it| (it.since_ms, Some(it.until_ms), &it.volume));
+    let lasting = catalog
+        .volumes
+        .live()
+        .filter_map(|(_, it)| Some((it.unprotected_since_ms?, None, &it.name)));
+    let mut intervals = Vec::from_iter(ended.chain(lasting));
+    intervals.sort_by_key(|(since_ms, until_ms, _)| until_ms.unwrap_or(*since_ms));
+    intervals.drain(..intervals.len().saturating_sub(Catalog::UNPROTECTED_MAX));
+    intervals
+        .into_iter()
+        .flat_map(|(since_ms, until_ms, volume)| {
+            let event = |kind, at_ms| SeenEvent {
+                at_ms,
+                from: "kvdb".to_owned(),
+                kind,
+                subject: volume.clone(),
+                since_ms,
+                reason: String::new(),
+            };
+            std::iter::once(event(SeenKind::VolumeUnprotected, since_ms))
+                .chain(until_ms.map(|it| event(SeenKind::VolumeProtected, it)))
+        })
 }
 
 /// When the node at the other end of a link fell silent, and when it answered again.

@@ -129,6 +129,7 @@ impl From<NodeTelemetry> for NodeRuntime {
             https_url: said.https_url,
             https_aliases: said.https_aliases,
             nbds_address: said.nbds_address,
+            certificate_files: None,
             clients: said.clients,
             volumes: said.volumes,
             sessions: said.sessions,

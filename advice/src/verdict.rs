@@ -144,6 +144,7 @@ pub fn at_risk(facts: &Facts, lost: DomainId) -> impl Iterator<Item = (VolumeId,
                 && facts.in_active_domain(node)
                 && facts.is_registered(node)
                 && facts.can_serve(node, *id)
+                && facts.disk_problem(node).is_none()
         });
         !kept || facts.catalog.is_unproven(*id)
     })

@@ -128,6 +128,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
                 node: facts.node_name(published.node),
                 since_ms: published.since_ms,
                 read_only: published.read_only,
+                device: record.published_device().map(|it| it.to_string()),
             })
             .into_iter()
             .collect(),

@@ -276,6 +276,9 @@ endpoints! {
     /// Primaries move away, and the nodes are not rebuilt until it expires.
     change_maintenance: Operator POST "/v1/maintenance" body(ChangeMaintenance)
         => MaintenanceList [200 "All nodes in maintenance"] or [404 "No such node or machine"];
+    /// Acknowledges lost writes, so that the verdict can be OK again
+    acknowledge_losses: Operator POST "/v1/losses/acknowledge" body(AcknowledgeLosses)
+        => AcknowledgedLosses [200 "OK"] or [404 "No such volume", 409 "The cluster is below level 4"];
     /// Begins a job that evens out how full the disks of each site are
     rebalance: Admin POST "/v1/rebalance" body(BeginRebalance)
         => Rebalance [200 "The planned moves"] or [409 "Another job is moving replicas, or the cluster is below level 3"];

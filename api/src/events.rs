@@ -59,6 +59,10 @@ pub enum SeenKind {
     TokenExpiring,
     /// The network drops some of what is sent to or from a node.
     PathFault,
+    /// A site has no in-sync replica of a volume. kvdb remembers this kind and the next.
+    VolumeUnprotected,
+    /// It has one again.
+    VolumeProtected,
     /// A kind that only a newer version knows.
     #[serde(other)]
     Other,
@@ -88,6 +92,8 @@ impl SeenKind {
             SeenKind::TokenExpiring => format!("a token of {subject} expires soon"),
             SeenKind::CertificateWarning => format!("certificate warning for {subject}"),
             SeenKind::PathFault => format!("network fault on the link to {subject}"),
+            SeenKind::VolumeUnprotected => format!("volume {subject} is at one site only"),
+            SeenKind::VolumeProtected => format!("volume {subject} is at both sites again"),
             SeenKind::Other => format!("{subject}: unknown event from a newer version"),
         }
     }
@@ -120,7 +126,7 @@ pub struct EventList {
     /// Link changes that the reachable nodes have seen since they started, oldest first; not filtered by `after`.
     #[serde(default)]
     pub links: Vec<LinkEvent>,
-    /// The last 256 node and volume events that the reachable nodes have seen, oldest first; not filtered by `after`.
+    /// The last 256 node and volume events that the reachable nodes have seen, and the last 256 intervals at one site; oldest first, and not filtered by `after`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<SeenEvent>,
     /// The revision of the first event that does not match its digest or follow its predecessor; null if the trail is intact.

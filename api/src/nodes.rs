@@ -101,6 +101,17 @@ pub struct Node {
 }
 
 impl Node {
+    /// Its plain NBD address, if the machine of `own` can reach that. Another machine's loopback address would lead to this one.
+    #[must_use]
+    pub fn plain_nbd_from(&self, own: &Node) -> Option<String> {
+        let ip = |text: &str| text.parse().ok().map(|it: std::net::SocketAddr| it.ip());
+        let (nbd, peer) = (ip(self.nbd_address.as_ref()?)?, ip(&self.peer_address)?);
+        let is_here = peer.is_loopback() || Some(peer) == ip(&own.peer_address);
+        self.nbd_address
+            .clone()
+            .filter(|_| is_here || !(nbd.is_loopback() || nbd.is_unspecified()))
+    }
+
     /// The name of its machine.
     #[must_use]
     pub fn machine(&self) -> &str {
@@ -234,6 +245,22 @@ pub struct NodeRuntime {
     /// The bytes in use on that file system. Reserved space counts as neither used nor free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_bytes_used: Option<u64>,
+    /// Where devices on its machine find its certificate; omitted before version 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_files: Option<CertificateFiles>,
+}
+
+/// The paths of a node's PEM files, on its machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CertificateFiles {
+    /// The cluster's id in hex, as certificates name it.
+    pub cluster: String,
+    /// The authorities that it trusts.
+    pub authority: String,
+    /// Its certificate.
+    pub certificate: String,
+    /// Its key.
+    pub key: String,
 }
 
 /// A replica's current role.

@@ -88,3 +88,20 @@ pub struct Rebalance {
     /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
 }
+
+/// Acknowledges that volumes have lost writes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct AcknowledgeLosses {
+    /// The volumes' names; empty for all.
+    pub volumes: Vec<String>,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
+/// The losses that a request has acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AcknowledgedLosses {
+    /// The volumes' names; without those that had no unacknowledged loss.
+    pub volumes: Vec<String>,
+}

@@ -243,6 +243,9 @@ pub struct Published {
     pub since_ms: u64,
     /// Whether the publication is read-only.
     pub read_only: bool,
+    /// The attachment ID with which its device can connect at any node of that site; omitted if it began below level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device: Option<String>,
 }
 
 /// A volume's primary is being moved.

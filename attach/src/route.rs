@@ -65,8 +65,11 @@ pub struct Route {
     /// What was found while the connection was silent, for the next dial.
     spare: Option<Dialed>,
     failed_rounds: u32,
-    /// The rounds since `was_away` was set.
+    /// Asks whether that server answers. This can take seconds, during which the others are asked.
+    probe: Option<JoinHandle<bool>>,
+    /// The rounds since it last did.
     rounds_away: usize,
+    returns_to_first: bool,
 }
 
 impl Route {
@@ -87,7 +90,18 @@ impl Route {
             was_away: false,
             spare: None,
             failed_rounds: 0,
+            probe: None,
             rounds_away: 0,
+            returns_to_first: false,
+        }
+    }
+
+    /// Asks the places in their order, whichever served last. For an export that every place forwards.
+    #[must_use]
+    pub fn returning_to_first(self) -> Route {
+        Route {
+            returns_to_first: true,
+            ..self
         }
     }
 
@@ -98,7 +112,9 @@ impl Route {
         }
         self.link = None;
         let mut places = self.places.lock().clone();
-        places.sort_by_key(|place| (!self.is_last(place), !place.holds_replica));
+        if !self.returns_to_first {
+            places.sort_by_key(|place| (!self.is_last(place), !place.holds_replica));
+        }
         let (mut reasons, mut is_answered) = (Vec::new(), false);
         for place in places {
             let is_direct = place.holds_replica || self.is_last(&place);
@@ -149,7 +165,7 @@ impl Route {
                 if awaited.is_some() && theirs.awaited() == awaited {
                     route.look_around();
                 } else {
-                    route.was_away = false;
+                    route.forget_silence();
                 }
             }
         };
@@ -166,13 +182,9 @@ impl Route {
         }
         let mut places = self.places.lock().clone();
         places.sort_by_key(|place| self.is_last(place));
+        let is_back = self.probe_last(&places) && self.was_away;
         // The places are stale while this machine's node is down: a replica may have been rebuilt anywhere. Any node serves or forwards,
         // but may take seconds to refuse, so they take turns.
-        self.rounds_away = if self.was_away {
-            self.rounds_away + 1
-        } else {
-            0
-        };
         let others = Vec::from_iter(places.iter().filter(|it| !it.holds_replica));
         let turn = self
             .rounds_away
@@ -180,11 +192,7 @@ impl Route {
             .and_then(|it| it.checked_rem(others.len()));
         for place in &places {
             let is_asked = match self.is_last(place) {
-                true if !self.was_away => {
-                    self.was_away = !nbd::answers(&place.address);
-                    false
-                }
-                true => true,
+                true => is_back,
                 false => place.holds_replica || turn.is_some_and(|it| others[it] == place),
             };
             let silent = self.link.take();
@@ -197,6 +205,33 @@ impl Route {
                 Some(Err(_)) | None => self.link = silent,
             }
         }
+    }
+
+    /// Whether the node that served last has answered since the previous round.
+    fn probe_last(&mut self, places: &[Place]) -> bool {
+        let answers = self
+            .probe
+            .take_if(|it| it.is_finished())
+            .and_then(|it| it.join().ok());
+        self.was_away |= answers == Some(false);
+        self.rounds_away = if answers == Some(true) {
+            0
+        } else {
+            self.rounds_away + 1
+        };
+        if self.probe.is_none()
+            && let Some(last) = places.iter().find(|it| self.is_last(it))
+        {
+            let address = last.address.clone();
+            self.probe = thread::Builder::new()
+                .spawn(move || nbd::answers(&address))
+                .ok();
+        }
+        answers == Some(true)
+    }
+
+    fn forget_silence(&mut self) {
+        (self.was_away, self.probe, self.rounds_away) = (false, None, 0);
     }
 
     /// A connection, or the word that there will never be one.
@@ -212,7 +247,8 @@ impl Route {
             Ok((link, export)) => {
                 self.link = Some(link.try_clone()?);
                 self.last = Some(place.node.clone());
-                (self.was_away, self.failed_rounds) = (false, 0);
+                self.forget_silence();
+                self.failed_rounds = 0;
                 (self.tell)(Standing::Connected(place.node.clone()));
                 Ok(Dialed::Open(link, export))
             }

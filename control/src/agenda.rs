@@ -27,7 +27,9 @@ use crate::returns::Returns;
 use crate::rotation::Rotator;
 use crate::schedules::Scheduler;
 use crate::time::Agreement;
-use crate::upkeep::{maintenance::Expiry, rebuilds::Rebuilds, usage::Sampler};
+use crate::upkeep::{
+    evictions::Evictions, maintenance::Expiry, rebuilds::Rebuilds, usage::Sampler,
+};
 use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::Time;
 use std::collections::BTreeMap;
@@ -90,11 +92,13 @@ pub enum Topic {
     Maintenance,
     /// [`Sampler`].
     Usage,
+    /// [`Evictions`].
+    Evictions,
 }
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 20] = [
+    pub const ALL: [Topic; 21] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -115,6 +119,7 @@ impl Topic {
         Topic::Rebuilds,
         Topic::Maintenance,
         Topic::Usage,
+        Topic::Evictions,
     ];
 
     fn controller(self, settings: &Settings) -> Box<dyn Controller> {
@@ -138,6 +143,7 @@ impl Topic {
             Topic::Points => Box::new(Points::default()),
             Topic::Rebuilds => Box::new(Rebuilds::default()),
             Topic::Maintenance => Box::new(Expiry),
+            Topic::Evictions => Box::new(Evictions::new(settings.lease)),
             Topic::Usage => Box::new(Sampler::default()),
         }
     }

@@ -113,7 +113,9 @@ fn next_step(me: MemberId, catalog: &Catalog, group: &Group) -> Option<Step> {
         return Some(Step::HandOver(to));
     }
     let voters = voters_for_now(catalog, group, &desired, is_registered);
-    if !voters.is_empty() && voters != group.voters {
+    // A change that the new voters can't commit would stop kvdb, and could not be taken back.
+    let can_commit = voters.intersection(&group.caught_up).count() * 2 > voters.len();
+    if can_commit && voters != group.voters {
         return Some(Step::SetVoters(voters));
     }
     let gone: BTreeSet<MemberId> = group

@@ -190,6 +190,11 @@ pub fn can_serve(reports: &Reports, node: NodeId, volume: VolumeId) -> bool {
         && replica(reports, node, volume).is_none_or(ReplicaReport::can_serve)
 }
 
+/// Whether a node reports that it can't use its replica. A clone that waits for its origin does not count.
+pub fn is_unusable(reports: &Reports, node: NodeId, volume: VolumeId) -> bool {
+    replica(reports, node, volume).is_some_and(|it| !it.can_serve() && !it.lacks_origin)
+}
+
 /// The nodes that answer and [take part](Process::takes_part).
 pub fn answering(catalog: &Catalog, reports: &Reports) -> BTreeSet<NodeId> {
     let counted = reports

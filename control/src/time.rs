@@ -13,7 +13,7 @@ pub const AGREED_EVERY: Duration = Duration::from_secs(3600);
 /// 2025-01-01. A clock that says less was never set.
 pub const SET_CLOCK_MS_MIN: u64 = 1_735_689_600_000;
 /// Clocks that differ by less count as the same.
-const SKEW_MS: u64 = 60_000;
+pub const SKEW_MS: u64 = 60_000;
 const PERIOD: Duration = Duration::from_secs(5);
 const FIRST_PERIOD: Duration = Duration::from_millis(200);
 

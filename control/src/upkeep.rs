@@ -2,6 +2,8 @@
 //!
 //! Reading order: [`rebuilds`], [`maintenance`], [`usage`].
 
+pub mod evictions;
 pub mod maintenance;
 pub mod rebuilds;
+mod repairs;
 pub mod usage;

@@ -3,6 +3,10 @@
 //! An attachment is of *one* publication. After each interruption the process asks the cluster whether the volume is still the one that was
 //! published to this node at that time; if it was unpublished meanwhile, another node may have written to it, and all that waits here
 //! fails instead of being written over that. A volume that loses acknowledged writes is published anew, with the same effect.
+//!
+//! From level 4 the primary makes that check, as it does for a shared attachment. The device then needs no particular node: see `route`.
+
+mod route;
 
 use crate::cluster::{Cluster, Trouble};
 use isthmus_api::Durability;
@@ -10,6 +14,7 @@ use isthmus_attach::device::Device;
 use isthmus_attach::nbd::{self, OpenError};
 use isthmus_attach::partitions::Partitions;
 use isthmus_attach::requests::{Caching, Dialed, Requests};
+use isthmus_attach::route::Place;
 use isthmus_attach::{AttachError, Attachments, Launch, process};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -35,6 +40,8 @@ pub struct Wanted<'a> {
     pub since_ms: u64,
     /// The ID of the node's attachment, if the volume is shared.
     pub attachment: Option<&'a str>,
+    /// The ID of the publication's device, if it has one.
+    pub device: Option<&'a str>,
 }
 
 /// Starts attachments' processes.
@@ -100,6 +107,7 @@ impl Attacher {
             .args(["--published-since", &wanted.since_ms.to_string()])
             .args(["--api", &self.api.join(",")]);
         command.args(wanted.attachment.map(|id| format!("--attachment={id}")));
+        command.args(wanted.device.map(|id| format!("--device={id}")));
         // Signals to the driver's process group are not for it.
         command.process_group(0);
         Launch {
@@ -109,7 +117,7 @@ impl Attacher {
     }
 }
 
-/// The driver reaches only its own node, which forwards a shared attachment to the primary.
+/// The driver reaches only the nodes of its site, which forward it to the primary.
 fn export_name(volume: &str, attachment: Option<&str>) -> String {
     attachment.map_or_else(
         || volume.to_owned(),
@@ -164,12 +172,9 @@ pub struct Options {
     /// The ID of this node's attachment, if the volume is shared
     #[arg(long)]
     attachment: Option<String>,
-}
-
-impl Options {
-    fn export_name(&self) -> String {
-        export_name(&self.volume, self.attachment.as_deref())
-    }
+    /// The ID of the publication's device, if it has one
+    #[arg(long)]
+    device: Option<String>,
 }
 
 /// Runs until the volume is detached.
@@ -179,31 +184,42 @@ impl Options {
 pub fn run(options: Options) -> anyhow::Result<()> {
     let lock = process::begin(&options.lock, &options.volume, options.published_since)?;
     let cluster = Cluster::new(&options.api).map_err(anyhow::Error::msg)?;
-    let (link, export) = nbd::open(&options.nbd, &options.export_name())
-        .map_err(|error| anyhow::anyhow!("{error}"))?;
     let caching = match cluster.volume(&options.volume).map(|it| it.durability) {
         _ if options.attachment.is_some() => Caching::WriteThrough,
         Ok(Durability::Acknowledged) => Caching::WriteThrough,
         Ok(Durability::Flush) | Err(_) => Caching::EXCLUSIVE,
     };
     let (volume, at) = (options.volume.clone(), options.at.clone());
-    let dial = Box::new(move || dial(&options, &cluster));
-    let requests = Requests::start(link, export, caching, dial)?;
+    let (export, requests) =
+        if let Some(id) = options.attachment.as_ref().or(options.device.as_ref()) {
+            let own = Place {
+                node: options.node,
+                address: options.nbd,
+                tls_name: None,
+                holds_replica: true,
+            };
+            let mut route = route::through_site(cluster, own, export_name(&volume, Some(id)))?;
+            match route.dial() {
+                Dialed::Open(link, export) => (export, route.follow(link, export, caching)?),
+                Dialed::NotNow(why) | Dialed::Never(why) => anyhow::bail!(why),
+            }
+        } else {
+            let (link, export) =
+                nbd::open(&options.nbd, &volume).map_err(|error| anyhow::anyhow!("{error}"))?;
+            let dial = Box::new(move || dial(&options, &cluster));
+            (export, Requests::start(link, export, caching, dial)?)
+        };
     process::serve(&volume, &at, &lock, export, Partitions::Hidden, requests)
 }
 
+/// For a publication that began below level 4.
 fn dial(options: &Options, cluster: &Cluster) -> Dialed {
-    let opened = nbd::open(&options.nbd, &options.export_name());
+    let opened = nbd::open(&options.nbd, &options.volume);
     if let Err(error @ OpenError::Unreachable(_)) = opened {
         return Dialed::NotNow(error.to_string());
     }
-    let is_ours = match options.attachment {
-        // The primary checks a shared attachment itself, and calls it unknown only when it has ended.
-        Some(_) => Ok(!matches!(opened, Err(OpenError::Unknown(_)))),
-        // Asked only now: while the node serves this connection, nobody else serves the volume.
-        None => is_still_ours(options, cluster),
-    };
-    match is_ours {
+    // Asked only now: while the node serves this connection, nobody else serves the volume.
+    match is_still_ours(options, cluster) {
         Ok(true) => match opened {
             Ok((stream, export)) => Dialed::Open(stream, export),
             Err(error) => Dialed::NotNow(error.to_string()),

@@ -125,6 +125,11 @@ impl Cluster {
         decode(answer.map_err(|error| trouble(error, |why| why))?)
     }
 
+    /// What the first node that answers says about itself.
+    pub fn local_node(&self) -> Result<NodeRuntime, Trouble> {
+        self.call(&endpoints::get_own_node())
+    }
+
     /// Makes a volume.
     pub fn create(&self, wanted: &CreateVolume) -> Result<(), Trouble> {
         let wanted = NewVolume::Empty(wanted.clone());

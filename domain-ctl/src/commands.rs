@@ -26,6 +26,7 @@ mod latencies;
 mod links;
 mod listing;
 mod login;
+mod losses;
 mod maintenance;
 mod manual;
 mod members;
@@ -217,6 +218,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Import { what } => import::run(&client, what),
         Command::Flatten { what } => flatten::run(&client, what),
         Command::Rebalance(wanted) => rebalance::run(&client, wanted),
+        Command::Acknowledge { what } => losses::acknowledge(&client, what),
         Command::Maintenance { what } => maintenance::run(&client, what),
         Command::Add { what } => members::add(&client, &what),
         Command::Remove { what } => members::remove(&client, &what),

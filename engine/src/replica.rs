@@ -188,6 +188,8 @@ struct Primary {
     trials: BTreeMap<NodeId, Trial>,
     /// What this replica's own journal is like.
     pace: OwnPace,
+    /// The write that must be durable here before the members that are lost now are dropped.
+    disk_test: Option<Token>,
 }
 
 /// All members were asked to make what they hold durable.

@@ -12,6 +12,8 @@ pub struct Settings {
     pub replica_timeout: Duration,
     /// The same for a member that still answers while its disk is late. At least `replica_timeout`.
     pub stall_timeout: Duration,
+    /// Whether a primary tests its own disk before it drops a member. Only tests with a recorded order of events do without.
+    pub tests_own_disk: bool,
 }
 
 /// Two clocks run apart by at most this many parts in a hundred.
@@ -76,6 +78,7 @@ impl Default for Settings {
             replica_timeout: Duration::from_secs(2),
             // A drive for servers retries a bad sector for up to 7 s.
             stall_timeout: Duration::from_secs(8),
+            tests_own_disk: true,
         }
     }
 }

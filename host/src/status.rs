@@ -201,6 +201,7 @@ impl Obstacle {
                 format!("the replica on {}", names.join(", "))
             }
             Obstacle::Frozen(Wait::Majority | Wait::Opening) => "kvdb".into(),
+            Obstacle::Frozen(Wait::Rebuild) => "the rebuild at the other site".into(),
             Obstacle::Frozen(_) => "a change of the in-sync set".into(),
             Obstacle::Link(node) => {
                 format!("the saturated link from {} to {}", name(here), name(*node))

@@ -299,7 +299,10 @@ impl Writers {
         if Mutation::AdmitWhileHolderIsAway.is_on() || Mutation::TakeoverKeepsClients.is_on() {
             return;
         }
-        let device = attached.map(|(_, it)| Manner::Attachment(it.id));
+        let device = attached
+            .map(|(_, it)| it.id)
+            .or(record.published_device())
+            .map(Manner::Attachment);
         for (_, permit) in self.permits_of(volume) {
             assert!(
                 permit.access == Access::Read
@@ -333,6 +336,23 @@ impl Permit {
 }
 
 impl Applicant {
+    /// A publication's device may come through any node of its site, and then counts as a client of its own node.
+    #[must_use]
+    pub fn as_published(self, catalog: &Catalog, volume: VolumeId) -> Applicant {
+        let record = catalog.volumes.get(&volume);
+        let record =
+            record.filter(|it| it.published_device().map(Manner::Attachment) == Some(self.manner));
+        match record.and_then(|it| it.published) {
+            Some(it) if catalog.domain_of(it.node) == catalog.domain_of(self.came_to) => {
+                Applicant {
+                    came_to: it.node,
+                    ..self
+                }
+            }
+            Some(_) | None => self,
+        }
+    }
+
     /// Whether the client runs on that node's machine.
     fn runs_on(&self, catalog: &Catalog, node: NodeId) -> bool {
         if self.address.is_loopback() {

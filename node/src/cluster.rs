@@ -12,7 +12,9 @@ use crate::{diagnosis, images, repositories, sampling, scrub};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::telemetry::NodeTelemetry;
-use isthmus_api::{Diagnostics, KvdbView, LatencySeries, LinkAction, ScrubOutcome};
+use isthmus_api::{
+    CertificateFiles, Diagnostics, KvdbView, LatencySeries, LinkAction, ScrubOutcome,
+};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_admin::access::{
@@ -256,6 +258,22 @@ impl ClusterAccess for Cluster {
         call: RepositoryCall,
     ) -> Option<RepositoryReply> {
         repositories::calls::ask(&self.own, node, call).await
+    }
+
+    fn certificate_files(&self) -> Option<CertificateFiles> {
+        let path = |it| {
+            std::path::absolute(it)
+                .ok()?
+                .into_os_string()
+                .into_string()
+                .ok()
+        };
+        Some(CertificateFiles {
+            cluster: format!("{:016x}", self.cluster_id()),
+            authority: path(&self.own.tls.authority)?,
+            certificate: path(&self.own.tls.certificate)?,
+            key: path(&self.own.tls.key)?,
+        })
     }
 
     fn peering(&self) -> Option<&dyn isthmusd_admin::peering::Peering> {

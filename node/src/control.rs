@@ -99,7 +99,9 @@ pub async fn run<A: ClusterAccess>(
         for turn in agenda.begin(&cluster.local(), clock::now()) {
             if turn.detail > Detail::Roster {
                 tasks.spawn(see(Arc::clone(&cluster), turn));
-            } else if !is_stepping && let Some(step) = next_step(agenda, turn, &kvdb) {
+            } else if !(is_stepping && turn.topic == Topic::Members)
+                && let Some(step) = next_step(agenda, turn, &kvdb)
+            {
                 is_stepping = true;
                 let kvdb = kvdb.clone();
                 tasks.spawn(async move {

@@ -11,6 +11,7 @@ mod attach;
 mod backups;
 mod boot;
 mod certificates;
+mod clock_check;
 mod cluster;
 mod config_check;
 mod control;

@@ -44,8 +44,8 @@ pub struct OwnState {
     pub latencies: Mutex<Ledger>,
     /// Where it serves NBD over TLS.
     pub nbds_address: Option<String>,
-    /// The file of its certificate authority.
-    pub authority_file: PathBuf,
+    /// Its PEM files.
+    pub tls: isthmus_config::Tls,
     /// Its way to the others.
     pub outlet: Outlet,
     /// The others.

@@ -181,7 +181,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         https_aliases: https_aliases(config),
         latencies: parking_lot::Mutex::default(),
         nbds_address: (config.listen.nbds).map(|it| visitors::reached_at(config, it).to_string()),
-        authority_file: config.tls.authority.clone(),
+        tls: config.tls.clone(),
         store: store.clone(),
         generation: generation.clone(),
         founding: Arc::clone(&founding),
@@ -271,6 +271,10 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     );
     let api = api.serve(config.clone(), Arc::clone(&cluster), visitors.clone());
     parts.run("the API", api);
+    parts.run(
+        "the clock check",
+        crate::clock_check::run(Arc::clone(&cluster)),
+    );
     let mut joining = tokio::spawn(membership::join(
         kvdb.clone(),
         founding,

@@ -91,6 +91,8 @@ series! {
     FROZEN_TOTAL = FractionalCounter "isthmus_volume_frozen_seconds_total" VOLUME, "Total time I/O was frozen here. Sampled ten times a second.";
     FROZEN = Gauge "isthmus_volume_frozen_seconds" VOLUME, "Current I/O freeze's duration, or 0.";
     UNPROTECTED = Gauge "isthmus_volume_unprotected_seconds" VOLUME, "How long one of the volume's domains has lacked an in-sync replica, according to this node; otherwise 0.";
+    UNPROTECTED_INTERVALS = Counter "isthmus_volume_unprotected_intervals_total" VOLUME, "Intervals at one site that have ended, however short. Counted from level 4.";
+    UNPROTECTED_TOTAL = FractionalCounter "isthmus_volume_unprotected_intervals_seconds_total" VOLUME, "Total length of those intervals.";
     LAST_LOSS = Gauge "isthmus_volume_last_loss_timestamp_seconds" VOLUME, "Unix time of the last possible loss of acknowledged writes; 0 if never.";
     AT_RISK = Gauge "isthmus_volume_at_risk_bytes" VOLUME, "Primary only: acknowledged data that no other site holds, in 64 KiB units.";
     DIRTY = Gauge "isthmus_volume_dirty_bytes" REPLICA, "Primary only: data that an out-of-sync replica may lack.";

@@ -23,6 +23,7 @@ pub mod marking;
 mod merging;
 mod moments;
 mod older_copies;
+pub mod outages;
 mod progress;
 pub mod rebuilds;
 mod replicas;
@@ -105,6 +106,8 @@ pub struct Checkers {
     pub rewinding: rewinding::Rewinding,
     /// Whether volumes go on while a disk hangs.
     pub handover: handover::Handover,
+    /// One failure needs no human.
+    pub outages: outages::Outages,
     /// What each site showed at the end.
     pub replicas: Replicas,
     /// Which signs of life the failover policy knew.
@@ -135,6 +138,7 @@ impl Checkers {
             flushing: Flushing::default(),
             rewinding: rewinding::Rewinding::default(),
             handover: handover::Handover::default(),
+            outages: outages::Outages::default(),
             losing: BTreeMap::new(),
             accepted: BTreeSet::new(),
             schedules: schedules::Schedules::default(),

@@ -27,6 +27,7 @@ mod marks;
 mod node;
 mod nodes;
 mod operator;
+mod outages;
 mod outlet;
 mod rollbacks;
 mod schedules;

@@ -395,6 +395,11 @@ impl Group {
         self.members[index].disk.sicken(temper);
     }
 
+    /// Whether every change to a member's disk fails.
+    pub fn set_read_only(&mut self, index: usize, read_only: bool) {
+        self.members[index].disk.set_read_only(read_only);
+    }
+
     /// Proposes at a member; the end comes as an output. Whether kvdb is there to be asked.
     pub fn propose(
         &mut self,

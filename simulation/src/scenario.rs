@@ -10,6 +10,7 @@ mod drawing;
 mod edges;
 mod late;
 mod operations;
+mod outages;
 mod rollbacks;
 mod sites;
 mod snapshots;
@@ -32,6 +33,7 @@ use std::time::Duration;
 
 pub use drawing::{FRESH_FROM, Style, UNPINNED_FROM};
 pub use operations::SchedulePlan;
+pub use outages::{Layout, OUTAGE_SEEDS, WORKER};
 pub use snapshots::Age;
 pub use text::TextError;
 pub use upkeep::UPKEEP_SEEDS;
@@ -67,7 +69,7 @@ pub struct World {
     pub lease_ms: u64,
     /// After how long a silent replica is shrunk out.
     pub replica_timeout_ms: u64,
-    /// The same for one that answers while its disk is late, if that is longer.
+    /// The same for one that answers while its disk is late. Older transcripts do without, and their primaries do not test their disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_timeout_ms: Option<u64>,
     /// Size of a journal segment.
@@ -132,6 +134,9 @@ pub struct World {
     /// What each connection between the sites carries until the faults end, first come, first served. None: anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link_kib_per_second: Option<u64>,
+    /// The machines of a run with one lasting failure, which I19 is checked against.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layout: Option<Layout>,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.
@@ -188,6 +193,7 @@ impl World {
         Settings {
             lease: Duration::from_millis(self.lease_ms),
             replica_timeout: Duration::from_millis(self.replica_timeout_ms),
+            tests_own_disk: self.stall_timeout_ms.is_some(),
             stall_timeout: Duration::from_millis(
                 self.stall_timeout_ms.unwrap_or(self.replica_timeout_ms),
             ),
@@ -376,6 +382,8 @@ pub enum Fault {
     FullDisk { node: usize, for_us: Micros },
     /// A node's disk takes no more changes, until it is mended and the node started again.
     ReadOnlyDisk { node: usize, for_us: Micros },
+    /// The same for kvdb's log on that disk too. The node's probe finds it, whether or not anybody writes.
+    DeadDisk { node: usize, for_us: Micros },
     /// A disk takes so many times as long.
     SlowDisk {
         node: usize,
@@ -431,7 +439,7 @@ pub enum Fault {
 
 impl Fault {
     /// The one node that it strikes, if it is about one (`Isolate` and `CutOneWay` are about its site).
-    fn node_mut(&mut self) -> Option<&mut usize> {
+    pub(crate) fn node_mut(&mut self) -> Option<&mut usize> {
         match self {
             Fault::Kill { node, .. }
             | Fault::PowerLoss { node, .. }
@@ -447,6 +455,7 @@ impl Fault {
             | Fault::StrayWrites { node, .. }
             | Fault::FullDisk { node, .. }
             | Fault::ReadOnlyDisk { node, .. }
+            | Fault::DeadDisk { node, .. }
             | Fault::SlowDisk { node, .. }
             | Fault::SickDisk { node, .. }
             | Fault::Snapshot { node }
@@ -539,6 +548,8 @@ pub enum Wish {
         node: usize,
         shared: bool,
     },
+    /// `domain-ctl publish volume`. The volume's clients then are that publication's device.
+    PublishVolume { volume: usize, node: usize },
     /// `domain-ctl detach volume --force`, wherever it is attached.
     DetachVolume { volume: usize },
     /// `domain-ctl add replica`, of the volume with this index, on the node with this one.
@@ -668,19 +679,20 @@ impl Scenario {
     /// Whether there are evacuations, cancelled restores, undeletions, a schedule or a restore of kvdb.
     #[must_use]
     pub fn has_operations(&self) -> bool {
-        self.has_wish(|wish| {
-            matches!(
-                wish,
-                Wish::EvacuateNode { .. }
-                    | Wish::CancelRestore { .. }
-                    | Wish::CancelRestoreHalfway { .. }
-                    | Wish::ReceiveVolume { .. }
-                    | Wish::BackUp { .. }
-                    | Wish::DiscardVolume { .. }
-                    | Wish::SetSchedule { .. }
-                    | Wish::RestoreKvdb { .. }
-            )
-        })
+        self.world.layout.is_some()
+            || self.has_wish(|wish| {
+                matches!(
+                    wish,
+                    Wish::EvacuateNode { .. }
+                        | Wish::CancelRestore { .. }
+                        | Wish::CancelRestoreHalfway { .. }
+                        | Wish::ReceiveVolume { .. }
+                        | Wish::BackUp { .. }
+                        | Wish::DiscardVolume { .. }
+                        | Wish::SetSchedule { .. }
+                        | Wish::RestoreKvdb { .. }
+                )
+            })
     }
 
     /// Whether all nodes go back in time together.

@@ -25,13 +25,7 @@ impl Pair {
     pub fn start_apart(options: &Options) -> Pair {
         let near = Options {
             https: true,
-            timing: Timing {
-                replica_timeout_ms: options
-                    .timing
-                    .replica_timeout_ms
-                    .max(Timing::USUAL.replica_timeout_ms),
-                ..Timing::USUAL
-            },
+            timing: Timing::USUAL,
             ..options.clone()
         };
         let far = Options {

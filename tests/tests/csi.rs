@@ -9,6 +9,7 @@ mod content;
 mod dead_attachment;
 mod diskless;
 mod encryption;
+mod failures;
 mod fence;
 mod freeze;
 mod io_limits;

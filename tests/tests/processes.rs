@@ -1,7 +1,7 @@
 //! Rules of a whole cluster, checked with real processes.
 
 mod access;
-mod attaching;
+pub mod attaching;
 mod backups;
 mod causes;
 mod certificates;
@@ -11,7 +11,7 @@ mod configuration;
 mod console;
 mod contention;
 mod database;
-mod dead_disks;
+pub mod dead_disks;
 mod deletions;
 mod diskless;
 mod domains;

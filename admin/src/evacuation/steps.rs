@@ -104,7 +104,7 @@ async fn take<A: ClusterAccess>(
             commit(removal(old, Some(new))).await?;
             Ok(MoveState::Done)
         }
-        // Only a cancelled job plans this.
-        MoveStep::Keep => Ok(MoveState::Waiting),
+        // Only a job plans these.
+        MoveStep::Keep | MoveStep::Evict => Ok(MoveState::Waiting),
     }
 }

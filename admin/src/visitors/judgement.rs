@@ -4,7 +4,7 @@ use ipnet::IpNet;
 use isthmus_api::timestamp;
 use isthmus_catalog::{Catalog, Credential, CredentialKind, Fingerprint};
 use isthmus_transport::visitors::fingerprint;
-use isthmusd_data_path::clock::now_ms;
+use isthmusd_data_path::clock::corrected_ms;
 use std::net::IpAddr;
 
 /// A credential as a visitor presented it.
@@ -62,7 +62,7 @@ impl Presented {
         let holds = |network: &String| network.parse().is_ok_and(|it: IpNet| it.contains(&from));
         let flaw = if let Some(at_ms) = credential.revoked_ms {
             format!("was revoked at {}", timestamp::to_the_second(at_ms))
-        } else if credential.expires_ms <= now_ms().max(catalog.access.agreed_ms) {
+        } else if credential.expires_ms <= corrected_ms().max(catalog.access.agreed_ms) {
             format!(
                 "expired at {}",
                 timestamp::to_the_second(credential.expires_ms)

@@ -8,7 +8,7 @@ use isthmus_api::VerdictLevel::{Down, Warning};
 use isthmus_api::{
     Finding, NodeProblemKind, OlderCopy, OnPeerLoss, Replica, ReplicaState, ServiceState, Volume,
 };
-use isthmus_catalog::VolumeRecord;
+use isthmus_catalog::{Level, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_mutation::Mutation;
 
@@ -34,6 +34,7 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
         service.add(shown, case.overdue().filter(|_| !is_explained));
         service.add(shown, case.restore());
         safety.add(shown, case.difference());
+        safety.add(shown, case.loss());
         for (replica, node) in shown.replicas.iter().zip(&record.replicas) {
             safety.add(shown, case.bad_blocks(replica, *node));
             safety.add(shown, case.lack(replica, *node));
@@ -63,6 +64,17 @@ impl Case<'_> {
                 false => majority::next(facts),
             };
             return Some(Ailment::new(Down, text, next));
+        }
+        if let Some(node) = self.record.suspended_for.filter(|_| {
+            self.record.awaits_rebuild() && self.members().any(|it| facts.can_serve(it, self.id))
+        }) {
+            let name = facts.node_name(node);
+            let text = format!("[is|are] suspended until the replica of {name} is rebuilt");
+            let next = format!(
+                "wait: domain-ctl get jobs; to go on at one site: domain-ctl set volume {} --on-peer-loss degrade",
+                shown.name
+            );
+            return Some(Ailment::new(Down, text, next).at(node, self.record.unprotected_since_ms));
         }
         let Some(primary) = self.record.primary.map(|primary| primary.node) else {
             return self.unopenable();
@@ -212,6 +224,18 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
         Some(Ailment::new(Warning, text, self.explain()).at(node, None))
     }
 
+    fn loss(&self) -> Option<Ailment> {
+        let loss = crate::losses::unacknowledged(self.facts, self.record)?;
+        let next = format!(
+            "restart the plain NBD clients, then run: domain-ctl acknowledge loss {}",
+            self.shown.name
+        );
+        Some(Ailment {
+            since_ms: Some(loss.at_ms),
+            ..Ailment::new(Warning, "may be missing unflushed writes", next)
+        })
+    }
+
     fn difference(&self) -> Option<Ailment> {
         differences::are_known(self.facts, self.id, self.record).then(|| {
             let text = "[has|have] in-sync replicas that hold different data";
@@ -240,6 +264,10 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
                 Ailment::new(Warning, text, self.repair(node)).at(node, since_ms)
             }
             ReplicaState::InSync => return None,
+            // The finding about its node says enough.
+            ReplicaState::Unknown if !facts.answers(node) && self.record.primary.is_none() => {
+                return None;
+            }
             ReplicaState::Resyncing {
                 done_bytes,
                 total_bytes,
@@ -288,7 +316,12 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
         let mate = able
             .iter()
             .find(|it| facts.catalog.domain_of(**it) == domain);
-        match (is_lone_death, mate) {
+        let may_change_site =
+            facts.catalog.level >= Level::FOURTH && self.shown.on_peer_loss == OnPeerLoss::Degrade;
+        match (
+            is_lone_death,
+            mate.or(able.first().filter(|_| may_change_site)),
+        ) {
             (false, _) => silence.next.clone(),
             (true, Some(mate)) => format!(
                 "{} takes its place within seconds; if not: {}",

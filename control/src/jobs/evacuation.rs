@@ -21,8 +21,10 @@ pub mod withdrawal;
 
 use super::survey::Survey;
 use crate::report::{Progress, Reports, replica};
-use isthmus_catalog::{Catalog, EvacuationJob, JobCommand, JobId, JobRecord, Purpose};
+use isthmus_catalog::{Catalog, EvacuationJob, JobCommand, JobId, JobRecord, Level, Purpose};
+use isthmus_engine::NodeId;
 use moves::{Move, Obstacle, State};
+use std::collections::BTreeSet;
 
 /// The moves that a running job has left: forwards, or back if it was cancelled.
 pub fn moves_left(
@@ -36,16 +38,41 @@ pub fn moves_left(
         None => plan::moves_for(catalog, reports, node, purpose),
         Some(_) => withdrawal::moves(catalog, reports, node),
     };
-    for one in &mut moves {
-        if let Some(refusal) = catalog.refusal_of_move(node, one.volume, &one.steps) {
-            one.state = State::Blocked(Obstacle::Refused(refusal.to_string()));
-            one.steps.clear();
-        }
+    block_refused(catalog, node, &mut moves);
+    if job.blocked_since_ms.is_some() && is_dispensable(catalog, purpose, &moves) {
+        moves = withdrawal::moves(catalog, reports, node);
+        block_refused(catalog, node, &mut moves);
     }
     if let (Purpose::Rebalance(plan), None) = (purpose, &job.cancelled_by) {
         moves.extend(balance::waiting(catalog, reports, plan).filter(|it| it.from > node));
     }
     moves
+}
+
+fn block_refused(catalog: &Catalog, node: NodeId, moves: &mut [Move]) {
+    for one in moves {
+        if let Some(refusal) = catalog.refusal_of_move(node, one.volume, &one.steps) {
+            one.state = State::Blocked(Obstacle::Refused(refusal.to_string()));
+            one.steps.clear();
+        }
+    }
+}
+
+/// Whether all moves that are left are stuck, and no volume's redundancy depends on them.
+fn is_dispensable(catalog: &Catalog, purpose: &Purpose, moves: &[Move]) -> bool {
+    let family = |one: &Move| catalog.root_of(one.volume);
+    let stuck = BTreeSet::from_iter(
+        moves
+            .iter()
+            .filter(|it| matches!(it.state, State::Blocked(_)))
+            .map(family),
+    );
+    let is_optional = match purpose {
+        Purpose::Rebalance(_) => catalog.level >= Level::FOURTH,
+        Purpose::Repair(volumes) => volumes.is_disjoint(&stuck),
+        Purpose::Evacuate | Purpose::Rebuild => false,
+    };
+    is_optional && moves.iter().all(|it| stuck.contains(&family(it)))
 }
 
 pub(super) fn survey(

@@ -168,3 +168,11 @@ fn whoever_comes_to_lead_waits_for_the_silent_and_gives_votes_only_to_who_has_ca
         assert_eq!(turn(None, since + 4), None);
     }
 }
+
+#[test]
+fn the_votes_do_not_move_to_a_survivor_that_has_just_failed() {
+    let mut catalog = catalog();
+    catalog.domains.get_mut(&DomainId(1)).unwrap().state = DomainState::Deactivating;
+    let failed = group(&[1, 2, 3], &[], &[1, 3], &[1, 3]);
+    assert_eq!(next_step(member(1), &catalog, &failed), None);
+}

@@ -3,9 +3,10 @@
 //! Time counts only while the node's site is active and not lost, and the node is not in maintenance. So after a power cut, the
 //! last node to boot gets the whole time.
 
+use super::repairs::Unusable;
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::report::is_gone;
-use isthmus_catalog::{Catalog, DomainRole, UpkeepCommand};
+use isthmus_catalog::{Catalog, DomainRole, Level, UpkeepCommand};
 use isthmus_engine::{DomainId, NodeId, Time};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,13 +26,18 @@ pub struct Rebuilds {
     gone_since: BTreeMap<NodeId, Time>,
     /// The lost nodes that answered the last poll, with their count of starts.
     back: BTreeMap<NodeId, u64>,
+    unusable: BTreeMap<NodeId, Unusable>,
 }
 
 impl Controller for Rebuilds {
     fn needs(&self, catalog: &Catalog) -> Option<Detail> {
         let is_on =
             catalog.upkeep.rebuild_after_seconds.is_some() && sites(catalog).next().is_some();
-        (is_on || !catalog.upkeep.lost.is_empty()).then_some(match self.is_poll_due {
+        let mut jobs = catalog.jobs.running().filter_map(|(_, it)| it.evacuation());
+        let is_needed =
+            is_on || !catalog.upkeep.lost.is_empty() || jobs.any(|it| it.purpose.is_rebuild());
+        is_needed.then_some(match self.is_poll_due {
+            true if catalog.level >= Level::FOURTH => Detail::Replicas,
             true => Detail::Nodes,
             false => Detail::Catalog,
         })
@@ -46,6 +52,16 @@ impl Controller for Rebuilds {
             self.polled_at = Some(view.now);
             self.find_returned(view, &mut findings);
             self.find_lost(view, after, &mut findings);
+            if view.catalog.level >= Level::FOURTH && !Mutation::KeepUnusableReplicas.is_on() {
+                for (node, _) in
+                    sites(view.catalog).flat_map(|it| view.catalog.nodes_with_store(it))
+                {
+                    self.unusable
+                        .entry(node)
+                        .or_default()
+                        .poll(view, node, after, &mut findings);
+                }
+            }
         }
         self.is_poll_due = !findings.commands.is_empty()
             || self
@@ -73,7 +89,7 @@ impl Rebuilds {
             .find(|(_, since)| view.now.since(**since) >= after)
         {
             let why = format!(
-                "it has been gone for {} s",
+                "it or its disk has been down for {} s",
                 view.now.since(*since).as_secs()
             );
             findings
@@ -110,13 +126,15 @@ fn sites(catalog: &Catalog) -> impl Iterator<Item = DomainId> {
         .filter(|id| catalog.nodes_with_store(*id).nth(1).is_some())
 }
 
-/// Whether fewer than half of the site's machines answer. Silent nodes without replicas do not count.
+/// Whether fewer than half of the site's machines answer. Silent nodes do not count if they have no replicas, or were lost earlier.
 fn is_lost(view: &View<'_>, site: DomainId) -> bool {
     let (catalog, mut all, mut up) = (view.catalog, BTreeSet::new(), BTreeSet::new());
     for (node, _) in catalog.nodes_with_store(site) {
         let (machine, answers) = (catalog.machine_of(node), view.reports.contains_key(&node));
         up.extend(answers.then_some(machine));
-        all.extend((answers || catalog.volumes.replicas_on(node) > 0).then_some(machine));
+        let is_missed =
+            catalog.volumes.replicas_on(node) > 0 && !catalog.upkeep.lost.contains(&node);
+        all.extend((answers || is_missed).then_some(machine));
     }
     up.len() * 2 < all.len()
 }

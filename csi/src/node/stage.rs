@@ -76,6 +76,7 @@ pub fn stage_claimed(
         nbd: &node.nbd,
         since_ms,
         attachment: published.attachment,
+        device: volume.published.first().and_then(|it| it.device.as_deref()),
     };
     let (device, was_there) = machine
         .attacher

@@ -71,6 +71,27 @@ pub struct Rebalance {
     pub reason: String,
 }
 
+/// The objects of `acknowledge`.
+#[derive(Debug, clap::Subcommand)]
+pub enum Acknowledge {
+    /// Acknowledge that volumes have lost writes. Restart their plain NBD clients first
+    #[command(
+        alias = "losses",
+        after_help = "Examples:\n  domain-ctl acknowledge loss db\n  domain-ctl acknowledge loss --all"
+    )]
+    Loss {
+        /// Names of the volumes
+        #[arg(value_name = "VOLUME", required_unless_present = "all")]
+        volumes: Vec<String>,
+        /// Acknowledge the losses of all volumes
+        #[arg(long, conflicts_with = "volumes")]
+        all: bool,
+        /// Reason to record in the audit trail
+        #[arg(long, value_name = "TEXT", default_value = "")]
+        reason: String,
+    },
+}
+
 fn seconds(text: &str) -> Result<u32, String> {
     let seconds = isthmus_notation::duration::seconds(text).filter(|it| *it > 0);
     let seconds = seconds.ok_or("use a duration above zero, such as 30m or 2h")?;

@@ -167,9 +167,13 @@ fn row_of_seen(event: &SeenEvent) -> Vec<String> {
         | SeenKind::CertificateWarning
         | SeenKind::TokenExpiring
         | SeenKind::PathFault
+        | SeenKind::VolumeUnprotected
         | SeenKind::Other => String::new(),
         SeenKind::IoFrozen => format!(" at {}", timestamp::to_the_second(event.since_ms)),
-        SeenKind::NodeBack | SeenKind::IoThawed | SeenKind::IoGivenUp => {
+        SeenKind::NodeBack
+        | SeenKind::IoThawed
+        | SeenKind::IoGivenUp
+        | SeenKind::VolumeProtected => {
             format!(" after {:.1} s", lasted.as_secs_f64())
         }
     };

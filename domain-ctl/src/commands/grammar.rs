@@ -140,6 +140,12 @@ pub enum Command {
     },
     /// Move replicas from the fuller disks of each site to the emptier ones
     Rebalance(cluster::Rebalance),
+    /// Confirm that you have dealt with lost writes, so that status can be OK again
+    Acknowledge {
+        /// What to acknowledge.
+        #[command(subcommand)]
+        what: cluster::Acknowledge,
+    },
     /// Prepare for a planned stop: move primaries away, and suppress rebuilds and alerts
     Maintenance {
         /// What to maintain.

@@ -189,6 +189,10 @@ impl Replica {
             .is_none_or(|view| view.in_one_domain(&self.configuration.in_sync))
     }
 
+    pub(super) fn awaits_rebuild(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| view.awaits_rebuild)
+    }
+
     /// The right to serve: every other member's grant, and kvdb's where the set lies in one domain, under a durable epoch.
     ///
     /// Reads need it (I11). A write that every member holds would be safe without: no other primary could lack it. It is asked for
@@ -196,6 +200,7 @@ impl Replica {
     pub(super) fn may_serve(&self, now: Time, primary: &Primary) -> bool {
         primary.phase == Phase::Serving
             && self.persisted >= self.adopted
+            && !self.awaits_rebuild()
             && (!self.needs_kvdb()
                 || primary.kvdb_until > now
                 || Mutation::ServePastKvdbGrant.is_on())

@@ -2,7 +2,7 @@
 
 use super::{Member, Phase, Primary, Replica, Role, Stage, TICK};
 use crate::configuration::View;
-use crate::effect::{Effects, ProposalKind};
+use crate::effect::{Change, Effects, ProposalKind};
 use crate::ids::{Epoch, NodeId, ReplicaId};
 use crate::message::Message;
 use crate::time::Time;
@@ -256,9 +256,29 @@ impl Replica {
                 .members
                 .retain(|_, member| !leaving.contains(&member.replica));
         }
-        if !leaving.is_empty() {
+        if self.may_drop(&leaving, effects) && !leaving.is_empty() {
             self.propose(now, ProposalKind::Shrink, leaving, effects);
         }
+    }
+
+    /// This disk may have died unnoticed, and a late or silent member may have the last good copy (I20). So the primary first makes a
+    /// journal entry durable that changes nothing.
+    fn may_drop(&mut self, leaving: &BTreeSet<ReplicaId>, effects: &mut Effects) -> bool {
+        let Role::Primary(primary) = &self.role else {
+            return false;
+        };
+        let is_needed = self.settings.tests_own_disk
+            && primary
+                .members
+                .values()
+                .any(|it| leaving.contains(&it.replica) && !it.unable);
+        let (begun, to) = (primary.disk_test, self.log.end());
+        let test = is_needed
+            .then(|| begun.unwrap_or_else(|| self.persist(Change::Rewind { to }, effects)));
+        if let Some(primary) = self.primary_mut() {
+            primary.disk_test = test;
+        }
+        test.is_none_or(|it| it <= self.persisted)
     }
 
     fn is_lost(&self, now: Time, view: &View, member: &Member) -> bool {

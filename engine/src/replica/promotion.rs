@@ -200,6 +200,7 @@ impl Replica {
             next_renewal: now,
             trials: BTreeMap::new(),
             pace: OwnPace::new(now),
+            disk_test: None,
         }));
         for node in nodes {
             self.prepare_member(now, node, effects);

@@ -389,6 +389,9 @@ impl Replica {
         if self.needs_kvdb() && primary.kvdb_until <= now {
             return Some(Wait::Majority);
         }
+        if self.awaits_rebuild() {
+            return Some(Wait::Rebuild);
+        }
         let silent: Vec<_> = primary
             .members
             .values()

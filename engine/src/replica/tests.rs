@@ -51,6 +51,7 @@ fn view(number: u32, primary: Option<ReplicaId>, opened: bool, in_sync: &[Replic
         complete: in_sync.iter().copied().collect(),
         domains: BTreeMap::from([(A.node, DomainId(1)), (B.node, DomainId(2))]),
         may_degrade: true,
+        awaits_rebuild: false,
         answers_held: false,
         rebooted: BTreeSet::new(),
         preferred_domain: None,
@@ -72,8 +73,14 @@ struct Bench {
 
 impl Bench {
     fn new(me: ReplicaId) -> Bench {
+        // As with a configured `replica_timeout_ms`.
+        let settings = Settings {
+            tests_own_disk: false,
+            stall_timeout: Settings::default().replica_timeout,
+            ..Settings::default()
+        };
         Bench {
-            replica: Replica::new(me, Settings::default(), Durable::new(), at(0)),
+            replica: Replica::new(me, settings, Durable::new(), at(0)),
             effects: Effects::new(),
         }
     }

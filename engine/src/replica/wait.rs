@@ -18,6 +18,8 @@ pub enum Wait {
     Majority,
     /// The members on these nodes are silent.
     Members(Vec<NodeId>),
+    /// The policy is `suspend`, and the other site's replica is being rebuilt.
+    Rebuild,
 }
 
 impl Wait {
@@ -34,6 +36,7 @@ impl Wait {
             ),
             Wait::Agreement(nodes) => format!("replicas on {} to agree", names(nodes)),
             Wait::Opening => "kvdb to commit that it serves".into(),
+            Wait::Rebuild => "the policy is suspend, and the other site has no in-sync replica yet".into(),
             Wait::Epoch => "the new epoch is not durable here yet".into(),
             Wait::Majority => "kvdb does not confirm that this site may serve alone: no majority of its voters can be reached".into(),
             Wait::Members(nodes) => format!(

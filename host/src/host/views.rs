@@ -3,6 +3,7 @@
 use crate::replica::Course;
 use isthmus_catalog::{Catalog, DomainState, Durability, Handover, OnPeerLoss, VolumeRecord};
 use isthmus_engine::{Configuration, ReplicaId, View, VolumeId};
+use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 
 /// Where the volume's primary is being moved, as `me` sees it.
@@ -46,6 +47,7 @@ pub(super) fn view(catalog: &Catalog, record: &VolumeRecord) -> View {
             .filter_map(|node| Some((*node, catalog.nodes.get(node)?.domain)))
             .collect(),
         may_degrade: record.policy.on_peer_loss == OnPeerLoss::Degrade,
+        awaits_rebuild: record.awaits_rebuild() && !Mutation::ServeDuringSuspension.is_on(),
         answers_held: record.policy.durability == Durability::Flush,
         rebooted: record.rebooted.clone(),
         preferred_domain: record.policy.preferred_domain,

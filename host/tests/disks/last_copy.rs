@@ -89,6 +89,9 @@ fn a_torn_last_record_that_looks_like_one_flipped_bit_is_dropped() {
     const GENERATOR: u64 = 0x1_db71_0641;
     let mut world = alone(2);
     world.write(0, 1, 3, 3, 0x41).unwrap();
+    world.run_for(std::time::Duration::from_millis(50));
+    // A torn record was never committed, so it has not reached the extents.
+    world.disk(0).lose_next_write("volumes/1/data");
     world.write(0, 1, 6, 3, 0x42).unwrap();
     world.crash(0);
     let (path, at) = find(&mut world, "journal/", 0x42);

@@ -3,7 +3,7 @@
 
 use super::length::short_or_long;
 use super::world::World;
-use isthmus_engine::BLOCK_BYTES;
+use isthmus_engine::{BLOCK_BYTES, Settings};
 use isthmus_host::ClientRequest;
 use isthmus_simulated_disk::Operation;
 use std::time::Duration;
@@ -59,9 +59,17 @@ fn wait(
     waited
 }
 
-/// Volumes that are in sync, and served at the first site.
+/// Volumes that are in sync, and served at the first site, whose `replica_timeout_ms` is configured.
 fn served(seed: u64, volumes: usize) -> World {
+    served_with(seed, volumes, Settings::default().replica_timeout)
+}
+
+/// The same where a late disk gets this long.
+fn served_with(seed: u64, volumes: usize, stall_timeout: Duration) -> World {
     let mut world = World::new(seed, &vec![4; volumes]);
+    world.kill(0);
+    world.settings[0].stall_timeout = stall_timeout;
+    world.start(0);
     for volume in 1..=volumes as u64 {
         world.attach(0, volume);
         world.write(0, volume, 0, 64, 1).unwrap();
@@ -102,6 +110,14 @@ fn a_slow_disk_outside_the_set_costs_the_clients_nothing() {
     for slowness in short_or_long(vec![1_000, 100_000], vec![1_000, 5_000, 20_000, 100_000]) {
         let mut world = served(94, 1);
         costs_nothing_once_it_is_out(&mut world, 1, 30 * SECOND, slowness);
+    }
+}
+
+#[test]
+fn by_default_a_disk_that_stays_slow_leaves_later() {
+    for slowness in [1_000, 20_000] {
+        let mut world = served_with(94, 1, Settings::default().stall_timeout);
+        costs_nothing_once_it_is_out(&mut world, 1, 4 * 30 * SECOND, slowness);
     }
 }
 

@@ -196,6 +196,7 @@ fn settings() -> Settings {
     Settings {
         lease: Duration::from_millis(900),
         replica_timeout: Duration::from_millis(400),
+        tests_own_disk: true,
         stall_timeout: Duration::from_millis(400),
     }
 }

@@ -18,6 +18,7 @@ mod configuration;
 mod deletions;
 mod dispatch;
 mod domains;
+mod evictions;
 mod failovers;
 mod far;
 mod fencing;

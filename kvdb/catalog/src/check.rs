@@ -42,6 +42,11 @@ impl Catalog {
             ("schedules", self.schedules.len(), Catalog::SCHEDULES_MAX),
             ("domain updates", self.updates.len(), Catalog::UPDATES_MAX),
             ("audit records", self.audit.len(), Catalog::AUDIT_MAX),
+            (
+                "intervals at one site",
+                self.unprotected.len(),
+                Catalog::UNPROTECTED_MAX,
+            ),
             ("answers", self.answers.len(), Catalog::ANSWERS_MAX),
             ("failovers", self.failovers.len(), Catalog::FAILOVERS_MAX),
         ];

@@ -35,6 +35,7 @@ impl Catalog {
             repositories: _,
             far: _,
             upkeep: _,
+            unprotected: _,
             jobs,
             cluster_name: _,
             revision: _,

@@ -64,11 +64,9 @@ impl Catalog {
             text.parse()
                 .is_ok_and(|it: Selector| it.selects(&record.labels))
         };
-        if volume
-            .replicas
-            .iter()
-            .any(|it| Some(*it) != replacing && is_beside(*it))
-        {
+        if volume.replicas.iter().any(|it| {
+            is_beside(*it) && replacing.is_none_or(|old| *it != old && !volume.moves_to(*it, old))
+        }) {
             Some(Misfit::Machine)
         } else if record.is_evacuated
             && replacing.is_some_and(|it| is_beside(it) && is_evacuated(it))

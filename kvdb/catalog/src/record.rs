@@ -68,7 +68,7 @@ pub use standing::{Direction, Relation, Role, Standing};
 pub use unheard::{Inventory, UnheardImages};
 pub use upkeep::Upkeep;
 pub use volume::{
-    Deletion, Durability, Handover, IoLimits, OnPeerLoss, Publication, Relocation, VolumePolicy,
-    VolumeRecord,
+    Deletion, Durability, Handover, IoLimits, OnPeerLoss, Publication, Relocation,
+    UnprotectedInterval, VolumePolicy, VolumeRecord,
 };
 pub use volumes::Volumes;

@@ -154,8 +154,12 @@ impl<R: Runtime> Storage<R> {
 
     /// For how long the disk has hung, while it does.
     pub(crate) fn hangs_for(&self) -> Option<Duration> {
-        let waited = (*self.waits_since.lock())?.elapsed();
-        (waited >= HANGS_AFTER).then_some(waited)
+        self.waited().filter(|it| *it >= HANGS_AFTER)
+    }
+
+    /// For how long the current write has waited for the disk.
+    pub(crate) fn waited(&self) -> Option<Duration> {
+        Some((*self.waits_since.lock())?.elapsed())
     }
 
     /// Ends the owner, and returns when the disk is given up. What is asked for afterwards fails.

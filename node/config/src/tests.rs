@@ -317,6 +317,7 @@ fn the_reference_has_exactly_the_keys_that_a_file_may_have() {
     config.tls.names = vec!["a1.example.org".to_owned()];
     config.tls.lifetime_seconds = Some(3600);
     config.deletion.keep_hours = 1;
+    config.timing.replica_timeout_ms = Some(2000);
     config.machine = Some("rack-1".to_owned());
     config.members[0].role = Some(MemberRole::Diskless);
     let whole = toml::Table::try_from(&config).unwrap();

@@ -1,6 +1,10 @@
 //! The clock that counts for leases: CLOCK_BOOTTIME, which also runs while the machine sleeps. And the wall clock, for people.
 
 use isthmus_engine::Time;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+/// What the wall clock lacks to the clocks of most nodes. Like the clock, it is the same for the whole process.
+static CORRECTION_MS: AtomicI64 = AtomicI64::new(0);
 
 /// This machine's time now.
 pub fn now() -> Time {
@@ -16,4 +20,14 @@ pub fn now_ms() -> u64 {
     since.map_or(0, |duration| {
         u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
     })
+}
+
+/// Wall-clock time by the clocks of most nodes, in ms since 1970. Credentials expire by it.
+pub fn corrected_ms() -> u64 {
+    now_ms().saturating_add_signed(CORRECTION_MS.load(Ordering::Relaxed))
+}
+
+/// Sets what [`corrected_ms`] adds to the wall clock.
+pub fn correct_by(ms: i64) {
+    CORRECTION_MS.store(ms, Ordering::Relaxed);
 }

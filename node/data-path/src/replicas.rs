@@ -153,6 +153,7 @@ impl Replicas {
         let settings = Settings {
             lease: config.timing.lease(),
             replica_timeout: timeout.unwrap_or(Settings::default().replica_timeout),
+            tests_own_disk: true,
             stall_timeout: timeout.unwrap_or(Settings::default().stall_timeout),
         };
         let shape = Shape {

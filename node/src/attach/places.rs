@@ -1,9 +1,8 @@
 //! How this machine reaches the nodes that may serve a volume: pure.
 
-use super::home::{Home, is_beside};
+use super::home::Home;
 use isthmus_api::{Node, NodeRole, Volume};
 use isthmus_attach::route::Place;
-use std::net::SocketAddr;
 
 /// The places, the likeliest first. A node that is down may not tell its TLS address, so it keeps the one in `known`.
 pub fn places(home: &Home, volume: &Volume, nodes: &[Node], known: &[Place]) -> Vec<Place> {
@@ -68,16 +67,9 @@ pub fn out_of_reach(volume: &Volume, places: &[Place]) -> Vec<String> {
         .collect()
 }
 
-/// Another machine's loopback address would lead to this one.
 fn plain(home: &Home, own: &Node, node: &Node) -> Option<String> {
     if let Some(configured) = home.configured.as_ref().filter(|_| node.id == own.id) {
         return configured.nbd.map(|address| address.to_string());
     }
-    let address: SocketAddr = node.nbd_address.as_ref()?.parse().ok()?;
-    let is_global = !address.ip().is_loopback() && !address.ip().is_unspecified();
-    let is_here = is_beside(
-        own.peer_address.parse().ok()?,
-        node.peer_address.parse().ok()?,
-    );
-    (is_global || is_here).then(|| address.to_string())
+    node.plain_nbd_from(own)
 }

@@ -78,7 +78,7 @@ fn sign(own: &OwnState, holder: &str, wanted: &SignCertificate) -> io::Result<St
     let key = SubjectPublicKeyInfoDer::from_pem_slice(wanted.public_key.as_bytes());
     let key = key.map_err(io::Error::other)?;
     let seconds = (wanted.lifetime_seconds).min(CreateCredential::LIFETIME_SECONDS_MAX);
-    let certificate = Authority::beside(&own.authority_file, own.store.cluster)?
+    let certificate = Authority::beside(&own.tls.authority, own.store.cluster)?
         .with_agreed_time(own.kvdb.catalog().access.agreed_ms / 1000)
         .certify_client(holder, &key, Duration::from_secs(seconds))?;
     tracing::info!(

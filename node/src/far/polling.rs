@@ -187,7 +187,7 @@ impl Poller {
 
     /// Without addresses, the peer keeps those that it has.
     fn own_contact(&self, cluster: &impl ClusterAccess, catalog: &Catalog) -> Contact {
-        let authority = trusted_authorities(&self.own.authority_file, catalog).unwrap_or_default();
+        let authority = trusted_authorities(&self.own.tls.authority, catalog).unwrap_or_default();
         let contact = plan::contact(catalog, &cluster.heard(), Vec::new(), authority.clone());
         contact.unwrap_or(Contact {
             authority,

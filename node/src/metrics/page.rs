@@ -185,6 +185,13 @@ impl Page {
             self.histogram(series, &labels, histogram);
         }
         self.fractional(series::FROZEN_TOTAL, &labels, figures.frozen);
+        let (intervals, total_ms) = row.unprotected_total;
+        self.counter(series::UNPROTECTED_INTERVALS, &labels, intervals);
+        self.fractional(
+            series::UNPROTECTED_TOTAL,
+            &labels,
+            Duration::from_millis(total_ms),
+        );
         for (series, value) in [
             (series::OLDEST, row.oldest),
             (series::FROZEN, row.frozen_for),

@@ -93,6 +93,8 @@ pub struct Row {
     pub restore_left_bytes: u64,
     /// For how long its set has lacked a domain.
     pub unprotected: Duration,
+    /// The number of such intervals that have ended, and their total length in ms.
+    pub unprotected_total: (u64, u64),
     /// Whether it lacks one for another reason than maintenance.
     pub is_outage_unplanned: bool,
     /// When it may last have lost acknowledged writes, since 1970; zero if never.
@@ -135,6 +137,8 @@ impl Row {
         self.reclaim_left_bytes += other.reclaim_left_bytes;
         self.restore_left_bytes += other.restore_left_bytes;
         self.unprotected = self.unprotected.max(other.unprotected);
+        self.unprotected_total.0 += other.unprotected_total.0;
+        self.unprotected_total.1 += other.unprotected_total.1;
         self.is_outage_unplanned |= other.is_outage_unplanned;
         self.last_loss = self.last_loss.max(other.last_loss);
         if let Some(bytes) = other.at_risk_bytes {
@@ -339,6 +343,7 @@ fn row(catalog: &Catalog, measured: VolumeFigures, now_ms: u64) -> Row {
         reclaim_left_bytes: status.images.merging.map_or(0, |it| it.left_bytes),
         restore_left_bytes: status.images.restoring.map_or(0, |it| it.left_bytes),
         unprotected: Duration::from_millis(since.map_or(0, |since| now_ms.saturating_sub(since))),
+        unprotected_total: record.map_or((0, 0), |it| it.unprotected_total),
         is_outage_unplanned: since.is_some()
             && !record.is_some_and(|it| explains_absence(catalog, it)),
         last_loss: Duration::from_millis(loss.map_or(0, |loss| loss.at_ms)),

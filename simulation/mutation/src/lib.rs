@@ -224,6 +224,16 @@ pub enum Mutation {
     RebuildWithoutSource,
     /// The nodes of a lost site are rebuilt like single lost nodes.
     RebuildLostSite,
+    /// A primary on a lost node keeps its role until an operator acts.
+    KeepLostPrimary,
+    /// A primary is evicted although no node of its site answers.
+    EvictLostSite,
+    /// Only the replicas of lost nodes are rebuilt, and not those that a running node can't use.
+    KeepUnusableReplicas,
+    /// A `suspend` volume is served from one site during its rebuild.
+    ServeDuringSuspension,
+    /// A replica says that its disk hangs only once that disk has made its epoch durable.
+    HoldUnableBack,
     /// A cancelled restore goes on to its target instead of going back.
     CancelKeepsRestoring,
     /// A replica that left during a restore serves as it is after an accepted loss.
@@ -271,7 +281,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 117] = [
+    pub const ALL: [Mutation; 122] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -380,6 +390,11 @@ impl Mutation {
         Mutation::FinishMoveEarly,
         Mutation::RebuildWithoutSource,
         Mutation::RebuildLostSite,
+        Mutation::KeepLostPrimary,
+        Mutation::EvictLostSite,
+        Mutation::KeepUnusableReplicas,
+        Mutation::ServeDuringSuspension,
+        Mutation::HoldUnableBack,
         Mutation::CancelKeepsRestoring,
         Mutation::ServeHalfRestore,
         Mutation::ServeFailedRestore,

@@ -29,6 +29,12 @@ impl Handover {
         self.served.insert(volume, now);
     }
 
+    /// When that last happened.
+    #[must_use]
+    pub fn served_at(&self, volume: VolumeId) -> u64 {
+        self.served.get(&volume).copied().unwrap_or(0)
+    }
+
     /// Checks a volume that has a busy client, and whose policy lets it do without any one node.
     ///
     /// # Errors
@@ -37,11 +43,7 @@ impl Handover {
         let [(node, during)] = &self.hangs[..] else {
             return Ok(());
         };
-        let since = self
-            .served
-            .get(&volume)
-            .map_or(0, |at| *at)
-            .max(during.start);
+        let since = self.served_at(volume).max(during.start);
         match during.contains(&now) && now - since > UNSERVED_MAX {
             true => Err(format!(
                 "{volume} has answered nothing for {} s while only the disk of {node} hangs",

@@ -57,6 +57,7 @@ impl Writers {
         let accepted = || format!("change {number} of {volume} from {machine} is accepted");
         if let Some(id) = connection.attachment
             && attachments.values().all(|it| it.id != id)
+            && record.published_device() != Some(id)
         {
             return Err(format!("{} after its attachment {id} ended", accepted()));
         }

@@ -9,7 +9,7 @@ use crate::checkers::writers::Connection;
 use isthmus_catalog::{
     AttachmentId, AttachmentState, Catalog, Command, Concerned, VolumeCommand, VolumeRecord,
 };
-use isthmus_engine::{Time, VolumeId};
+use isthmus_engine::{NodeId, Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant, Denial, Manner, Submission, Writers};
 use isthmus_host::{ClientRequest, Outcome};
 use std::collections::BTreeMap;
@@ -44,6 +44,24 @@ impl Simulation {
             read_only: false,
             replaces: in_the_way.map(|it| it.id).collect(),
         }));
+    }
+
+    pub(super) fn wish_publication(&mut self, volume: usize, node: usize) {
+        if let Some(volume) = self.volume_numbered(volume) {
+            self.ask_kvdb(Command::Volume(VolumeCommand::Publish {
+                volume,
+                node: id_of(node),
+                read_only: false,
+            }));
+        }
+    }
+
+    /// The node in whose name a client asks the host on `node`. That of a published volume is forwarded there.
+    pub(super) fn entry_node(&self, volume: VolumeId, node: usize) -> NodeId {
+        self.kvdb
+            .catalog()
+            .published(volume)
+            .map_or(id_of(node), |it| it.node)
     }
 
     /// `domain-ctl detach volume --force`, for each attachment of the volume.
@@ -105,6 +123,9 @@ impl Simulation {
             && self.scenario.is_device(client)
         {
             (self.attachments.devices.entry(client)).or_insert(attachment.id);
+        }
+        if let Some(id) = record.and_then(VolumeRecord::published_device) {
+            self.attachments.devices.entry(client).or_insert(id);
         }
         let applicant = self.applicant(client, node);
         let (writers, now, catalog) = self.writers_at(node);

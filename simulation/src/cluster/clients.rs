@@ -264,7 +264,16 @@ impl Simulation {
         client.next_at = now + pause;
         client.place = Place::Attaching(number);
         self.clients.waiting.insert(number, index);
-        self.send_to(node, 0, Input::Attach { volume, number });
+        let came_to = self.entry_node(volume, node);
+        self.send_to(
+            node,
+            0,
+            Input::Attach {
+                volume,
+                came_to,
+                number,
+            },
+        );
     }
 
     fn come_back_later(&mut self, index: usize) {

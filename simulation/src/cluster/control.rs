@@ -87,7 +87,7 @@ impl Simulation {
             let findings = control.agenda.look(*turn, &view);
             match turn.topic {
                 Topic::Sites => self.check_policy(&view, &findings),
-                Topic::Rebuilds => self.check_rebuilds(&view, &findings),
+                Topic::Rebuilds | Topic::Evictions => self.check_upkeep(&view, &findings),
                 Topic::Deletions => self.check_purges(&view, &findings),
                 _ => {}
             }

@@ -75,7 +75,7 @@ impl Simulation {
             };
             (id_of(member), observation)
         });
-        observations.collect()
+        observations.chain(self.observe_worker()).collect()
     }
 
     /// Uptime stays zero: no run lasts the day after which the level rises by itself.

@@ -35,7 +35,15 @@ impl Simulation {
     fn strike(&mut self, fault: Fault) {
         match fault {
             Fault::Kill { node, for_us } => self.die(node, false, for_us),
-            Fault::PowerLoss { node, for_us } => self.die(node, true, for_us),
+            Fault::PowerLoss { node, for_us } => {
+                for node in self.nodes_of_machine(node) {
+                    self.die(node, true, for_us);
+                }
+            }
+            Fault::DeadDisk { node, for_us } => {
+                self.strike(Fault::ReadOnlyDisk { node, for_us });
+                self.fail_members_disk(node, true);
+            }
             Fault::Remount { node, for_us } => self.remount(node, for_us),
             Fault::Reboot { node, for_us } => self.reboot(node, for_us),
             Fault::PowerLossAtBoth { for_us } => {
@@ -336,7 +344,15 @@ impl Simulation {
         let disk = self.nodes[node].disk_mut();
         disk.set_capacity_bytes(None);
         disk.set_read_only(false);
-        if self.settling.is_none() {
+        let was_dead = self
+            .scenario
+            .faults
+            .iter()
+            .any(|it| matches!(it.fault, Fault::DeadDisk { .. }));
+        if was_dead {
+            self.fail_members_disk(node, false);
+        }
+        if self.settling.is_none() || was_dead {
             self.die(node, false, 50_000);
         }
     }

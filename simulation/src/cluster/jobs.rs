@@ -4,9 +4,7 @@ use super::node::id_of;
 use super::settling::Awaited;
 use super::{Event, Simulation};
 use crate::checkers::evacuations;
-use isthmus_catalog::{
-    Catalog, Command, JobCommand, JobId, JobKind, JobOutcome, JobRecord, Level, Purpose,
-};
+use isthmus_catalog::{Catalog, Command, JobCommand, JobId, JobKind, JobOutcome, JobRecord, Level};
 use isthmus_engine::NodeId;
 use std::sync::Arc;
 
@@ -110,7 +108,12 @@ impl Simulation {
             let needs_cancel = match &job.kind {
                 JobKind::Export(_) => false,
                 // Its node is back, so it must end by itself.
-                JobKind::Evacuation(it) if it.purpose == Purpose::Rebuild => false,
+                JobKind::Evacuation(it) if it.purpose.is_rebuild() => false,
+                JobKind::Evacuation(it)
+                    if it.purpose.is_rebalance() && catalog.level >= Level::FOURTH =>
+                {
+                    false
+                }
                 JobKind::Evacuation(it) => self.can_never_empty(&catalog, it.node),
                 JobKind::Flatten { volume } => self.lacks_origin(&catalog, *volume),
                 JobKind::Restore { .. }

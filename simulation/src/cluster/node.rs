@@ -58,6 +58,7 @@ pub(super) enum Input {
     },
     Attach {
         volume: VolumeId,
+        came_to: NodeId,
         number: u64,
     },
     Detach(VolumeId),
@@ -518,7 +519,11 @@ impl Simulation {
             Input::Confirmed { begun, catalog } => {
                 host.on_confirmed(time, begun, catalog.as_deref(), &mut outputs);
             }
-            Input::Attach { volume, number } => host.attach(time, volume, number, &mut outputs),
+            Input::Attach {
+                volume,
+                came_to,
+                number,
+            } => host.attach_forwarded(time, volume, came_to, number, &mut outputs),
             Input::AskImage {
                 image,
                 number,
@@ -682,6 +687,7 @@ impl Simulation {
         self.look_at_waiting(Duration::from_nanos(LOOK));
         self.look_at_starvation();
         self.look_at_hangs();
+        self.look_at_outage();
         self.look_at_verdict(self.schedule.now() / LOOK);
         for index in self.nodes.indexes() {
             self.send_marks(index);

@@ -95,6 +95,7 @@ impl Simulation {
                 node,
                 shared,
             } => self.wish_attachment(volume, node, shared),
+            Wish::PublishVolume { volume, node } => self.wish_publication(volume, node),
             Wish::DetachVolume { volume } => self.wish_detachment(volume),
             Wish::AddReplica { volume, node } => {
                 if let Some(volume) = self.volume_numbered(volume) {

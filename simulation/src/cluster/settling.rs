@@ -279,7 +279,16 @@ impl Simulation {
             Visit::Away if self.nodes[node].host.is_some() => {
                 inspection.visit = Visit::Attaching(number);
                 settling.waiting.insert(number, volume);
-                self.send_to(node, 0, Input::Attach { volume, number });
+                let came_to = self.entry_node(volume, node);
+                self.send_to(
+                    node,
+                    0,
+                    Input::Attach {
+                        volume,
+                        came_to,
+                        number,
+                    },
+                );
             }
             Visit::Attached if all_in_sync && !inspection.restoring.is_wanted => {
                 inspection.visit = Visit::Reading;

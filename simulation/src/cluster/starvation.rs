@@ -111,7 +111,9 @@ impl Simulation {
             (planned.at_us..end).contains(&(now / MICROSECOND))
                 && node.is_none_or(|node| members.contains(&node))
         };
+        // A `suspend` volume waits for its rebuild by its policy. The rule `outage` checks that this ends.
         members.iter().all(is_well)
+            && !record.awaits_rebuild()
             && self.queue_kib().is_none()
             && !self.scenario.faults.iter().any(slows_down)
     }

@@ -1,10 +1,10 @@
 //! The operator turns rebuilds on, announces maintenance and rebalances, with the real planners.
 
 use super::{NAMES, Simulation};
-use crate::checkers::rebuilds;
+use crate::checkers::{outages, rebuilds};
 use isthmus_advice::upkeep::{maintenance, rebalance};
 use isthmus_api::ChangeMaintenance;
-use isthmus_catalog::{Catalog, Command, Purpose, UpkeepCommand};
+use isthmus_catalog::{Catalog, Command, UpkeepCommand};
 use isthmus_control::{Findings, View};
 
 impl Simulation {
@@ -39,14 +39,21 @@ impl Simulation {
         }
     }
 
-    /// The controller of rebuilds has decided.
-    pub(super) fn check_rebuilds(&mut self, view: &View<'_>, findings: &Findings) {
+    /// The controller of rebuilds or of evictions has decided.
+    pub(super) fn check_upkeep(&mut self, view: &View<'_>, findings: &Findings) {
         for (command, _) in &findings.commands {
-            if let Command::Upkeep(command) = command
-                && let UpkeepCommand::Rebuild(node) = **command
-                && let Err(what) = rebuilds::check_begin(view, node)
-            {
-                self.fail("rebuild", what);
+            let Command::Upkeep(command) = command else {
+                continue;
+            };
+            let (rule, checked) = match **command {
+                UpkeepCommand::Rebuild(node) => ("rebuild", rebuilds::check_begin(view, node)),
+                UpkeepCommand::Evict { node, .. } => {
+                    ("outage", outages::check_eviction(view, node))
+                }
+                _ => continue,
+            };
+            if let Err(what) = checked {
+                self.fail(rule, what);
             }
         }
     }
@@ -62,7 +69,7 @@ impl Simulation {
             };
             for moved in new.moved.iter().skip(old.moved.len()) {
                 self.summary.rebalanced += u64::from(new.purpose.is_rebalance());
-                if new.purpose == Purpose::Rebuild {
+                if new.purpose.is_rebuild() {
                     self.summary.rebuilt += 1;
                     if let Err(what) = rebuilds::check_removal(after, moved) {
                         self.fail("rebuild", what);

@@ -230,6 +230,13 @@ mod searching {
             Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => {
                 options.from.max(simulation::scenario::UPKEEP_SEEDS.start)
             }
+            Mutation::KeepLostPrimary
+            | Mutation::EvictLostSite
+            | Mutation::HoldUnableBack
+            | Mutation::KeepUnusableReplicas
+            | Mutation::ServeDuringSuspension => {
+                options.from.max(simulation::scenario::OUTAGE_SEEDS.start)
+            }
             _ if kind_of_seeds(mutation).is_some() => {
                 options.from.max(simulation::scenario::UNPINNED_FROM)
             }

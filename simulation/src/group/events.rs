@@ -38,7 +38,9 @@ impl Group {
                     let Some(metrics) = self.metrics(index) else {
                         continue;
                     };
-                    if let Some(reason) = metrics.stopped {
+                    if let Some(reason) = metrics.stopped
+                        && !self.members[index].disk.is_read_only()
+                    {
                         self.fail(format!("member {index} has stopped: {reason}"));
                     }
                     let incarnation = self.name_of(index);

@@ -162,7 +162,7 @@ impl Peers for Outlet {
 
 impl Bypass for Outlet {
     fn reaches(&self, peer: NodeId) -> bool {
-        self.reached.lock()[peer.0 as usize - 1]
+        self.reached.lock().get(peer.0 as usize - 1) == Some(&true)
     }
 
     fn newer_catalog(&self, peer: NodeId, revision: u64, within: Duration) -> PeerAnswer<'_> {

@@ -121,7 +121,7 @@ impl Group {
         (0..self.members.len()).any(|index| self.admission(index) == Some(Admission::Outvoted))
             || (voters().any(|index| self.members[index].past.is_forgetful)
                 // The member that waits may be a voter only by its own, older log.
-&& (0..self.members.len()).any(is_stuck)
+                && (0..self.members.len()).any(is_stuck)
                 && voters().all(|index| is_out(index) || cannot_win(index)))
     }
 

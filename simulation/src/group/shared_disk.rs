@@ -17,6 +17,7 @@ pub struct SharedDisk(Arc<Mutex<Inside>>);
 struct Inside {
     disk: SimulatedDisk,
     has_news: bool,
+    is_read_only: bool,
     waiting: Option<Waker>,
 }
 
@@ -36,6 +37,7 @@ impl SharedDisk {
         SharedDisk(Arc::new(Mutex::new(Inside {
             disk,
             has_news: false,
+            is_read_only: false,
             waiting: None,
         })))
     }
@@ -80,6 +82,19 @@ impl SharedDisk {
     /// Lets it be unwell.
     pub fn sicken(&self, temper: Temper) {
         self.0.lock().disk.sicken(temper);
+    }
+
+    /// Whether every change fails.
+    pub fn set_read_only(&self, read_only: bool) {
+        let mut inside = self.0.lock();
+        inside.is_read_only = read_only;
+        inside.disk.set_read_only(read_only);
+    }
+
+    /// Whether that is so now.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.0.lock().is_read_only
     }
 
     /// It is well.

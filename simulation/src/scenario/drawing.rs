@@ -87,12 +87,24 @@ impl Scenario {
     /// The scenario of a seed.
     #[must_use]
     pub fn drawn(seed: u64, style: Style) -> Scenario {
+        if style == Style::Swarm && super::outages::is_drawn(seed) {
+            return super::outages::of(Scenario::prompt(seed, style));
+        }
         let mut scenario = match style {
             Style::Snapshots => Scenario::plain(seed, Style::Swarm).with_snapshots(),
             Style::Streams => Scenario::plain(seed, Style::Swarm).with_streams(),
             Style::Swarm if seed >= UNPINNED_FROM => Scenario::plain(seed, style).with_operations(),
             Style::Swarm | Style::Speed => Scenario::plain(seed, style),
         };
+        // The rule `waiting` allows no more than the longest `replica_timeout_ms`.
+        if seed >= FRESH_FROM {
+            let is_longer = Random::new(seed ^ 0x7374_616c).chance(1, 2);
+            scenario.world.stall_timeout_ms = Some(if is_longer {
+                2_000
+            } else {
+                scenario.world.replica_timeout_ms
+            });
+        }
         // A cluster of the last release, whose upgrade is not finished.
         if seed >= FRESH_FROM
             && scenario.world.forms_at() == Level::NEWEST
@@ -316,6 +328,7 @@ fn draw_world(random: &mut Random) -> World {
         runs_journal_first: false,
         planners_refuse: false,
         link_kib_per_second: None,
+        layout: None,
     }
 }
 

@@ -18,7 +18,7 @@ const SNAPSHOTS_FROM: u64 = 70_000_000;
 const STREAMS_FROM: u64 = 80_000_000;
 const CONTENTION_FROM: u64 = 110_000_000;
 const OPERATIONS_FROM: u64 = 120_000_000;
-/// Few seeds get as far as moving a replica. These do: for balance, and for a rebuild.
+/// Few seeds get as far as moving a replica. These do, for balance.
 const MOVING: [u64; 2] = [4_300_000_013, 4_300_000_301];
 const THREADS: usize = 2;
 
@@ -224,13 +224,18 @@ fn seeds_with_jobs_schedules_undeletions_and_restores_of_kvdb_break_no_rule() {
 
 #[test]
 fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
-    use simulation::scenario::{UPKEEP_SEEDS, Wish};
+    use simulation::scenario::{OUTAGE_SEEDS, UPKEEP_SEEDS, Wish};
     let scenarios: Vec<(String, Scenario)> = UPKEEP_SEEDS
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
         .filter(|(_, scenario)| scenario.has_wish(|it| matches!(it, Wish::RebuildAfter { .. })))
         .filter(|(_, scenario)| scenario.length() < short_or_long(800, usize::MAX))
         .take(short_or_long(8, 60))
-        .chain(MOVING.map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm))))
+        .chain(
+            MOVING
+                .into_iter()
+                .chain(OUTAGE_SEEDS.take(short_or_long(12, 100)))
+                .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm))),
+        )
         .collect();
     let totals = run_all(&scenarios);
     println!("{totals:?}");

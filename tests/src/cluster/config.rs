@@ -62,8 +62,8 @@ impl Addresses {
 pub struct Timing {
     /// A grant's length.
     pub lease_ms: u64,
-    /// A replica's silence.
-    pub replica_timeout_ms: u64,
+    /// A replica's silence or stall; none for the product's own.
+    pub replica_timeout_ms: Option<u64>,
     /// kvdb's heartbeat.
     pub heartbeat_ms: u64,
     /// kvdb's silence before an election.
@@ -74,14 +74,14 @@ impl Timing {
     /// Shorter than the product's own, so that many failovers fit into a test; long enough for a busy machine.
     pub const QUICK: Timing = Timing {
         lease_ms: 1500,
-        replica_timeout_ms: 1000,
+        replica_timeout_ms: Some(1000),
         heartbeat_ms: 100,
         election_timeout_ms: 500,
     };
     /// The product's own.
     pub const USUAL: Timing = Timing {
         lease_ms: 3000,
-        replica_timeout_ms: 2000,
+        replica_timeout_ms: None,
         heartbeat_ms: 100,
         election_timeout_ms: 500,
     };
@@ -286,11 +286,13 @@ fn head(name: &str, cluster_id: u64, bootstrap: bool, own: &Addresses, timing: &
          [cluster]\nname = \"test\"\nid = \"{cluster_id:016x}\"\n\
          [listen]\npeer = \"{}\"\napi = \"{}\"\n\
          [tls]\nauthority = \"tls/ca.pem\"\ncertificate = \"tls/{name}.pem\"\nkey = \"tls/{name}-key.pem\"\n\
-         [timing]\nlease_ms = {}\nreplica_timeout_ms = {}\nheartbeat_ms = {}\nelection_timeout_ms = {}\n",
+         [timing]\nlease_ms = {}\n{}heartbeat_ms = {}\nelection_timeout_ms = {}\n",
         own.peer(),
         own.api(),
         timing.lease_ms,
-        timing.replica_timeout_ms,
+        timing
+            .replica_timeout_ms
+            .map_or_else(String::new, |it| format!("replica_timeout_ms = {it}\n")),
         timing.heartbeat_ms,
         timing.election_timeout_ms,
     )

@@ -1,9 +1,9 @@
 //! One volume's replica on the node that is being evacuated.
 
 use super::moves::{Move, State};
-use super::targets::bytes_of;
-use crate::report::{ReplicaReport, Reports, can_serve, is_gone, replica};
-use isthmus_catalog::{Catalog, MoveStep, VolumeRecord};
+use super::targets::{bytes_of, is_urgent};
+use crate::report::{ReplicaReport, Reports, can_serve, is_gone, is_unusable, replica};
+use isthmus_catalog::{Catalog, MoveStep, Purpose, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
 
@@ -15,8 +15,10 @@ pub struct Case<'a> {
     pub record: &'a VolumeRecord,
     pub old: NodeId,
     pub bytes: u64,
-    /// Whether the old node is being rebuilt, and is still gone.
+    /// Whether the old replica is being rebuilt, and is still gone or unusable.
     pub is_lost: bool,
+    /// Whether redundancy depends on the move, so that a publication does not hold it up.
+    pub is_urgent: bool,
 }
 
 impl<'a> Case<'a> {
@@ -27,6 +29,11 @@ impl<'a> Case<'a> {
         old: NodeId,
     ) -> impl Iterator<Item = Case<'a>> {
         let is_lost = catalog.upkeep.lost.contains(&old) && is_gone(reports, old);
+        let is_repair = catalog
+            .jobs
+            .moving_off(old)
+            .is_some_and(|(_, it)| matches!(it.purpose, Purpose::Repair(_)));
+        let is_urgent = is_urgent(catalog, reports, old);
         let held = catalog.volumes.iter();
         let held = held.filter(move |(_, record)| record.replicas.contains(&old));
         held.map(move |(id, record)| Case {
@@ -35,7 +42,8 @@ impl<'a> Case<'a> {
             id: *id,
             record,
             old,
-            is_lost,
+            is_lost: is_lost || (is_repair && is_unusable(reports, old, *id)),
+            is_urgent,
             bytes: bytes_of(reports, *id, record),
         })
     }

@@ -54,13 +54,14 @@ pub fn moves_for(
     let mut cases = Vec::from_iter(
         Case::all(catalog, reports, old).filter(|case| match purpose {
             // The node stays, so every move that has begun must end, a deleted volume's too.
-            Purpose::Rebalance(_) if is_moving(case.id) || is_moving(root(case)) => true,
+            _ if purpose.is_partial() && (is_moving(case.id) || is_moving(root(case))) => true,
+            Purpose::Repair(volumes) if !volumes.contains(&root(case)) => false,
             Purpose::Rebalance(_) if !targets.planned.contains_key(&root(case)) => false,
             _ => catalog.is_worth_moving(case.id),
         }),
     );
     let mut protection = BTreeMap::new();
-    for case in cases.iter().filter(|_| *purpose == Purpose::Rebuild) {
+    for case in cases.iter().filter(|_| purpose.is_rebuild()) {
         let least = protection.entry(root(case)).or_insert((usize::MAX, 0));
         *least = case.protection().min(*least);
     }
@@ -93,7 +94,10 @@ pub fn moves_for(
         let is_stuck =
             (*purpose != Purpose::Evacuate || is_dead) && matches!(one.state, State::Blocked(_));
         let is_waiting = matches!(leads[&case.id], Lead::At(_)) && case.has_clones_on(old);
-        case.successor().is_some() && !is_waiting && !is_stuck
+        let is_safe = purpose.is_rebuild()
+            && matches!(one.state, State::Switching { .. })
+            && one.steps.is_empty();
+        case.successor().is_some() && !is_waiting && !is_stuck && !is_safe
     });
     let mut may_begin = under_way_max(catalog, old, purpose).saturating_sub(under_way.count());
     let is_blocked = moves.iter().any(|it| matches!(it.state, State::Blocked(_)));
@@ -104,7 +108,7 @@ pub fn moves_for(
                 // No rebuild can begin beside an evacuation, so that of a dead node must save what it can.
                 Purpose::Evacuate => is_blocked && !is_dead,
                 Purpose::Rebuild => !case.is_lost,
-                Purpose::Rebalance(_) => false,
+                Purpose::Rebalance(_) | Purpose::Repair(_) => false,
             };
         match one.steps[..] {
             [MoveStep::Begin(_)] if is_held || may_begin == 0 => one.steps.clear(),
@@ -116,12 +120,12 @@ pub fn moves_for(
 }
 
 fn under_way_max(catalog: &Catalog, old: NodeId, purpose: &Purpose) -> usize {
-    if *purpose != Purpose::Rebuild {
+    if !purpose.is_rebuild() {
         return UNDER_WAY_MAX;
     }
     let jobs = catalog.jobs.running().filter_map(|(_, it)| it.evacuation());
     let rebuilds = jobs.filter(|it| {
-        it.purpose == *purpose && catalog.domain_of(it.node) == catalog.domain_of(old)
+        it.purpose.is_rebuild() && catalog.domain_of(it.node) == catalog.domain_of(old)
     });
     (REBUILDS_UNDER_WAY_MAX / rebuilds.count().max(1)).max(1)
 }
@@ -149,7 +153,7 @@ impl Case<'_> {
                 }
             };
         };
-        if !self.can_serve(new) {
+        if !self.can_serve(new) || is_gone(self.reports, new) {
             return self.failing(new, targets, family_bytes);
         }
         self.under_way(new)
@@ -205,6 +209,14 @@ impl Case<'_> {
         (planned, Lead::At(new))
     }
 
+    /// Whether the policy `suspend` keeps the lost replica in the set.
+    fn is_suspended(&self) -> bool {
+        self.is_lost
+            && self.record.policy.on_peer_loss == OnPeerLoss::Suspend
+            && self.record.in_sync.iter().any(|it| it.node == self.old)
+            && self.mate(self.old).is_none()
+    }
+
     fn skips_copy(&self) -> bool {
         Mutation::RebuildWithoutSource.is_on() && self.is_lost && self.protection() == (0, 0)
     }
@@ -214,11 +226,10 @@ impl Case<'_> {
         let Case {
             catalog, record, ..
         } = self;
-        let domain = catalog.domain_of(self.old)?;
-        let mut others = record.successors.keys().filter(|it| **it != self.old);
         let silent = record
             .primary
-            .filter(|it| !self.reports.contains_key(&it.node));
+            .filter(|it| !self.reports.contains_key(&it.node))
+            .filter(|it| !(it.node == self.old && self.is_urgent && self.is_suspended()));
         let mut members = record.in_sync.iter();
         Some(if !catalog.in_active_domain(self.old) {
             Obstacle::InactiveSite
@@ -226,19 +237,15 @@ impl Case<'_> {
             Obstacle::Unproven
         } else if self.do_replicas_differ() {
             Obstacle::ReplicasDiffer
-        } else if self.is_published_to(self.old) {
+        } else if self.is_published_to(self.old) && !self.is_urgent {
             Obstacle::Published
-        } else if let Some(other) = others.find(|it| catalog.domain_of(**it) == Some(domain)) {
-            Obstacle::OtherMove(*other)
+        } else if let Some(other) = catalog.move_in_the_way(record, self.old) {
+            Obstacle::OtherMove(other)
         } else if let Some(primary) = silent {
             Obstacle::SilentPrimary(primary.node)
         } else if !members.any(|it| self.can_serve(it.node)) && !self.skips_copy() {
             Obstacle::NoSource
-        } else if self.is_lost
-            && record.policy.on_peer_loss == OnPeerLoss::Suspend
-            && record.in_sync.iter().any(|it| it.node == self.old)
-            && self.mate(self.old).is_none()
-        {
+        } else if self.is_suspended() && !self.is_urgent {
             Obstacle::Suspended
         } else {
             return None;
@@ -274,7 +281,11 @@ impl Case<'_> {
     }
 
     fn copying(&self, new: NodeId) -> Planned {
-        let mut planned = self.at(State::Copying, Some(new), None);
+        let mut planned = self.at(
+            State::Copying,
+            Some(new),
+            self.is_suspended().then_some(MoveStep::Evict),
+        );
         // Not by the resync's own figures: those count the empty space that it skips, too.
         let has = self.said(new).and_then(|it| it.used_bytes);
         planned.copied_bytes = has.unwrap_or(0).min(self.bytes);

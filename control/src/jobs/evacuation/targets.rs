@@ -1,8 +1,8 @@
 //! The nodes that can take over a node's replicas, and the room that each has left.
 
 use super::moves::Unfit;
-use crate::report::{Reports, replica};
-use isthmus_catalog::{Catalog, Purpose, VolumeRecord};
+use crate::report::{Reports, is_gone, replica};
+use isthmus_catalog::{Catalog, Level, Purpose, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +22,7 @@ pub struct Targets<'a> {
     able: BTreeMap<NodeId, Room>,
     /// The bytes that even an empty replica needs.
     room_min: u64,
+    is_urgent: bool,
     /// Why the others are not.
     unable: Vec<(NodeId, Unfit)>,
     /// Those that have failed for a volume in the running job.
@@ -42,6 +43,15 @@ pub fn bytes_of(reports: &Reports, id: VolumeId, record: &VolumeRecord) -> u64 {
     used.max().unwrap_or(record.bytes)
 }
 
+/// Whether the replicas that leave `old` may move off or onto the nodes to which their volumes are published.
+pub fn is_urgent(catalog: &Catalog, reports: &Reports, old: NodeId) -> bool {
+    let is_rebuilt = catalog
+        .jobs
+        .moving_off(old)
+        .is_some_and(|(_, it)| it.purpose.is_rebuild());
+    catalog.level >= Level::FOURTH && (is_rebuilt || is_gone(reports, old))
+}
+
 impl<'a> Targets<'a> {
     /// Those for the replicas of `old`, less the room that copies under way will still take.
     pub fn of(
@@ -53,9 +63,13 @@ impl<'a> Targets<'a> {
         let mut owed: BTreeMap<NodeId, u64> = BTreeMap::new();
         let jobs = catalog.jobs.running().map(|(_, job)| job);
         let jobs = jobs.filter(|job| job.cancelled_by.is_none());
-        let mut leaving = BTreeSet::from_iter(jobs.filter_map(|it| Some(it.evacuation()?.node)));
+        // Two nodes that each can't use one replica must be able to take each other's.
+        let jobs = jobs
+            .filter_map(|it| it.evacuation())
+            .filter(|it| !matches!(it.purpose, Purpose::Repair(_)));
+        let mut leaving = BTreeSet::from_iter(jobs.map(|it| it.node));
         for (id, record) in (catalog.volumes.iter()).filter(|it| catalog.is_worth_moving(*it.0)) {
-            leaving.extend(record.successors.keys());
+            leaving.extend(record.successors.keys().filter(|_| !purpose.is_rebuild()));
             let is_member = |node: &NodeId| record.in_sync.iter().any(|it| it.node == *node);
             for node in record.replicas.iter().filter(|node| !is_member(node)) {
                 let has = replica(reports, *node, *id).and_then(|said| said.used_bytes);
@@ -75,8 +89,8 @@ impl<'a> Targets<'a> {
             match free {
                 Err(why) => unable.push((node, why)),
                 Ok(mut free) => {
-                    if let (Purpose::Rebuild, Some(space)) =
-                        (purpose, reports.get(&node).and_then(|it| it.space))
+                    if purpose.is_rebuild()
+                        && let Some(space) = reports.get(&node).and_then(|it| it.space)
                     {
                         let reserve = space.total_bytes / 100 * REBUILD_RESERVE_PERCENT;
                         free = free.min(space.free_bytes.saturating_sub(reserve));
@@ -94,7 +108,7 @@ impl<'a> Targets<'a> {
         let job = job.filter(|it| it.purpose == *purpose);
         let planned = match purpose {
             Purpose::Rebalance(plan) => plan.get(&old).cloned().unwrap_or_default(),
-            Purpose::Evacuate | Purpose::Rebuild => BTreeMap::new(),
+            Purpose::Evacuate | Purpose::Rebuild | Purpose::Repair(_) => BTreeMap::new(),
         };
         let failed = job.map(|it| it.failed.clone()).unwrap_or_default();
         Targets {
@@ -102,7 +116,8 @@ impl<'a> Targets<'a> {
             old,
             planned,
             able,
-            room_min: u64::from(*purpose == Purpose::Rebuild),
+            room_min: u64::from(purpose.is_rebuild()),
+            is_urgent: is_urgent(catalog, reports, old),
             unable,
             failed,
         }
@@ -121,6 +136,7 @@ impl<'a> Targets<'a> {
         let is_wanted = |node: &NodeId| self.planned.get(&id).is_none_or(|it| it == node);
         for (node, room) in self.able.iter_mut().filter(|(node, _)| is_wanted(node)) {
             let why = unfitness(self.catalog, (id, volume), self.old, *node)
+                .filter(|why| !(self.is_urgent && *why == Unfit::Published))
                 .or(self.failed.contains(&(id, *node)).then_some(Unfit::Failed))
                 .or((room.bytes < bytes.max(self.room_min)).then_some(Unfit::Room(room.bytes)));
             match why {
@@ -155,10 +171,13 @@ pub fn unfitness(
 ) -> Option<Unfit> {
     if volume.replicas.contains(&node) {
         Some(Unfit::HasReplica)
-    } else if volume.published.is_some_and(|it| it.node == node) {
-        Some(Unfit::Published)
+    } else if let Some(misfit) = catalog.misfit(id, node, Some(old)) {
+        Some(Unfit::Misfit(misfit))
     } else {
-        catalog.misfit(id, node, Some(old)).map(Unfit::Misfit)
+        volume
+            .published
+            .filter(|it| it.node == node)
+            .map(|_| Unfit::Published)
     }
 }
 

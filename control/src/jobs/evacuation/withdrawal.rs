@@ -37,7 +37,7 @@ impl Case<'_> {
         let record = self.record;
         let is_unused = |node| {
             record.primary.is_none_or(|it| it.node != node)
-                && !self.is_published_to(node)
+                && (self.is_urgent || !self.is_published_to(node))
                 && !self.has_clones_on(node)
         };
         let whole = record

@@ -1,5 +1,8 @@
 //! Rebuilds, maintenance, rebalancing and capacity.
 
+mod evictions;
+mod repairs;
+
 use super::*;
 use crate::cluster::apply;
 use isthmus_catalog::{Answer, OnPeerLoss, UpkeepCommand, VolumePolicy};
@@ -149,6 +152,7 @@ fn volumes_that_cannot_be_copied_stay_and_hold_up_no_other() {
     let mut record = world.catalog.volumes[&DEMO].clone();
     record.policy.on_peer_loss = OnPeerLoss::Suspend;
     world.catalog.volumes.insert(DEMO, record);
+    world.catalog.level = isthmus_catalog::Level::THIRD;
     world.silent = vec![1];
     world.run(5);
     assert_eq!(world.holders(DEMO), [1, 2]);
@@ -241,6 +245,7 @@ fn a_rebalancing_yields_to_a_rebuild_and_that_to_an_evacuation() {
     world.rebalance();
     assert_eq!(world.moving(), [(DEMO, NodeId(4))]);
     world.silent = vec![4];
+    world.done(UpkeepCommand::Rebuild(NodeId(4)).into());
     world.watch(&mut rebuilds, 2 * AFTER);
     assert_eq!(world.outcome(), Some(JobOutcome::Cancelled));
     assert_eq!(world.holders(DEMO), [1, 2]);
@@ -318,6 +323,7 @@ fn the_evacuation_of_a_dead_node_goes_on_beside_a_blocked_volume() {
 fn a_move_keeps_its_old_replica_while_the_targets_disk_fails() {
     let mut world = World::new();
     world.evacuate();
+    world.silent = vec![5];
     world.amend = |node, report| report.process.has_kvdb = node != 4;
     world.copy_all();
     assert!(world.holders(DEMO).contains(&1));

@@ -81,6 +81,7 @@ fn a_member_that_nobody_writes_to_is_not_lost_whatever_the_times_are() {
         a.replica.settings = Settings {
             lease: Duration::from_millis(lease_ms),
             replica_timeout: Duration::from_millis(replica_timeout_ms),
+            tests_own_disk: false,
             stall_timeout: Duration::from_millis(replica_timeout_ms),
         };
         a.replica.primary_mut().expect("it serves").next_renewal = at(100);
@@ -132,4 +133,45 @@ fn a_new_primary_waits_for_its_own_promise_and_for_others_grants_at_the_same_tim
     assert!(!b.asked().contains(&ProposalKind::Opened));
     b.tick(at(4_200));
     assert!(b.asked().contains(&ProposalKind::Opened));
+}
+
+#[test]
+fn a_stalled_member_gets_longer_than_a_silent_one() {
+    for (answers, has_new_epoch, second) in [(false, false, 2), (true, false, 8), (false, true, 8)]
+    {
+        let mut a = serving();
+        a.replica.settings = Settings::default();
+        write(&mut a, at(50), 1);
+        if has_new_epoch {
+            a.view(at(50), view(4, Some(A), true, &[A, B]));
+        }
+        a.persist(at(60));
+        let dropped_ms = (100..20_000).step_by(100).find(|ms| {
+            let (epoch, asked) = (epoch(3), at(*ms));
+            if answers {
+                a.hear(asked, B, Message::Grant { epoch, asked });
+            }
+            a.tick(asked);
+            a.persist(asked);
+            a.asked().contains(&ProposalKind::Shrink)
+        });
+        assert_eq!(
+            dropped_ms.map(|it| it / 1000),
+            Some(second),
+            "{answers}, {has_new_epoch}"
+        );
+    }
+}
+
+#[test]
+fn a_primary_drops_a_silent_member_only_once_its_own_disk_has_answered() {
+    let mut a = serving();
+    a.replica.settings = Settings::default();
+    for ms in (100..5_000).step_by(100) {
+        a.tick(at(ms));
+    }
+    assert_eq!(a.asked(), []);
+    a.persist(at(5_000));
+    a.tick(at(5_000));
+    assert_eq!(a.asked(), [ProposalKind::Shrink]);
 }

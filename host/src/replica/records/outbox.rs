@@ -10,6 +10,7 @@ use bytes::Bytes;
 use isthmus_catalog::Level;
 use isthmus_engine::{Message, NodeId, Time, Token};
 use isthmus_journal::Lsn;
+use isthmus_mutation::Mutation;
 use std::collections::VecDeque;
 
 /// How far the journal is with this replica, and the frames that wait for it.
@@ -172,6 +173,11 @@ impl<R> Replica<R> {
                     frame.body = encode_value(TAG_IMAGES, &offered);
                 }
                 frame
+            }
+            // It overtakes the frames that wait for this disk, which may never recover.
+            Message::Unable { .. } if !Mutation::HoldUnableBack.is_on() => {
+                let frame = self.message_frame(context, to, &message);
+                return context.outputs.frames.push(frame);
             }
             message => self.message_frame(context, to, &message),
         };

@@ -109,6 +109,7 @@ impl Catalog {
         volume.attachments.clear();
         if let Some(published) = volume.published.as_mut().filter(|_| renews_publication) {
             published.since_ms = at_ms.max(published.since_ms.saturating_add(1));
+            volume.published_revision = (self.level >= Level::FOURTH).then_some(self.revision + 1);
         }
     }
 
@@ -139,12 +140,19 @@ impl Catalog {
             .collect()
     }
 
-    /// What this catalog knows of an attachment of a volume, which it may not have.
+    /// What this catalog knows of an attachment of a volume, which it may not have. The device of a publication counts as one.
     #[must_use]
     pub fn attachment(&self, volume: Option<&VolumeRecord>, id: AttachmentId) -> AttachmentState {
         let mut all = volume.into_iter().flat_map(|it| it.attachments.values());
         match all.find(|it| it.id == id) {
             Some(found) => AttachmentState::Valid(*found),
+            None if volume.and_then(VolumeRecord::published_device) == Some(id) => {
+                AttachmentState::Valid(Attachment {
+                    id,
+                    shared: false,
+                    read_only: false,
+                })
+            }
             None if self.revision < id.revision => AttachmentState::Unheard,
             None => AttachmentState::Ended,
         }

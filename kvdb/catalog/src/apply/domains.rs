@@ -178,6 +178,9 @@ impl Catalog {
             return;
         };
         volume.epoch = epoch;
+        volume
+            .suspended_for
+            .take_if(|it| nodes.contains(it) || !survivors.is_empty());
         if survivors.is_empty() {
             if volume.primary.is_some_and(leaves) {
                 volume.end_taken();

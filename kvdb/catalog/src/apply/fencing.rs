@@ -26,7 +26,9 @@ impl Catalog {
         // Where it holds a replica, it may be about to join the set: a new epoch leaves it out (I6).
         let concerned = self.volumes.iter().filter(|(_, volume)| {
             let sets = [&volume.opened_set, &volume.granted_set];
-            volume.replicas.contains(&node) || sets.into_iter().flatten().any(is_there)
+            volume.replicas.contains(&node)
+                || volume.suspended_for == Some(node)
+                || sets.into_iter().flatten().any(is_there)
         });
         let epochs: Result<BTreeMap<VolumeId, Epoch>, Refusal> = concerned
             .map(|(id, volume)| Ok((*id, self.epoch_after(volume.epoch)?)))
@@ -44,6 +46,7 @@ impl Catalog {
             return;
         };
         volume.epoch = epoch;
+        volume.suspended_for.take_if(|it| *it == node);
         if volume.primary.is_some_and(|primary| primary.node == node) {
             volume.end_taken();
         }

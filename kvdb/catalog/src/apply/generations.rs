@@ -119,6 +119,7 @@ impl Catalog {
         volume.rebooted.clear();
         volume.log_ends.clear();
         volume.is_set_void = false;
+        volume.suspended_for = None;
         volume.drop_mark();
         self.end_devices(id, at_ms);
         self.follow_rewind(id, at_ms);

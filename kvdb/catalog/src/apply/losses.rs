@@ -2,15 +2,25 @@
 //!
 //! Logs of one opened set differ only in their tails, so the greatest (epoch, seq) holds every acknowledged write that any member holds.
 
+use super::Outcome;
+use crate::answer::Answer;
 use crate::record::{Catalog, Holding, Loss, LossCause, VolumeRecord};
 use isthmus_engine::{ReplicaId, Seq, VolumeId};
 use isthmus_mutation::Mutation;
+use std::collections::BTreeMap;
 
 impl VolumeRecord {
     /// Whether every member may have lost its cache. Nobody is promoted until all have reported where their logs end.
     #[must_use]
     pub fn compares_logs(&self) -> bool {
         !self.rebooted.is_empty() && self.rebooted == self.opened_set
+    }
+
+    /// Its last loss, unless an operator has accepted it beforehand or acknowledged it since.
+    #[must_use]
+    pub fn unacknowledged_loss(&self) -> Option<&Loss> {
+        (self.loss.as_ref())
+            .filter(|it| !self.is_loss_acknowledged && matches!(it.cause, LossCause::Caches { .. }))
     }
 }
 
@@ -42,7 +52,7 @@ impl Catalog {
             cause: LossCause::Caches { last },
             survivors: ends.keys().map(|member| member.node).collect(),
         };
-        volume.loss = Some(loss);
+        (volume.loss, volume.is_loss_acknowledged) = (Some(loss), false);
         self.offer_those_who_kept_it(id, at_ms);
         // A member that was declared off stayed in the set while nobody was known to hold everything.
         let members = self.volumes.get(&id)?.opened_set.clone();
@@ -56,6 +66,28 @@ impl Catalog {
         self.note_loss_in_failover(id);
         self.void_intake(id);
         Some(format!("LOSS: {}", self.describe_loss(id)?))
+    }
+
+    /// A loss that is newer than the one named stays unacknowledged.
+    pub(super) fn acknowledge_losses(&mut self, losses: &BTreeMap<VolumeId, u64>) -> Outcome {
+        let mut names = Vec::new();
+        for (id, at_ms) in losses {
+            if let Some(volume) = self.volumes.get_mut(id)
+                && volume
+                    .unacknowledged_loss()
+                    .is_some_and(|it| it.at_ms == *at_ms)
+            {
+                volume.is_loss_acknowledged = true;
+                names.push(volume.name.clone());
+            }
+        }
+        match names.is_empty() {
+            true => Outcome::done(false),
+            false => Outcome::Audited(
+                Answer::Done,
+                format!("acknowledged the lost writes of {}", names.join(", ")),
+            ),
+        }
     }
 
     /// A failover has not saved a volume whose survivors lost their caches before any of them opened it.

@@ -5,6 +5,7 @@
 
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{
     Catalog, DomainRole, DomainState, Handover, Publication, Relocation, VolumeRecord,
 };
@@ -54,7 +55,9 @@ impl Catalog {
             read_only,
             since_ms: at_ms,
         };
-        self.volume_mut(id)?.published = Some(publication);
+        let revision = (self.level >= Level::FOURTH).then_some(self.revision + 1);
+        let volume = self.volume_mut(id)?;
+        (volume.published, volume.published_revision) = (Some(publication), revision);
         // Clients that are forwarded reach the primary wherever it is.
         if !forwards
             && self
@@ -115,7 +118,12 @@ impl Catalog {
         if self.is_rebooted(id, replica) {
             return Err(Refusal::Rebooted(replica));
         }
-        let elsewhere = |now: &&Publication| now.node != to && !self.forwards(volume, now.node);
+        // A node whose replica is being replaced forwards as soon as that is done.
+        let is_replaced =
+            |node| self.level >= Level::FOURTH && volume.successors.get(&node) == Some(&to);
+        let elsewhere = |now: &&Publication| {
+            now.node != to && !self.forwards(volume, now.node) && !is_replaced(now.node)
+        };
         if let Some(now) = self.published(id).filter(elsewhere) {
             return Err(Refusal::Published {
                 volume: volume.name.clone(),
@@ -200,7 +208,7 @@ impl Catalog {
     }
 
     /// Whether clients of the volume that come to the node are forwarded to its primary: the node holds no replica of it, and is in a data
-    /// domain. That does not change while the volume is published there.
+    /// domain. While the volume is published there, only a rebuild changes that.
     #[must_use]
     pub fn forwards(&self, volume: &VolumeRecord, node: NodeId) -> bool {
         let domain = self

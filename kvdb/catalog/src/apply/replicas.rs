@@ -5,12 +5,37 @@
 
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
+use crate::level::Level;
 use crate::record::{Catalog, DomainRole, VolumeRecord};
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 
 impl Catalog {
+    /// Another node of the site whose replica must have moved before that on `old` can.
+    ///
+    /// If a move's target is lost, its own rebuild goes first, and passes the move on to the next target.
+    #[must_use]
+    pub fn move_in_the_way(&self, volume: &VolumeRecord, old: NodeId) -> Option<NodeId> {
+        let is_rebuilt = self.level >= Level::FOURTH
+            && self
+                .jobs
+                .moving_off(old)
+                .is_some_and(|(_, it)| it.purpose.is_rebuild());
+        // A cancelled job withdraws its moves by itself.
+        let is_cancelled = |node| {
+            self.jobs
+                .moving_off(node)
+                .and_then(|(id, _)| self.jobs.get(id))
+                .is_some_and(|it| it.cancelled_by.is_some())
+        };
+        volume.successors.keys().copied().find(|it| {
+            *it != old
+                && self.domain_of(*it) == self.domain_of(old)
+                && !(is_rebuilt && volume.moves_to(*it, old) && !is_cancelled(*it))
+        })
+    }
+
     pub(super) fn replace_replica(
         &mut self,
         id: VolumeId,
@@ -24,12 +49,13 @@ impl Catalog {
         }
         self.check_holds(volume, old)?;
         let domain = self.domain_of(old);
-        let mut under_way = volume.successors.keys();
         let why = if self.domain_of(new) != domain {
             "it is in another domain"
         } else if volume.replicas.contains(&new) {
             "it has a replica already"
-        } else if under_way.any(|node| self.domain_of(*node) == domain) {
+        } else if self.move_in_the_way(volume, old).is_some()
+            || volume.successors.contains_key(&old)
+        {
             "a replica in that domain is being replaced already"
         } else {
             return self.add_replica(id, new, Some(old), at_ms);
@@ -73,14 +99,17 @@ impl Catalog {
         }
         self.check_origin_is_on(volume, node)?;
         // What proves that the node uses the volume no more is another thing for one that forwards its clients.
-        if self.published(id).is_some_and(|now| now.node == node) {
+        let is_move = replaced.is_some() && self.level >= Level::FOURTH;
+        if self.published(id).is_some_and(|now| now.node == node) && !is_move {
             return Err(Refusal::Invalid(format!(
                 "volume {0} is in use on node {1}, which forwards its clients: choose another node, or end that first (domain-ctl unpublish volume {0} --node {1})",
                 volume.name, record.name
             )));
         }
         let in_domain = self.holders_in(volume, record.domain).count();
-        if in_domain - usize::from(replaced.is_some())
+        let leaves =
+            |it: &&NodeId| replaced.is_some_and(|old| **it == old || volume.moves_to(**it, old));
+        if in_domain.saturating_sub(volume.replicas.iter().filter(leaves).count())
             >= usize::from(Catalog::REPLICAS_PER_DOMAIN_MAX)
         {
             return Err(Refusal::Invalid(format!(
@@ -134,7 +163,11 @@ impl Catalog {
         volume.epoch = epoch;
         volume.remove(|replica| is_there(&replica));
         volume.complete.retain(|replica| !is_there(replica));
-        (volume.successors).retain(|old, new| *old != node && *new != node);
+        let next = volume.successors.remove(&node);
+        volume.successors.retain(|_, target| {
+            *target = next.filter(|_| *target == node).unwrap_or(*target);
+            *target != node
+        });
         self.follow_rebooted(id);
         self.note_protection(id, at_ms);
         Ok(Outcome::Audited(Answer::Epoch(epoch), what))
@@ -160,7 +193,15 @@ impl Catalog {
                 volume.name
             )));
         }
-        if let Some(published) = self.published(id).filter(|now| now.node == node) {
+        let is_move = self.level >= Level::FOURTH
+            && volume
+                .successors
+                .iter()
+                .any(|(old, new)| *old == node || *new == node);
+        if let Some(published) = self
+            .published(id)
+            .filter(|now| now.node == node && !is_move)
+        {
             return Err(Refusal::Published {
                 volume: volume.name.clone(),
                 node: self.node_name(published.node),
@@ -214,5 +255,15 @@ impl Catalog {
         volume.is_some_and(|volume| {
             !volume.replicas.contains(&node) && taken <= volume.epoch && is_of_now
         })
+    }
+}
+
+impl VolumeRecord {
+    /// Whether the replica on `from` is being replaced by that on `to`, directly or by way of lost targets.
+    #[must_use]
+    pub fn moves_to(&self, from: NodeId, to: NodeId) -> bool {
+        let targets =
+            std::iter::successors(self.successors.get(&from), |it| self.successors.get(it));
+        targets.take(self.successors.len()).any(|it| *it == to)
     }
 }

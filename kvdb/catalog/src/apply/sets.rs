@@ -1,7 +1,7 @@
 //! How replicas leave a volume's sets, how a primary's rights end, and since when a volume is unprotected.
 
 use crate::level::Level;
-use crate::record::{Catalog, Handover, VolumeRecord};
+use crate::record::{Catalog, Handover, UnprotectedInterval, VolumeRecord};
 use isthmus_engine::{DomainId, NodeId, ReplicaId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
@@ -51,15 +51,35 @@ impl Catalog {
         holders.all(|node| in_sync.contains(&self.domain_of(*node)))
     }
 
-    /// Notes since when a domain that holds replicas has none in the set.
+    /// Notes since when a domain that holds replicas has none in the set, and records that interval when it ends.
     pub(super) fn note_protection(&mut self, id: VolumeId, at_ms: u64) {
         let is_protected = (self.volumes.get(&id)).is_some_and(|volume| self.is_protected(volume));
-        if let Some(volume) = self.volumes.get_mut(&id) {
-            volume.unprotected_since_ms = match (is_protected, volume.unprotected_since_ms) {
-                (true, _) => None,
-                (false, Some(since_ms)) => Some(since_ms),
-                (false, None) => Some(at_ms),
-            };
+        let Some(volume) = self.volumes.get_mut(&id) else {
+            return;
+        };
+        if !is_protected {
+            volume.unprotected_since_ms.get_or_insert(at_ms);
+            return;
+        }
+        volume.suspended_for = None;
+        if let Some(since_ms) = volume.unprotected_since_ms.take()
+            && self.level >= Level::FOURTH
+        {
+            // The two times may come from different clocks.
+            let until_ms = at_ms.max(since_ms);
+            let (count, ms) = volume.unprotected_total;
+            volume.unprotected_total = (
+                count.saturating_add(1),
+                ms.saturating_add(until_ms - since_ms),
+            );
+            self.unprotected.push_back(UnprotectedInterval {
+                volume: volume.name.clone(),
+                since_ms,
+                until_ms,
+            });
+            if self.unprotected.len() > Catalog::UNPROTECTED_MAX {
+                self.unprotected.pop_front();
+            }
         }
     }
 }

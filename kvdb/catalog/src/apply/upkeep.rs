@@ -22,7 +22,7 @@ impl Catalog {
             && self.in_active_domain(node)
             && !self.is_in_maintenance(node)
             && !self.upkeep.spared.contains(&node)
-            && (self.jobs.moving_off(node)).is_none_or(|(_, it)| it.purpose.is_rebalance())
+            && (self.jobs.moving_off(node)).is_none_or(|(_, it)| it.purpose.is_partial())
             && self.volumes.replicas_on(node) > 0
             && volumes.any(|(id, it)| it.replicas.contains(&node) && self.is_worth_moving(*id))
     }
@@ -70,6 +70,11 @@ impl Catalog {
             UpkeepCommand::ExpireMaintenance(by_ms) => {
                 self.end_maintenance(|_, until_ms| until_ms <= *by_ms)
             }
+            UpkeepCommand::Evict { node, volumes } => {
+                self.evict_primaries(*node, volumes, cause.at_ms)
+            }
+            UpkeepCommand::Repair { node, volumes } => self.repair(*node, volumes, cause)?,
+            UpkeepCommand::AcknowledgeLosses(losses) => self.acknowledge_losses(losses),
             UpkeepCommand::NoteDisks(disk_bytes) => Outcome::done(self.note_disks(disk_bytes)),
             UpkeepCommand::NoteUsage { at_ms, sites } => self.note_usage(*at_ms, sites),
         })

@@ -42,6 +42,7 @@ pub(super) struct Additions {
     schedules: BTreeMap<String, ScheduleRecord>,
     last_restores: BTreeMap<VolumeId, RestoreEnd>,
     third: ThirdLevel,
+    fourth: FourthLevel,
 }
 
 /// Schema 12. `THIRD_LEVEL_FIELDS` in `earlier.rs` counts these fields.
@@ -71,6 +72,31 @@ struct ThirdLevel {
     standby: BTreeMap<VolumeId, ()>,
     io_limits: BTreeMap<VolumeId, crate::IoLimits>,
     upkeep: Option<crate::Upkeep>,
+}
+
+/// Schema 13. `FOURTH_LEVEL_FIELDS` in `earlier.rs` counts these fields.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct FourthLevel {
+    suspensions: BTreeMap<VolumeId, NodeId>,
+    acknowledged_losses: BTreeMap<VolumeId, ()>,
+    published_revisions: BTreeMap<VolumeId, u64>,
+    unprotected_totals: BTreeMap<VolumeId, (u64, u64)>,
+    unprotected: Vec<crate::UnprotectedInterval>,
+}
+
+impl FourthLevel {
+    fn of(catalog: &Catalog) -> FourthLevel {
+        let volumes = &catalog.volumes;
+        FourthLevel {
+            suspensions: column(volumes, |it| it.suspended_for),
+            acknowledged_losses: column(volumes, |it| it.is_loss_acknowledged.then_some(())),
+            published_revisions: column(volumes, |it| it.published_revision),
+            unprotected_totals: column(volumes, |it| {
+                (it.unprotected_total != (0, 0)).then_some(it.unprotected_total)
+            }),
+            unprotected: catalog.unprotected.iter().cloned().collect(),
+        }
+    }
 }
 
 impl Additions {
@@ -109,6 +135,7 @@ impl Additions {
             restores: column(volumes, |it| it.restore),
             last_restores: column(volumes, |it| it.last_restore.clone()),
             schedules: catalog.schedules.clone().into_iter().collect(),
+            fourth: FourthLevel::of(catalog),
             third: ThirdLevel {
                 accepted_losses: column(volumes, |it| it.loss_accepted),
                 unheard_snapshots: catalog.unheard_images.ids.clone(),
@@ -179,6 +206,7 @@ impl Additions {
         catalog.jobs = Jobs::of(self.third.jobs, self.third.last_job);
         catalog.repositories = self.third.repositories.into_iter().collect();
         catalog.upkeep = self.third.upkeep.unwrap_or_default();
+        catalog.unprotected = self.fourth.unprotected.into();
         catalog.far = crate::Far {
             invitations: self.third.invitations.into_iter().collect(),
             peers: self.third.peers.into_iter().collect(),
@@ -221,6 +249,14 @@ impl Additions {
             volume.half_restores = self.third.half_restores.remove(id).unwrap_or_default();
             volume.is_standby = self.third.standby.contains_key(id);
             volume.last_restore = self.last_restores.remove(id);
+            volume.suspended_for = self.fourth.suspensions.remove(id);
+            volume.is_loss_acknowledged = self.fourth.acknowledged_losses.contains_key(id);
+            volume.published_revision = self.fourth.published_revisions.remove(id);
+            volume.unprotected_total = self
+                .fourth
+                .unprotected_totals
+                .remove(id)
+                .unwrap_or_default();
             (*id, volume)
         });
         catalog.volumes = volumes.collect();
@@ -235,7 +271,8 @@ impl Catalog {
     pub(crate) fn fits_its_level(&self) -> bool {
         match self.level {
             Level::FIRST => Additions::of(self) == Additions::default(),
-            Level::SECOND => Additions::of(self).third == ThirdLevel::default(),
+            Level::SECOND if Additions::of(self).third != ThirdLevel::default() => false,
+            Level::SECOND | Level::THIRD => FourthLevel::of(self) == FourthLevel::default(),
             _ => true,
         }
     }

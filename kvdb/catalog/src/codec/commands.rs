@@ -9,7 +9,7 @@ use crate::command::Command::{
 use crate::command::{
     AccessCommand as A, ClusterCommand as C, DomainCommand as D, DueRun, JobCommand as J, MoveStep,
     Newest, NodeCommand as N, ReplicaCommand as R, ScheduleCommand as Sc, Sighting,
-    SnapshotCommand as S, Start, UpdateEnd, VolumeCommand as V,
+    SnapshotCommand as S, Start, UpdateEnd, UpkeepCommand as U, VolumeCommand as V,
 };
 use crate::level::{Level, NodeReport, NodeTerms};
 use crate::record::{
@@ -30,6 +30,18 @@ impl Command {
                 if plan.repository().is_some() =>
             {
                 Level::THIRD
+            }
+            Job(J::Move {
+                step: MoveStep::Evict,
+                ..
+            }) => Level::FOURTH,
+            Command::Upkeep(command)
+                if matches!(
+                    **command,
+                    U::Evict { .. } | U::Repair { .. } | U::AcknowledgeLosses(_)
+                ) =>
+            {
+                Level::FOURTH
             }
             _ => Form::of(self.clone()).level(),
         }

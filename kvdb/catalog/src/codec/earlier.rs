@@ -7,17 +7,21 @@ use crate::level::Level;
 use crate::record::Catalog;
 
 /// The schema of catalogs.
-pub(super) const NEWEST: u16 = 12;
+pub(super) const NEWEST: u16 = 13;
 /// That of the first release, which all nodes read at the first level.
 const FIRST_LEVEL: u16 = 6;
 /// The schema of version 0.2, which all nodes read at level 2.
 const SECOND_LEVEL: u16 = 11;
+/// The schema of version 0.3, which all nodes read at level 3.
+const THIRD_LEVEL: u16 = 12;
 /// Bytes that schemas 3 to 11 appended, when their fields are empty: one for each field.
 const UP_TO_SECOND_LEVEL: usize = 37;
 /// Fields that schema 12 appended.
 const THIRD_LEVEL_FIELDS: usize = 24;
+/// Fields that schema 13 appended.
+const FOURTH_LEVEL_FIELDS: usize = 5;
 /// The fields added since the oldest schema, all empty. Only the level, the first field of schema 7, is not zero.
-const ADDED: [u8; UP_TO_SECOND_LEVEL + THIRD_LEVEL_FIELDS] = {
+const ADDED: [u8; UP_TO_SECOND_LEVEL + THIRD_LEVEL_FIELDS + FOURTH_LEVEL_FIELDS] = {
     let mut added = [0; _];
     added[11] = 1;
     added
@@ -36,6 +40,7 @@ pub(super) fn missing(schema: u16) -> Option<&'static [u8]> {
         9 => 29,
         10 => 31,
         SECOND_LEVEL => UP_TO_SECOND_LEVEL,
+        THIRD_LEVEL => UP_TO_SECOND_LEVEL + THIRD_LEVEL_FIELDS,
         NEWEST => ADDED.len(),
         _ => return None,
     };
@@ -47,6 +52,7 @@ pub(super) fn schema_for(catalog: &Catalog) -> u16 {
     match catalog.level {
         Level::FIRST => FIRST_LEVEL,
         Level::SECOND => SECOND_LEVEL,
+        Level::THIRD => THIRD_LEVEL,
         _ => NEWEST,
     }
 }

@@ -104,6 +104,7 @@ impl Released {
             repositories: Default::default(),
             far: crate::Far::default(),
             upkeep: crate::Upkeep::default(),
+            unprotected: imbl::Vector::new(),
             jobs: crate::Jobs::default(),
             generation: self.generation,
             lineage: self.lineage,

@@ -102,8 +102,10 @@ pub enum MoveStep {
     },
     /// Removes the old replica, which the successor on this node replaces.
     Finish(NodeId),
-    /// Ends the move and keeps both replicas. Only for a cancelled job, or a deleted volume.
+    /// Ends the move and keeps both replicas. Only for a cancelled job, a deleted volume, or a job that need not empty its node.
     Keep,
+    /// Takes the lost replica out of the set of a `suspend` volume, so that its successor can be copied.
+    Evict,
 }
 
 /// What the worker of an intake has achieved. It has flushed what it reports.

@@ -1,7 +1,7 @@
 //! Commands about rebuilds, rebalancing, maintenance and capacity.
 
 use crate::record::RebalancePlan;
-use isthmus_engine::{DomainId, NodeId, VolumeId};
+use isthmus_engine::{DomainId, Epoch, NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,4 +45,20 @@ pub enum UpkeepCommand {
         /// The bytes.
         sites: BTreeMap<DomainId, u64>,
     },
+    /// Ends the role of a lost primary, so that a replica at the other site can be promoted.
+    Evict {
+        /// The lost node.
+        node: NodeId,
+        /// The volumes, each with the epoch under which that node was found to be its primary.
+        volumes: BTreeMap<VolumeId, Epoch>,
+    },
+    /// Begins a job that replaces some replicas of a running node, or changes which ones it replaces.
+    Repair {
+        /// The node.
+        node: NodeId,
+        /// The volumes. Clones are not listed: they follow their origin.
+        volumes: BTreeSet<VolumeId>,
+    },
+    /// An operator has dealt with the losses of these volumes, each named by its time.
+    AcknowledgeLosses(BTreeMap<VolumeId, u64>),
 }

@@ -58,6 +58,8 @@ pub struct Catalog {
     pub jobs: super::Jobs,
     /// Rebuilds, maintenance and capacity.
     pub upkeep: super::Upkeep,
+    /// The last intervals that volumes have spent at one site; at most [`Catalog::UNPROTECTED_MAX`]. Empty below level 4.
+    pub unprotected: Vector<super::UnprotectedInterval>,
     /// Who may reach the cluster.
     pub access: Access,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].
@@ -69,6 +71,8 @@ pub struct Catalog {
 impl Catalog {
     /// Domain updates kept.
     pub const UPDATES_MAX: usize = 256;
+    /// Intervals at one site kept.
+    pub const UNPROTECTED_MAX: usize = 256;
     /// Audit records kept.
     pub const AUDIT_MAX: usize = 4096;
     /// Reports of failovers kept.

@@ -86,6 +86,8 @@ pub enum Purpose {
     Rebuild,
     /// It is fuller than others. The job takes the plan's sources one after the other.
     Rebalance(RebalancePlan),
+    /// It runs, but can't use the replicas of these volumes, or of their clones. From level 4.
+    Repair(BTreeSet<VolumeId>),
 }
 
 /// For each source, the volumes that leave it and their targets. Clones are not listed: they follow their origin.
@@ -93,6 +95,18 @@ pub type RebalancePlan = BTreeMap<NodeId, BTreeMap<VolumeId, NodeId>>;
 
 impl Purpose {
     /// Whether only some replicas leave.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        matches!(self, Purpose::Rebalance(_) | Purpose::Repair(_))
+    }
+
+    /// Whether the cluster has begun it to restore redundancy.
+    #[must_use]
+    pub fn is_rebuild(&self) -> bool {
+        matches!(self, Purpose::Rebuild | Purpose::Repair(_))
+    }
+
+    /// Whether it evens out the disks.
     #[must_use]
     pub fn is_rebalance(&self) -> bool {
         matches!(self, Purpose::Rebalance(_))

@@ -1,6 +1,6 @@
 //! A volume: what was chosen for it, who serves it, and where it is used.
 
-use super::attachment::Attachment;
+use super::attachment::{Attachment, AttachmentId};
 use super::replica::{Holdings, Loss, Mark};
 use super::restore::{HalfRestore, Restore, RestoreCourse, RestoreEnd};
 use super::snapshot::Origin;
@@ -76,7 +76,8 @@ pub struct VolumeRecord {
     pub ruling: Option<(ReplicaId, u64)>,
     /// The nodes whose machines have it as a block device. Several only if all are shared; none while it is published.
     pub attachments: BTreeMap<NodeId, Attachment>,
-    /// The nodes whose replicas are being replaced, each with the node that takes over. Both hold a replica; one pair in a domain at most.
+    /// The nodes whose replicas are being replaced, each with the node that takes over. Both hold a replica; one pair in a domain at most,
+    /// or a chain if a target was lost.
     pub successors: BTreeMap<NodeId, NodeId>,
     /// What people choose it by; at most [`crate::Catalog::LABELS_MAX`].
     pub labels: BTreeMap<String, String>,
@@ -98,6 +99,42 @@ pub struct VolumeRecord {
     pub loss_accepted: Option<Epoch>,
     /// Whether its protection keeps clients out (decision 74). False below level 3.
     pub is_standby: bool,
+    /// The lost node that left the set of a `suspend` volume, to be rebuilt. Empty below level 4, as are the following.
+    pub suspended_for: Option<NodeId>,
+    /// Whether an operator has acknowledged `loss`.
+    pub is_loss_acknowledged: bool,
+    /// The first revision that holds the newest publication.
+    pub published_revision: Option<u64>,
+    /// The number of its ended intervals at one site, and their total length in ms.
+    pub unprotected_total: (u64, u64),
+}
+
+impl VolumeRecord {
+    /// Whether its I/O waits until a rebuild has brought it to both sites again.
+    #[must_use]
+    pub fn awaits_rebuild(&self) -> bool {
+        self.suspended_for.is_some() && self.policy.on_peer_loss == OnPeerLoss::Suspend
+    }
+
+    /// The id with which the device of its publication opens it, at any node of that site.
+    #[must_use]
+    pub fn published_device(&self) -> Option<AttachmentId> {
+        Some(AttachmentId {
+            revision: self.published_revision?,
+            since_ms: self.published?.since_ms,
+        })
+    }
+}
+
+/// A time during which a site had no in-sync replica of a volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnprotectedInterval {
+    /// The volume's name.
+    pub volume: String,
+    /// When it began, in ms of wall-clock time since 1970.
+    pub since_ms: u64,
+    /// When it ended.
+    pub until_ms: u64,
 }
 
 /// When a volume was deleted, and until when it is kept, in ms of wall-clock time since 1970.

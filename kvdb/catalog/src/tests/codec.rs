@@ -101,10 +101,10 @@ fn catalogs_of_earlier_schemas_are_read() {
         assert!(Catalog::decode(&older[..older.len() - 1]).is_err());
     }
     assert!(matches!(
-        Catalog::decode(&as_of(&catalog, 13, 0)),
+        Catalog::decode(&as_of(&catalog, 14, 0)),
         Err(CodecError::Schema {
-            ours: 12,
-            theirs: 13
+            ours: 13,
+            theirs: 14
         })
     ));
 }

@@ -226,7 +226,8 @@ fn find<'a>(catalog: &'a Catalog, me: NodeId, name: &str) -> Result<Found<'a>, R
     let found = export_name::find(catalog, name)?;
     check_gate(catalog, me).map_err(policy)?;
     let published = catalog.published(found.volume);
-    if let Some(published) = published.filter(|now| now.node != me) {
+    let is_device = matches!(found.manner, Manner::Attachment(_));
+    if let Some(published) = published.filter(|now| now.node != me && !is_device) {
         let (name, node) = (&found.record.name, catalog.node_name(published.node));
         return Err(policy(format!(
             "volume {name} is published to {node}, and can only be opened there; `domain-ctl unpublish volume {name} --node {node}` releases it"

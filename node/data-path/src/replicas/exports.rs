@@ -8,6 +8,7 @@ use crate::export_name::entries;
 use crate::export_name::info;
 use crate::export_name::snapshot_of;
 use crate::forwarding::ForwardedExports;
+use isthmus_catalog::Catalog;
 use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_host::writers::{Access, Applicant};
@@ -56,8 +57,15 @@ impl NodeExports {
         }
     }
 
+    /// kvdb's copy on this node stands still if the disk has failed.
+    fn catalog(&self) -> Arc<Catalog> {
+        std::cmp::max_by_key(self.forwarded.newest(), self.kvdb.catalog(), |it| {
+            it.revision
+        })
+    }
+
     fn find(&self, name: &str) -> Result<Found, Refusal> {
-        let catalog = self.kvdb.catalog();
+        let catalog = self.catalog();
         let found = export_name::find(&catalog, name)?;
         Ok(Found {
             volume: found.volume,
@@ -70,8 +78,7 @@ impl NodeExports {
     /// Whether to forward a client that the replica here has refused. The client of a published volume can connect nowhere else, so it
     /// is forwarded during a resync too.
     fn forwards_after(&self, volume: VolumeId, error: &AttachError) -> bool {
-        // kvdb's copy on this node stands still if the disk has failed.
-        let catalog = self.forwarded.newest();
+        let catalog = self.catalog();
         catalog.volumes.get(&volume).is_some_and(|record| {
             let mut members = record.in_sync.iter();
             match error {
@@ -86,7 +93,7 @@ impl NodeExports {
 
     /// Whether another node is the volume's primary, or will have to be.
     fn is_served_elsewhere(&self, volume: VolumeId) -> bool {
-        let catalog = self.kvdb.catalog();
+        let catalog = self.catalog();
         catalog.volumes.get(&volume).is_some_and(|record| {
             let goal = record.relocation.map(|it| it.to);
             match goal.or(record.primary.map(|it| it.node)) {
@@ -98,7 +105,7 @@ impl NodeExports {
 
     /// What to add to a refusal, if another node is the volume's primary: where a client on `machine` reaches that one without TLS.
     fn way_to_primary(&self, volume: VolumeId, machine: &str) -> Option<String> {
-        let catalog = self.kvdb.catalog();
+        let catalog = self.catalog();
         let record = catalog.volumes.get(&volume)?;
         let primary = record.primary.filter(|it| it.node != self.node)?;
         let node = catalog.nodes.get(&primary.node)?;
@@ -115,7 +122,7 @@ impl NodeExports {
 
 impl Exports for NodeExports {
     fn list(&self) -> Vec<ExportEntry> {
-        let catalog = self.kvdb.catalog();
+        let catalog = self.catalog();
         entries(&catalog)
     }
 

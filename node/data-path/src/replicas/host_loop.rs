@@ -374,7 +374,7 @@ impl HostLoop {
         &mut self,
         now: Time,
         volume: VolumeId,
-        client: Client,
+        mut client: Client,
         forwarded_in: Option<Epoch>,
         answer: oneshot::Sender<Attachment>,
     ) {
@@ -387,6 +387,7 @@ impl HostLoop {
                 return;
             }
         }
+        client.applicant = client.applicant.as_published(&self.catalog, volume);
         // Before it can make this replica primary.
         let checked = match self.catalog.is_deleted(volume) {
             true => Err(AttachError::Client(ClientError::NotServed(DELETED.into()))),

@@ -102,7 +102,7 @@ impl HostLoop {
     }
 
     /// Closes the connections of deleted volumes, and of clients that other nodes forward and may forward no more (I8).
-    /// A node that has just got a replica serves its clients itself.
+    /// A node that has just got a replica serves its clients itself, except those of a publication, which can't go elsewhere meanwhile.
     pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned, before: &Catalog) {
         let volumes = match concerned {
             Concerned::Volumes(volumes) => volumes,
@@ -114,10 +114,11 @@ impl HostLoop {
                 let holds = |catalog: &Catalog| {
                     (catalog.volumes.get(volume)).is_some_and(|it| it.replicas.contains(&came_to))
                 };
+                let is_published = self.catalog.published(*volume).is_some();
                 if self.catalog.is_deleted(*volume) {
                     client.connection.close(DELETED);
                 } else if !self.is_welcome(*volume, came_to)
-                    || (holds(&self.catalog) && !holds(before))
+                    || (holds(&self.catalog) && !holds(before) && !is_published)
                 {
                     client.connection.close(self.unwelcome(came_to));
                 }

@@ -158,7 +158,14 @@ impl Simulation {
             starts: starts_counted(starts),
             acted_on_revision: node.map_or(applied, |node| node.acted_on),
             kvdb: self.kvdb_view(member),
-            problems: Vec::from_iter((!has_kvdb).then(stopped)),
+            problems: Vec::from_iter((!has_kvdb).then(stopped).or_else(|| {
+                Some(problem(
+                    NAMES[member],
+                    self.probed_problem(member)?,
+                    "its probe fails".into(),
+                    String::new(),
+                ))
+            })),
             ..NodeTelemetry::default()
         }
     }

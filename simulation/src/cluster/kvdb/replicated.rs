@@ -152,6 +152,11 @@ impl Replicated {
             if let Some(VersionsPlan::Leases { .. }) = scenario.world.versions {
                 group.rise_now()?;
             }
+            for command in scenario.world.layout.iter().flat_map(|it| it.commands()) {
+                if let Answer::Refused(refusal) = group.propose_now(&command)? {
+                    return Err(refusal.to_string());
+                }
+            }
             let mut volumes = Vec::new();
             for (plan, number) in scenario.volumes.iter().filter(|it| !it.is_clone).zip(1..) {
                 let bytes = plan.blocks * isthmus_engine::BLOCK_BYTES;
@@ -568,6 +573,10 @@ impl Simulation {
             let now = replicated.group.now();
             replicated.group.sicken(index, temper(now));
         });
+    }
+
+    pub(in super::super) fn fail_members_disk(&mut self, index: usize, fails: bool) {
+        self.with_group(|replicated| replicated.group.set_read_only(index, fails));
     }
 
     /// By any node that runs, as an operator would.

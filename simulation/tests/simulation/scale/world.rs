@@ -27,6 +27,7 @@ const WITNESS: NodeId = NodeId(1);
 const SETTINGS: Settings = Settings {
     lease: Duration::from_secs(3),
     replica_timeout: Duration::from_secs(2),
+    tests_own_disk: true,
     stall_timeout: Duration::from_secs(2),
 };
 /// One way between two nodes. Hosts also wake on multiples of it.

@@ -201,11 +201,7 @@ impl Judge {
 pub fn options() -> Options {
     let none = Options {
         volumes: Vec::new(),
-        // Beside two API servers a replica may lag. If it were dropped for that, the failover would rightly be refused.
-        timing: Timing {
-            replica_timeout_ms: 8000,
-            ..Timing::USUAL
-        },
+        timing: Timing::USUAL,
         ..Options::with_volume(0)
     };
     VOLUMES.iter().fold(none, |options, name| {

@@ -71,3 +71,22 @@ fn open(
     assert_eq!(&line, b"HTTP/1.1 200");
     stream
 }
+
+#[test]
+fn a_token_expires_by_the_clocks_of_most_nodes() {
+    let cluster = Cluster::start(&Options {
+        https: true,
+        ..Options::with_volume(1 << 20).with_wall_clocks()
+    });
+    let header = format!(
+        "authorization: Bearer {}",
+        token(&cluster, "oncall --role viewer --expires 1h")
+    );
+    let url = url(&cluster, Node::B1, "/v1/status");
+    for (wrong, status) in [(Node::B1, 200), (Node::W1, 401)] {
+        cluster.set_wall_clock(wrong, 2 * 3600);
+        wait_until("b1 goes by the majority", SOON, || {
+            (curl(&cluster, &url, &["-H", &header]).0 == status).then_some(())
+        });
+    }
+}

@@ -45,7 +45,9 @@ fn interrupt(pair: &mut Pair, bridge: &Bridge, seed: u8, fault: impl FnOnce(&mut
     let crossed = || (bridge.carried() - before) as usize;
     run(&pair.near, "sync protection shop");
     wait_until("most has crossed", WITHIN, || {
-        (crossed() > BYTES * 3 / 4).then_some(())
+        // A third of the volume can lie in socket buffers, so the worker's own progress counts too.
+        let behind = pair.far.protection(NAME)?.transfer?.behind_bytes? as usize;
+        (crossed() > BYTES * 3 / 4 && behind < BYTES * 2 / 5).then_some(())
     });
     assert!(pair.far.protection(NAME).unwrap().transfer.is_some());
     fault(pair);

@@ -32,7 +32,7 @@ fn cluster(action: &str) -> Cluster {
         .in_namespaces()
         .with_configuration(&link);
     // A member that delays each write by a tenth of this leaves as sick, whatever the link's action is.
-    options.timing.replica_timeout_ms = 4000;
+    options.timing.replica_timeout_ms = Some(4000);
     Cluster::start(&options)
 }
 

@@ -45,7 +45,9 @@ impl Catalog {
                     .remove_replica(volume, target, &stays.into_iter().collect(), 0)
                     .err()
             }
-            MoveStep::HandOver { .. } | MoveStep::Finish(_) | MoveStep::Keep => None,
+            MoveStep::HandOver { .. } | MoveStep::Finish(_) | MoveStep::Keep | MoveStep::Evict => {
+                None
+            }
         })
     }
 
@@ -64,7 +66,7 @@ impl Catalog {
         let (record, is_cancelled) = (self.volume(volume)?, job.cancelled_by.is_some());
         let successor = record.successors.get(&old).copied();
         match step {
-            MoveStep::Begin(new) if !is_cancelled && evacuation.purpose.is_rebalance() => {
+            MoveStep::Begin(new) if !is_cancelled && evacuation.purpose.is_partial() => {
                 // The source goes on taking new volumes.
                 let was_evacuated = self.node_mut(old)?.is_evacuated;
                 let outcome = self.replace_replica(volume, old, new, at_ms)?;
@@ -121,7 +123,17 @@ impl Catalog {
             }
             // Two controllers finish moves, and may decide so at the same time.
             MoveStep::Finish(_) if !record.replicas.contains(&old) => Ok(Outcome::done(false)),
-            MoveStep::Keep if is_cancelled || self.is_deleted(volume) => {
+            MoveStep::Evict if successor.is_some() && !is_cancelled => {
+                let (name, node) = (&record.name, self.node_name(old));
+                let what = format!("volume {name} waits for its rebuild instead of node {node}");
+                self.evict(volume, old, at_ms)?;
+                Ok(Outcome::Audited(Answer::Done, what))
+            }
+            MoveStep::Keep
+                if is_cancelled
+                    || self.is_deleted(volume)
+                    || (self.level >= Level::FOURTH && evacuation.purpose.is_partial()) =>
+            {
                 let new = self.node_name(successor.ok_or_else(refusal)?);
                 let (name, on) = (&record.name, self.node_name(old));
                 let what = format!("volume {name} keeps its replicas on both {on} and {new}");
@@ -143,12 +155,12 @@ impl Catalog {
         outcome: JobOutcome,
     ) -> Result<JobOutcome, Refusal> {
         let is_cancelled = outcome == JobOutcome::Cancelled;
-        let is_rebalance =
-            (self.jobs.moving_off(node)).is_some_and(|(_, it)| it.purpose.is_rebalance());
+        let is_partial =
+            (self.jobs.moving_off(node)).is_some_and(|(_, it)| it.purpose.is_partial());
         let left = self
             .volumes
             .iter()
-            .find(|(id, volume)| match is_cancelled || is_rebalance {
+            .find(|(id, volume)| match is_cancelled || is_partial {
                 true => volume.successors.contains_key(&node),
                 false => volume.replicas.contains(&node) && self.is_worth_moving(**id),
             });
@@ -157,10 +169,41 @@ impl Catalog {
             let why = format!("the evacuation of {node} has yet to deal with volume {name}");
             return Err(Refusal::Invalid(why));
         }
-        if is_cancelled && !is_rebalance {
+        if is_cancelled && !is_partial {
             self.node_mut(node)?.is_evacuated = false;
         }
-        Ok(outcome)
+        Ok(match self.note_skipped_moves(node) {
+            Some(count @ 1..) if !is_cancelled => JobOutcome::Failed(format!(
+                "{count} of its moves became impossible, and the others are done; check domain-ctl status, then run domain-ctl rebalance again"
+            )),
+            Some(_) | None => outcome,
+        })
+    }
+
+    /// Adds the moves that a rebalancing has skipped at this source to its failed ones. Returns the number of those.
+    fn note_skipped_moves(&mut self, node: NodeId) -> Option<usize> {
+        let (id, job) = self
+            .jobs
+            .moving_off(node)
+            .filter(|_| self.level >= Level::FOURTH)?;
+        let Purpose::Rebalance(plan) = &job.purpose else {
+            return None;
+        };
+        let mut failed = job.failed.clone();
+        let stays = |id| {
+            self.live_volume(id)
+                .is_ok_and(|it| it.replicas.contains(&node))
+        };
+        failed.extend(
+            plan.get(&node)?
+                .clone()
+                .into_iter()
+                .filter(|(id, _)| stays(*id)),
+        );
+        failed.retain(|(id, _)| self.live_volume(*id).is_ok());
+        let count = failed.len();
+        self.edit_evacuation(id, |it| it.failed = failed);
+        Some(count)
     }
 
     /// Forgets hand-overs whose relocation is over. Returns the outcome if the job has to end.
@@ -189,13 +232,13 @@ impl Catalog {
                 "a generation was forced; recover the volumes, then run domain-ctl {} again, or undo the moves that had begun with domain-ctl remove replica",
 match evacuation.purpose {
 Purpose::Rebalance(_) => "rebalance".to_owned(),
-Purpose::Evacuate | Purpose::Rebuild => format!("evacuate node {}", self.node_name(evacuation.node)),
+Purpose::Evacuate | Purpose::Rebuild | Purpose::Repair(_) => format!("evacuate node {}", self.node_name(evacuation.node)),
 }
             ))
         })
     }
 
-    fn edit_evacuation(&mut self, id: JobId, change: impl FnOnce(&mut EvacuationJob)) {
+    pub(super) fn edit_evacuation(&mut self, id: JobId, change: impl FnOnce(&mut EvacuationJob)) {
         self.jobs.edit(id, |job| {
             if let JobKind::Evacuation(evacuation) = &mut job.kind {
                 change(evacuation);

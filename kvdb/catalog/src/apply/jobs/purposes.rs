@@ -8,7 +8,7 @@ use crate::command::Cause;
 use crate::record::{
     Catalog, EvacuationJob, JobId, JobKind, JobOutcome, JobStage, Purpose, RebalancePlan,
 };
-use isthmus_engine::NodeId;
+use isthmus_engine::{NodeId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Catalog {
@@ -57,6 +57,27 @@ impl Catalog {
         }
     }
 
+    /// Begins the node's repair, or changes the volumes of the one that runs.
+    pub(in crate::apply) fn repair(
+        &mut self,
+        node: NodeId,
+        volumes: &BTreeSet<VolumeId>,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        let purpose = Purpose::Repair(volumes.clone());
+        match self.jobs.moving_off(node) {
+            Some((id, job)) if matches!(job.purpose, Purpose::Repair(_)) => {
+                let is_new = job.purpose != purpose;
+                self.edit_evacuation(id, |it| it.purpose = purpose);
+                Ok(Outcome::done(is_new))
+            }
+            _ if self.may_rebuild(node) && !volumes.is_empty() => {
+                self.begin_moves(node, purpose, cause)
+            }
+            _ => Ok(Outcome::done(false)),
+        }
+    }
+
     pub(in crate::apply) fn begin_moves(
         &mut self,
         node: NodeId,
@@ -68,6 +89,7 @@ impl Catalog {
         let title = match purpose {
             Purpose::Evacuate => format!("evacuate node {}", record.name),
             Purpose::Rebuild => format!("rebuild node {}", record.name),
+            Purpose::Repair(_) => format!("rebuild replicas of node {}", record.name),
             Purpose::Rebalance(_) => "rebalance".to_owned(),
         };
         let (mut news, mut switching) = (Vec::new(), BTreeMap::new());
@@ -98,7 +120,7 @@ impl Catalog {
         let (id, _) = self
             .jobs
             .moving_off(node)
-            .filter(|(_, it)| it.purpose == Purpose::Rebuild)?;
+            .filter(|(_, it)| it.purpose.is_rebuild())?;
         let what = self.stop(id, cause)?;
         self.upkeep.spared.remove(&node);
         Some(what)

@@ -155,16 +155,18 @@ fn an_original_that_is_too_busy_to_be_asked_keeps_its_session() {
     let original = patient(config.clone());
     original.up(TWO);
     let session = two.up(ONE);
-    runtime().block_on(async {
+    let (runtime, mut unanswered) = (runtime(), Vec::new());
+    runtime.block_on(async {
         two.transport
             .call(ONE, 1, Bytes::new(), PATIENCE)
             .await
             .unwrap();
         for _ in 0..2 * crate::session::CALLS_MAX {
-            let never = two
-                .transport
-                .call(ONE, 2, Bytes::new(), Duration::from_millis(1));
-            never.await.unwrap_err();
+            let mut call = Box::pin(two.transport.call(ONE, 2, Bytes::new(), PATIENCE * 3));
+            tokio::time::timeout(Duration::from_millis(1), &mut call)
+                .await
+                .unwrap_err();
+            unanswered.push(call);
         }
     });
     let _clone = start(config);
