@@ -144,7 +144,7 @@ pub fn at_risk(facts: &Facts, lost: DomainId) -> impl Iterator<Item = (VolumeId,
                 && facts.in_active_domain(node)
                 && facts.is_registered(node)
                 && facts.can_serve(node, *id)
-                && facts.disk_problem(node).is_none()
+                && (facts.disk_problem(node).is_none() || Mutation::CountHungDisks.is_on())
         });
         !kept || facts.catalog.is_unproven(*id)
     })

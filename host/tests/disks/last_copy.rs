@@ -89,11 +89,15 @@ fn a_torn_last_record_that_looks_like_one_flipped_bit_is_dropped() {
     const GENERATOR: u64 = 0x1_db71_0641;
     let mut world = alone(2);
     world.write(0, 1, 3, 3, 0x41).unwrap();
-    world.run_for(std::time::Duration::from_millis(50));
-    // A torn record was never committed, so it has not reached the extents.
-    world.disk(0).lose_next_write("volumes/1/data");
     world.write(0, 1, 6, 3, 0x42).unwrap();
     world.crash(0);
+    // A torn record was never committed, so it has not reached the extents.
+    let extents = world.disk(0).dump("volumes/1/data").unwrap();
+    for (at, _) in (0..).zip(extents).filter(|(_, byte)| *byte == 0x42) {
+        for bit in (0..8).filter(|bit| (0x42 ^ OLD) >> bit & 1 == 1) {
+            world.disk(0).flip_bit("volumes/1/data", at, bit);
+        }
+    }
     let (path, at) = find(&mut world, "journal/", 0x42);
     for bit in (0..=32).filter(|bit| GENERATOR >> bit & 1 == 1) {
         let byte = at + BLOCK_BYTES - 2 + bit / 8;

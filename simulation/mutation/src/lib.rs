@@ -234,6 +234,8 @@ pub enum Mutation {
     ServeDuringSuspension,
     /// A replica says that its disk hangs only once that disk has made its epoch durable.
     HoldUnableBack,
+    /// `status` counts on an idle replica whose disk hangs (I20).
+    CountHungDisks,
     /// A cancelled restore goes on to its target instead of going back.
     CancelKeepsRestoring,
     /// A replica that left during a restore serves as it is after an accepted loss.
@@ -281,7 +283,7 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 122] = [
+    pub const ALL: [Mutation; 123] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::OvertakeDeadClient,
@@ -395,6 +397,7 @@ impl Mutation {
         Mutation::KeepUnusableReplicas,
         Mutation::ServeDuringSuspension,
         Mutation::HoldUnableBack,
+        Mutation::CountHungDisks,
         Mutation::CancelKeepsRestoring,
         Mutation::ServeHalfRestore,
         Mutation::ServeFailedRestore,

@@ -72,7 +72,12 @@ impl Simulation {
         let holders = self.nodes.iter().filter_map(|node| {
             let status = self.status_at(node.id, volume)?;
             let is_able = !matches!(status.standing, Standing::Unable(_) | Standing::Damaged(_));
-            (is_able && status.whole).then_some(Holder {
+            (is_able
+                && status.whole
+                && self
+                    .probed_problem(super::node::index_of(node.id))
+                    .is_none())
+            .then_some(Holder {
                 is_lost: node.domain == lost,
                 is_member: record.opened_set.iter().any(|it| it.node == node.id),
                 end: Position {

@@ -232,6 +232,7 @@ mod searching {
             }
             Mutation::KeepLostPrimary
             | Mutation::EvictLostSite
+            | Mutation::CountHungDisks
             | Mutation::HoldUnableBack
             | Mutation::KeepUnusableReplicas
             | Mutation::ServeDuringSuspension => {

@@ -42,7 +42,11 @@ pub fn add(scenario: &mut Scenario) {
             (4 + random.below(6)) * SECOND,
         );
         let mut kill = |node, at_us, for_us| {
-            let fault = Fault::Kill { node, for_us };
+            let fault = match at_us % 6 {
+                0 if is_drawn => Fault::FullDisk { node, for_us },
+                1 if is_drawn => Fault::ReadOnlyDisk { node, for_us },
+                _ => Fault::Kill { node, for_us },
+            };
             scenario.faults.push(PlannedFault { at_us, fault });
         };
         kill(node, at_us, for_us);
@@ -74,9 +78,13 @@ pub fn add(scenario: &mut Scenario) {
     scenario.faults.sort_by_key(|planned| planned.at_us);
 }
 
-/// A rebuild ends only if the lost node is no primary and kvdb works. So this takes one site's clients and most faults away.
+/// A rebuild ends only if kvdb works, so this takes most faults away. Level 3 also needs `degrade`, and no clients at that site.
 fn quiet_a_site(scenario: &mut Scenario, random: &mut Random) -> usize {
     let site = random.below(2) as usize;
+    if scenario.seed >= FRESH_FROM && random.chance(2, 3) {
+        scenario.faults.retain(|_| random.chance(1, 8));
+        return site;
+    }
     let visits = scenario.clients.iter_mut().flat_map(|it| &mut it.visits);
     for visit in visits.filter(|it| it.node % 3 == site) {
         visit.node = visit.node - site + (1 - site);

@@ -244,3 +244,24 @@ fn a_seed_gives_the_same_run_in_two_processes() {
         .unwrap_or_else(|| panic!("the other process says {printed}"));
     assert_eq!(theirs, hashes());
 }
+
+#[test]
+fn a_member_whose_log_hangs_stands_aside_soon_and_then_refuses_entries() {
+    use isthmus_simulated_disk::{Ailment, Course, Temper};
+    let (mut group, leader) = formed(1);
+    let (hung, now) = (1 - leader, group.now());
+    let ailment = Ailment::Hangs { only_reads: false };
+    group.sicken(
+        hung,
+        Temper::new(ailment, Course::Steady, 0, now..now + 60 * SECOND, 1),
+    );
+    assert!(group.propose(leader, 1, create("first"), Duration::from_secs(5)));
+    group.advance(now + 4 * SECOND);
+    assert_eq!(group.metrics(hung).unwrap().leader, None);
+
+    group.advance(now + 10 * SECOND);
+    assert!(group.propose(leader, 2, create("second"), Duration::from_secs(5)));
+    group.advance(now + 15 * SECOND);
+    let silence = group.metrics(leader).unwrap().contact[&isthmus_engine::NodeId(hung as u32 + 1)];
+    assert!(silence > Some(Duration::from_secs(5)), "{silence:?}");
+}

@@ -144,6 +144,9 @@ impl Simulation {
                     .is_some_and(|it| it.stopped.is_none()),
             ),
         };
+        let probed = self
+            .probed_problem(member)
+            .map(|kind| problem(NAMES[member], kind, "its probe fails".into(), String::new()));
         let kind = NodeProblemKind::KvdbStopped;
         let stopped = || {
             problem(
@@ -158,14 +161,11 @@ impl Simulation {
             starts: starts_counted(starts),
             acted_on_revision: node.map_or(applied, |node| node.acted_on),
             kvdb: self.kvdb_view(member),
-            problems: Vec::from_iter((!has_kvdb).then(stopped).or_else(|| {
-                Some(problem(
-                    NAMES[member],
-                    self.probed_problem(member)?,
-                    "its probe fails".into(),
-                    String::new(),
-                ))
-            })),
+            problems: (!has_kvdb)
+                .then(stopped)
+                .into_iter()
+                .chain(probed)
+                .collect(),
             ..NodeTelemetry::default()
         }
     }

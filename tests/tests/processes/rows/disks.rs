@@ -299,9 +299,20 @@ fn row_13_a_primary_whose_disk_fails_hands_its_volume_to_the_other_site() {
 #[test]
 fn row_14_with_both_disks_full_writes_get_enospc_reads_and_trims_work_and_space_brings_writes_back()
 {
-    let cluster = cluster(256);
+    let options = Options {
+        timing: tests::cluster::config::Timing::USUAL,
+        ..Options::with_volume(256 << 20)
+    };
+    let cluster = Cluster::start(&options.on_lossy_disks(DISK_BYTES));
     let history = history(0x1401);
     let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
+    // A stall, as on a busy machine, must not drop b1: it could not rejoin on a full disk.
+    cluster.disk(Node::B1).set_faults(Faults {
+        sync_takes: Duration::from_secs(3),
+        ..Faults::none()
+    });
+    assert_eq!(fill(&mut session, &history, 0..1).1, None);
+    cluster.disk(Node::B1).set_faults(Faults::none());
     assert_eq!(fill(&mut session, &history, 0..8).1, None);
     // The two have taken more or less for the time being: it is their sizes that are to be equal.
     let [one, other] = Node::DATA.map(|node| DISK_BYTES - cluster.disk(node).free());

@@ -10,7 +10,10 @@ const ENOSPC: u32 = 28;
 
 #[test]
 fn row_14_a_file_that_cannot_grow_refuses_new_data_and_serves_the_rest() {
-    let cluster = Cluster::start(&Options::with_volume(1 << 30));
+    let cluster = Cluster::start(&Options {
+        timing: tests::cluster::config::Timing::USUAL,
+        ..Options::with_volume(1 << 30)
+    });
     for node in [Node::A1, Node::B1] {
         let process = cluster.process_id(node).to_string();
         run(
