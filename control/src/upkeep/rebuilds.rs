@@ -136,5 +136,5 @@ fn is_lost(view: &View<'_>, site: DomainId) -> bool {
             catalog.volumes.replicas_on(node) > 0 && !catalog.upkeep.lost.contains(&node);
         all.extend((answers || is_missed).then_some(machine));
     }
-    up.len() * 2 < all.len()
+    up.is_empty() || up.len() * 2 < all.len()
 }

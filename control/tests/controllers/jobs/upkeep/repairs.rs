@@ -120,3 +120,11 @@ fn a_rebalancing_gives_up_the_moves_to_a_lost_target_and_makes_the_others() {
         [2, 0, 1]
     );
 }
+
+#[test]
+fn a_silent_site_is_lost_even_if_its_only_replicas_were_lost_before() {
+    let (mut world, mut rebuilds) = World::without(&[1, 4, 5]);
+    world.catalog.upkeep.lost.insert(NodeId(1));
+    world.watch(&mut rebuilds, 2 * AFTER);
+    assert!(world.titles().is_empty());
+}
