@@ -261,17 +261,13 @@ impl Replica {
         }
     }
 
-    /// This disk may have died unnoticed, and a late or silent member may have the last good copy (I20). So the primary first makes a
+    /// This disk may have died unnoticed, and a member that recovers may have the last good copy (I20). So the primary first makes a
     /// journal entry durable that changes nothing.
     fn may_drop(&mut self, leaving: &BTreeSet<ReplicaId>, effects: &mut Effects) -> bool {
         let Role::Primary(primary) = &self.role else {
             return false;
         };
-        let is_needed = self.settings.tests_own_disk
-            && primary
-                .members
-                .values()
-                .any(|it| leaving.contains(&it.replica) && !it.unable);
+        let is_needed = self.settings.tests_own_disk && !leaving.is_empty();
         let (begun, to) = (primary.disk_test, self.log.end());
         let test = is_needed
             .then(|| begun.unwrap_or_else(|| self.persist(Change::Rewind { to }, effects)));

@@ -164,14 +164,19 @@ fn a_stalled_member_gets_longer_than_a_silent_one() {
 }
 
 #[test]
-fn a_primary_drops_a_silent_member_only_once_its_own_disk_has_answered() {
-    let mut a = serving();
-    a.replica.settings = Settings::default();
-    for ms in (100..5_000).step_by(100) {
-        a.tick(at(ms));
+fn a_primary_drops_a_member_only_once_its_own_disk_has_answered() {
+    for reason in [None, Some("its disk hangs".to_owned())] {
+        let mut a = serving();
+        a.replica.settings = Settings::default();
+        if let Some(reason) = reason {
+            a.hear(at(50), B, Message::Unable { reason });
+        }
+        for ms in (100..5_000).step_by(100) {
+            a.tick(at(ms));
+        }
+        assert_eq!(a.asked(), []);
+        a.persist(at(5_000));
+        a.tick(at(5_000));
+        assert_eq!(a.asked(), [ProposalKind::Shrink]);
     }
-    assert_eq!(a.asked(), []);
-    a.persist(at(5_000));
-    a.tick(at(5_000));
-    assert_eq!(a.asked(), [ProposalKind::Shrink]);
 }
