@@ -299,6 +299,12 @@ impl Group {
         self.members[member].process.as_ref()?.metrics()
     }
 
+    /// The number of a member's unfinished tasks, if it runs. Each request that it serves is one.
+    #[must_use]
+    pub fn tasks(&self, member: usize) -> Option<usize> {
+        Some(self.members[member].process.as_ref()?.tasks())
+    }
+
     /// What a member has applied, if it runs.
     #[must_use]
     pub fn catalog(&self, member: usize) -> Option<Arc<Catalog>> {

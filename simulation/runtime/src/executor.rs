@@ -135,6 +135,12 @@ impl Executor {
         state.timers.first_key_value().map(|((at, _), _)| *at)
     }
 
+    /// The number of tasks that have not ended.
+    #[must_use]
+    pub fn tasks(&self) -> usize {
+        self.process.state.lock().tasks.len()
+    }
+
     /// The process's time.
     #[must_use]
     pub fn now(&self) -> u64 {

@@ -285,6 +285,10 @@ impl Process {
         });
     }
 
+    pub fn tasks(&self) -> usize {
+        self.executor.tasks()
+    }
+
     /// Asks kvdb for something, as the node's other parts do.
     pub fn propose(&self, token: u64, command: Command, within: Duration) -> bool {
         let Some(Up { kvdb, .. }) = self.up.lock().clone() else {

@@ -260,8 +260,11 @@ fn a_member_whose_log_hangs_stands_aside_soon_and_then_refuses_entries() {
     assert_eq!(group.metrics(hung).unwrap().leader, None);
 
     group.advance(now + 10 * SECOND);
-    assert!(group.propose(leader, 2, create("second"), Duration::from_secs(5)));
-    group.advance(now + 15 * SECOND);
-    let silence = group.metrics(leader).unwrap().contact[&isthmus_engine::NodeId(hung as u32 + 1)];
-    assert!(silence > Some(Duration::from_secs(5)), "{silence:?}");
+    let before = group.tasks(hung).unwrap();
+    group.advance(now + 50 * SECOND);
+    let after = group.tasks(hung).unwrap();
+    assert!(
+        after < before + 5,
+        "requests pile up: {before}, then {after}"
+    );
 }

@@ -105,7 +105,11 @@ fn a_device_finds_a_replica_that_was_made_while_its_own_node_was_down() {
     let (mut cluster, volume) = cluster("rebuilt");
     crate::processes::evacuation::add_store(&mut cluster);
     let a1 = Machine::new(&cluster, "a1", &volume);
-    let device = a1.done("attach");
+    // On loopback, the other nodes' APIs would count as this machine's.
+    let device = a1.done(&format!(
+        "attach --api http://{}",
+        cluster.addresses(A1).api()
+    ));
     tool::run("mkfs.ext4", &["-q", &device]);
     a1.mount(&device);
     let writer = Writer::start(&a1.mount_point);
