@@ -232,7 +232,7 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
         );
         Some(Ailment {
             since_ms: Some(loss.at_ms),
-            ..Ailment::new(Warning, "may be missing unflushed writes", next)
+            ..Ailment::new(Warning, "may be missing acknowledged writes", next)
         })
     }
 

@@ -9,7 +9,7 @@ use crate::checkers::{Loss, Stamp, currency};
 use crate::group::{MemberCopy, Store};
 use crate::scenario::{Micros, NodeSet, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND};
-use isthmus_catalog::{Catalog, Durability, Finding, VolumeRecord};
+use isthmus_catalog::{Catalog, Durability, Finding, Level, LossCause, VolumeRecord};
 use isthmus_engine::{Incarnation, ReplicaId, VolumeId};
 use isthmus_simulated_disk::SimulatedDisk;
 use std::cmp::Reverse;
@@ -256,12 +256,20 @@ impl Simulation {
             }
             let announced = format!("LOSS: all nodes were restored; volume {} ", record.name);
             let is_settled = before.is_unproven(*volume) && !after.is_unproven(*volume);
-            if is_settled
-                && after
-                    .audit
-                    .back()
-                    .is_some_and(|entry| entry.what.contains(&announced))
-            {
+            // Below level 4, the audit record is all there is, and it names only as many volumes as fit.
+            let is_announced = |what: &str| match after.level >= Level::FOURTH {
+                true => {
+                    what.starts_with("LOSS")
+                        && record
+                            .unacknowledged_loss()
+                            .is_some_and(|it| it.cause == LossCause::Restored)
+                }
+                false => {
+                    what.contains(&announced)
+                        || (what.starts_with("LOSS") && what.len() >= Catalog::TEXT_BYTES_MAX)
+                }
+            };
+            if is_settled && after.audit.back().is_some_and(|it| is_announced(&it.what)) {
                 self.checkers.goes_on_without(*volume, Loss::Accepted);
             }
             let running = |replica: &ReplicaId| {

@@ -335,6 +335,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             Style::Swarm,
         ),
         (
+            "more volumes lose writes than one audit record can name",
+            1_808_690_637_502,
+            Style::Swarm,
+        ),
+        (
             "a rolled-back disk is copied, and restored again",
             1_808_642_194_127,
             Style::Swarm,

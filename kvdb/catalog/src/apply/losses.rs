@@ -19,8 +19,9 @@ impl VolumeRecord {
     /// Its last loss, unless an operator has accepted it beforehand or acknowledged it since.
     #[must_use]
     pub fn unacknowledged_loss(&self) -> Option<&Loss> {
-        (self.loss.as_ref())
-            .filter(|it| !self.is_loss_acknowledged && matches!(it.cause, LossCause::Caches { .. }))
+        (self.loss.as_ref()).filter(|it| {
+            !self.is_loss_acknowledged && !matches!(it.cause, LossCause::Accepted { .. })
+        })
     }
 }
 
@@ -109,6 +110,9 @@ impl Catalog {
         Some(match loss.cause {
             LossCause::Caches { last } => format!(
                 "volume {name} may have lost writes that were not flushed: every in-sync replica lost power or its cache. It goes on from the longest log, which ends at record {last}, on {survivors}"
+            ),
+            LossCause::Restored => format!(
+                "volume {name} has lost the writes since the copy on {survivors}: all nodes were restored"
             ),
             LossCause::Accepted { .. } => format!(
                 "volume {name} may have lost the writes that {survivors} lacked: an operator accepted that with a deactivation"

@@ -3,7 +3,8 @@
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
 use crate::command::Sighting;
-use crate::record::{Catalog, Committed, Holding, Mark, VolumeRecord};
+use crate::level::Level;
+use crate::record::{Catalog, Committed, Holding, Loss, LossCause, Mark, VolumeRecord};
 use isthmus_engine::{Epoch, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
 
@@ -148,8 +149,9 @@ impl Catalog {
         let mut candidates = volume.complete.iter().filter(|replica| may_serve(replica));
         let all_have_said = candidates.all(|replica| holdings.contains_key(replica));
         let (name, node) = (&volume.name, self.node_name(best.node));
+        let is_whole = mark.is_final && holding == Holding::Marked(mark.committed.last);
         let what = match holding {
-            Holding::Marked(last) if mark.is_final && last == mark.committed.last => {
+            _ if is_whole => {
                 format!(
                     "volume {name} goes on from {node}, which holds every write that kvdb knows of"
                 )
@@ -163,6 +165,20 @@ impl Catalog {
             }
             Holding::Marked(_) | Holding::Older(_) | Holding::Nothing => return None,
         };
-        self.name_replica(id, best, at_ms).ok().map(|_| what)
+        self.name_replica(id, best, at_ms).ok()?;
+        // One audit record has room for only a few volumes.
+        if !is_whole && self.level >= Level::FOURTH {
+            let (cause, survivors) = (LossCause::Restored, [best.node].into());
+            let volume = self.volumes.get_mut(&id)?;
+            (volume.loss, volume.is_loss_acknowledged) = (
+                Some(Loss {
+                    at_ms,
+                    cause,
+                    survivors,
+                }),
+                false,
+            );
+        }
+        Some(what)
     }
 }

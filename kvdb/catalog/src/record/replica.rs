@@ -66,4 +66,6 @@ pub enum LossCause {
         /// Since when a site had been out of sync, in ms since 1970.
         unprotected_since_ms: Option<u64>,
     },
+    /// All nodes were restored from older copies. From level 4.
+    Restored,
 }
