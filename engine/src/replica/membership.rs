@@ -17,6 +17,7 @@ impl Replica {
         let configuration = self.configuration.clone();
         let adopted = self.adopted;
         let me = self.me;
+        let is_unwritten = self.log.committed() == crate::ids::Seq::ZERO;
         self.note_who_left_for_slowness(now);
         let Some(primary) = self.primary_mut() else {
             return;
@@ -38,7 +39,11 @@ impl Replica {
                         trial.is_over();
                     }
                 }
-                Some(joiner) => joiner.has_new_epoch(now),
+                Some(joiner) => {
+                    // It may have been removed and added again. With no record to acknowledge, only a new `Copied` rules that out.
+                    joiner.copied &= !is_unwritten;
+                    joiner.has_new_epoch(now);
+                }
                 None => {}
             }
         }
