@@ -43,10 +43,10 @@ impl Tally {
         voters.filter_map(|(_, other)| other.last).max()
     }
 
-    /// What is known as committed. A learner that was restored together with this member does not count: nobody could elect it.
+    /// What is known as committed. If all may have been restored together, learners do not count: nobody could elect them.
     pub fn committed(&self) -> Option<LogId> {
         (self.others.iter())
-            .filter(|(node, other)| other.counts_as_voter(**node) || other.outlived_caller)
+            .filter(|(node, other)| other.counts_as_voter(**node) || self.was_outlived())
             .filter_map(|(_, other)| other.committed)
             .max()
     }
@@ -111,5 +111,43 @@ impl Tally {
         }
         let voters = known.voters.iter().flatten().copied();
         voters.filter(|node| !self.answers(*node)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::group::Vote;
+
+    /// A member that has committed its whole log.
+    fn presence(index: u64, voters: &[u32], outlived_caller: bool) -> Presence {
+        let vote = Vote::new(1, 1.into());
+        let last = Some(LogId::new(vote.leader_id, index));
+        Presence {
+            process: 0,
+            outlived_caller,
+            vote,
+            last,
+            committed: last,
+            voters: vec![voters.iter().copied().map(NodeId).collect()],
+            leads: false,
+            holds_callers: true,
+            caller_confirmed: None,
+        }
+    }
+
+    #[test]
+    fn commits_of_a_restarted_learner_count_if_any_node_outlived_the_caller() {
+        for (outlived, index) in [(false, 44), (true, 47)] {
+            let tally = Tally {
+                me: NodeId(2),
+                own: presence(30, &[1, 2, 3], false),
+                others: BTreeMap::from([
+                    (NodeId(1), presence(44, &[1, 2, 3], outlived)),
+                    (NodeId(3), presence(47, &[2], false)),
+                ]),
+            };
+            assert_eq!(tally.committed().map(|it| it.index), Some(index));
+        }
     }
 }

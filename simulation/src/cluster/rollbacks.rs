@@ -95,6 +95,8 @@ impl Simulation {
     pub(super) fn restore_disks(&mut self, nodes: NodeSet, for_us: Micros) {
         let mut nodes = Vec::from(nodes);
         nodes.retain(|index| self.rollbacks.has_copy(*index));
+        // The leader may have moved the votes since the last look.
+        self.at_members(crate::group::Group::follow_voters);
         for index in &nodes {
             let off_for = (for_us + self.random.below(for_us + 1)) * MICROSECOND;
             self.restart(*index, true, off_for);

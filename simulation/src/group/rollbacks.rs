@@ -144,7 +144,7 @@ impl Group {
     }
 
     /// Takes the voters from the newest leader. A deposed one that is cut off still believes that it leads, also after its successor has died.
-    fn follow_voters(&mut self) {
+    pub fn follow_voters(&mut self) {
         let metrics = (0..self.members.len()).map(|index| self.metrics(index));
         let leaders = Vec::from_iter(metrics.map(|it| it.filter(|it| it.is_leader)));
         let newest = leaders.iter().flatten().map(|it| it.term).max();

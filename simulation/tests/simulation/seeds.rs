@@ -359,6 +359,16 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
             1_808_671_989_821,
             Style::Swarm,
         ),
+        (
+            "a joiner of an unwritten volume is removed and added again",
+            1_808_690_638_935,
+            Style::Swarm,
+        ),
+        (
+            "a voter goes back just after it has become the only one",
+            1_808_690_638_743,
+            Style::Snapshots,
+        ),
     ];
     run_all(
         &seeds.map(|(name, seed, style)| {
