@@ -155,7 +155,11 @@ impl Exports for NodeExports {
                 manner,
             } = self.find(name)?;
             if !is_held {
-                return self.forwarded.open(name, client).await;
+                let forwarded = self.forwarded.open(name, client.clone()).await;
+                // A client can reconnect before this node has heard of its new replica.
+                if !self.find(name).is_ok_and(|now| now.is_held) {
+                    return forwarded;
+                }
             }
             // If that fails, the primary may be gone, and this replica may take over.
             if export_name::wants_forwarding(name)
