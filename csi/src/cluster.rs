@@ -125,7 +125,7 @@ impl Cluster {
         decode(answer.map_err(|error| trouble(error, |why| why))?)
     }
 
-    /// What the first node that answers says about itself.
+    /// The runtime state of the first node that answers.
     pub fn local_node(&self) -> Result<NodeRuntime, Trouble> {
         self.call(&endpoints::get_own_node())
     }

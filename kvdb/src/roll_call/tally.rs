@@ -43,7 +43,7 @@ impl Tally {
         voters.filter_map(|(_, other)| other.last).max()
     }
 
-    /// What is known as committed. If all may have been restored together, learners do not count: nobody could elect them.
+    /// The newest entry known to be committed. If all may have been restored together, learners do not count: nobody could elect them.
     pub fn committed(&self) -> Option<LogId> {
         (self.others.iter())
             .filter(|(node, other)| other.counts_as_voter(**node) || self.was_outlived())

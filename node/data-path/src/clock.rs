@@ -3,7 +3,7 @@
 use isthmus_engine::Time;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// What the wall clock lacks to the clocks of most nodes. Like the clock, it is the same for the whole process.
+/// The offset from the wall clock to the clocks of most nodes. Like the clock, it is the same for the whole process.
 static CORRECTION_MS: AtomicI64 = AtomicI64::new(0);
 
 /// This machine's time now.

@@ -29,7 +29,7 @@ pub struct Outage {
     pub can_rebuild: bool,
 }
 
-/// What is true of a volume now.
+/// A volume's current state.
 #[derive(Debug)]
 pub struct VolumeState {
     /// Whether its policy is `degrade`.
@@ -52,7 +52,7 @@ impl Outages {
     /// Checks a volume while the failure lasts.
     ///
     /// # Errors
-    /// What the volume does wrong.
+    /// The rule that the volume breaks.
     pub fn check(
         &mut self,
         now: u64,

@@ -40,7 +40,7 @@ impl Simulation {
         ))
     }
 
-    /// What the node's disk probe has found by now at the latest (decision 83).
+    /// The problem that the node's disk probe must have found by now (decision 83).
     pub(super) fn probed_problem(&self, member: usize) -> Option<NodeProblemKind> {
         match self.lone_fault()? {
             (Fault::DeadDisk { node, .. }, lasted) if node == member && lasted > 3 * SECOND => {
