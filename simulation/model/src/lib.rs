@@ -59,6 +59,7 @@ pub mod protocol;
 pub mod replica;
 pub mod rollback;
 pub mod run;
+pub mod search;
 pub mod state;
 
 pub use run::{Arguments, run};

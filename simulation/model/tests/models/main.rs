@@ -4,3 +4,4 @@
 
 mod model;
 mod rollback;
+mod search;

@@ -1,24 +1,6 @@
 //! Disks that go back in time: both models run to their end, and each rule left out once. `--nocapture` shows counts and schedules.
 
-use isthmus_model::rollback::search::{World, explore};
-
-fn holds<W: World>(first: W, situations: &[W::Situation]) {
-    let outcome = explore(first);
-    println!("{} states", outcome.states);
-    assert!(outcome.harm.is_none(), "{:?}", outcome.harm);
-    for situation in situations {
-        assert!(
-            outcome.reached.contains(situation),
-            "never reached: {situation:?}"
-        );
-    }
-}
-
-fn first_harm<W: World>(first: W) -> Option<W::Harm> {
-    let outcome = explore(first);
-    println!("{} states, {:?}", outcome.states, outcome.harm);
-    outcome.harm.map(|(harm, _)| harm)
-}
+use crate::search::{first_harm, holds};
 
 mod stores {
     use super::{first_harm, holds};

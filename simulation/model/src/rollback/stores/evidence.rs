@@ -3,7 +3,7 @@
 use super::properties::{Harm, Situation};
 use super::rule::Rule;
 use super::state::{History, Phase, Process, Stores};
-use crate::rollback::search::{require, spend};
+use crate::search::{require, spend};
 
 impl Stores {
     pub(super) fn on_register(

@@ -1,7 +1,7 @@
 //! What is done to machines: restarts, copies, and the ways in which a copy comes back.
 
 use super::state::{Machine, Phase, Process, Stores};
-use crate::rollback::search::{require, spend};
+use crate::search::{require, spend};
 
 /// The machine that a clone runs on.
 const SPARE: usize = 2;

@@ -2,7 +2,7 @@
 
 use super::properties::{Harm, Situation};
 use super::state::{Phase, Stores};
-use crate::rollback::search::World;
+use crate::search::World;
 
 /// A step. Numbers are machines; the one that acts comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! What can happen, and what it does.
 
 use super::state::{Harm, Part, Rule, Situation, Voters};
-use crate::rollback::search::{World, require, spend};
+use crate::search::{World, require, spend};
 
 /// A step. Numbers are voters; the one that acts comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

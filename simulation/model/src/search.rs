@@ -59,12 +59,12 @@ pub fn explore<W: World>(first: W) -> Outcome<W> {
 }
 
 /// A step's condition, for `?`.
-pub(super) fn require(condition: bool) -> Option<()> {
+pub(crate) fn require(condition: bool) -> Option<()> {
     condition.then_some(())
 }
 
 /// Takes one event from a bound, if one is left.
-pub(super) fn spend(left: &mut u8) -> Option<()> {
+pub(crate) fn spend(left: &mut u8) -> Option<()> {
     *left = left.checked_sub(1)?;
     Some(())
 }
