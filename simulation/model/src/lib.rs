@@ -54,6 +54,7 @@ pub mod catalog;
 pub mod configurations;
 pub mod log;
 pub mod mutation;
+pub mod ownership;
 pub mod properties;
 pub mod protocol;
 pub mod replica;
