@@ -1,6 +1,4 @@
 //! Handlers that give a machine the right to use a volume as a block device, and end that right.
-//!
-//! The catalog keeps attachments apart. What is checked here is a courtesy to clients that it does not know.
 
 use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, propose};
@@ -8,13 +6,12 @@ use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use crate::modify::shown;
-use isthmus_advice::facts::{Facts, node_named};
+use crate::places::until_primary_has_acted;
+use isthmus_advice::facts::node_named;
+use isthmus_advice::ownership::{self, Claim, in_use};
 use isthmus_api::{ApiError, endpoints};
-use isthmus_catalog::{
-    Answer, Attachment, AttachmentId, Command, Level, Refusal, VolumeCommand, VolumeRecord,
-};
-use isthmus_engine::{NodeId, VolumeId};
-use std::collections::BTreeSet;
+use isthmus_catalog::{Answer, AttachmentId, Command, Level, Refusal, VolumeCommand, VolumeRecord};
+use isthmus_engine::NodeId;
 use std::sync::Arc;
 
 impl Handler for endpoints::attach_volume {
@@ -28,38 +25,24 @@ impl Handler for endpoints::attach_volume {
                 error.next("see domain-ctl upgrade status"),
             ));
         }
-        let node = node_named(&catalog, &wanted.node)?;
-        let named = wanted.replaces.iter().map(|text| parse("replaces", text));
-        let named: BTreeSet<AttachmentId> = named.collect::<Result<_, _>>()?;
-        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
-        let (volume, record) = facts.volume_named(&name)?;
-        let goes_along = |old: &Attachment| old.shared && wanted.shared;
-        let in_the_way = record
-            .attachments
-            .iter()
-            .filter(|(holder, old)| **holder != node && !goes_along(old));
-        let (ending, staying): (Vec<AttachmentId>, Vec<AttachmentId>) = in_the_way
-            .map(|(_, old)| old.id)
-            .partition(|id| wanted.force || named.contains(id));
-        // Otherwise the catalog has the better words.
-        let is_free = staying.is_empty() && record.published.is_none();
-        let expects_others = wanted.shared && record.attachments.values().all(goes_along);
-        if is_free
-            && !wanted.force
-            && !expects_others
-            && let Some(error) = in_use(&facts, volume, record)
-        {
-            return Err(HttpError::conflict(error.next(
-                "disconnect them first; if all are designed to share a disk, attach it with --shared",
-            )));
+        if wanted.force && wanted.hand_over {
+            return Err(HttpError::field(
+                "hand_over",
+                "it can't be combined with force",
+            ));
         }
-        let command = Command::Volume(VolumeCommand::Attach {
-            volume,
-            node,
-            shared: wanted.shared,
-            read_only: wanted.read_only,
-            replaces: ending.into_iter().collect(),
-        });
+        if wanted.keeps.is_some() && !wanted.force {
+            return Err(HttpError::field("keeps", "it needs force"));
+        }
+        let replaces = wanted.replaces.iter().map(|text| parse("replaces", text));
+        let claim = Claim {
+            wanted: &wanted,
+            node: node_named(&catalog, &wanted.node)?,
+            replaces: replaces.collect::<Result<_, _>>()?,
+            keeps: (wanted.keeps.as_ref().map(|text| parse("keeps", text))).transpose()?,
+        };
+        let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
+        let command = Command::Volume(ownership::attachment(&facts, &name, &claim)?);
         let cause = call.cause("")?;
         match api.cluster.propose(call.id, cause, command).await? {
             Answer::Refused(Refusal::Attached { volume, nodes }) => Err(taken(&volume, &nodes)),
@@ -73,9 +56,23 @@ impl Handler for endpoints::attach_volume {
             _ => {
                 // The caller takes its id from the answer, so that must not come from an older catalog.
                 api.cluster.confirmed(DECIDED_WITHIN).await?;
+                if claim.keeps.is_some() {
+                    // No new connection will prove that the evicted ones are closed.
+                    until_primary_has_acted(&api, &name).await;
+                }
                 shown(&api, &name).await
             }
         }
+    }
+}
+
+impl Handler for endpoints::confirm_hand_over {
+    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+        let (_, volume) = api.confirmed_volume(&self.name).await?;
+        let attachment = parse("id", &self.body.id)?;
+        let command = Command::Volume(VolumeCommand::ConfirmHandOver { volume, attachment });
+        propose(&api, call.id, call.cause("")?, command).await?;
+        shown(&api, &self.name).await
     }
 }
 
@@ -111,26 +108,13 @@ fn parse(field: &str, text: &str) -> Result<AttachmentId, HttpError> {
         .ok_or_else(|| HttpError::field(field, "use the id of one of the volume's attachments"))
 }
 
-/// That the volume's primary has clients. One that has just left is counted for a moment.
-fn in_use(facts: &Facts, volume: VolumeId, record: &VolumeRecord) -> Option<ApiError> {
-    let primary = record.primary?.node;
-    (facts.runtime(primary, volume)?.clients > 0).then(|| {
-        ApiError::new(format!("volume {} is in use", record.name))
-            .because(format!(
-                "it has NBD clients at {}",
-                facts.node_name(primary)
-            ))
-            .after(1)
-    })
-}
-
 fn taken(volume: &str, nodes: &[String]) -> HttpError {
     let error = ApiError::new(format!("volume {volume} is attached at {}", nodes.join(", ")))
         .because("two uncoordinated machines would corrupt it")
         .next(format!(
             "unmount it and run isthmusd detach {volume} there. If that machine is lost, take the volume over with \
              isthmusd attach {volume} --force, or free it with domain-ctl detach volume {volume} --node {} --force. \
-             For a cluster file system, attach it with --shared on every machine",
+             For a live migration, add --hand-over. For a cluster file system, attach it with --shared on every machine",
             nodes.first().map_or("NAME", String::as_str)
         ));
     HttpError::conflict(error)

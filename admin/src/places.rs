@@ -9,6 +9,7 @@ use crate::{gather, survivors};
 use axum::http::HeaderMap;
 use isthmus_advice::domains::find;
 use isthmus_advice::facts::node_named;
+use isthmus_advice::ownership::publication;
 use isthmus_advice::publications::{check_not_forwarding, is_idle, way_out};
 use isthmus_advice::relocation::{domain_of, goal, goals, primaries_in, returning_to};
 use isthmus_api::{ApiError, DomainRelocated, endpoints};
@@ -26,19 +27,7 @@ impl Handler for endpoints::publish_volume {
     async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let node = node_named(&catalog, &self.body.node)?;
-        let read_only = self.body.read_only;
-        let command = Command::Volume(match self.body.shared {
-            true => VolumeCommand::Share {
-                volume,
-                node,
-                read_only,
-            },
-            false => VolumeCommand::Publish {
-                volume,
-                node,
-                read_only,
-            },
-        });
+        let command = Command::Volume(publication(&catalog, volume, node, &self.body)?);
         let now = catalog.published(volume).map(|now| now.node);
         if let Some(holder) = now.filter(|holder| *holder != node) {
             let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
@@ -53,7 +42,7 @@ impl Handler for endpoints::publish_volume {
 
 /// Waits until the volume's primary has acted on this node's catalog, and so has closed other machines' connections (I16). A primary that
 /// does not answer is not waited for.
-async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name: &str) {
+pub(crate) async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name: &str) {
     let mut revision = None;
     for _ in 0..ACTED_LOOKS_MAX {
         let facts = gather::facts_of_volume(api.cluster.as_ref(), name).await;

@@ -32,6 +32,7 @@ pub mod nodes;
 pub mod observation;
 pub mod older_copies;
 pub mod overdue;
+pub mod ownership;
 pub mod placement;
 pub mod problems;
 pub mod publications;

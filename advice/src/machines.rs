@@ -1,9 +1,9 @@
 //! Machines as the API shows them.
 
 use isthmus_api::{Finding, VerdictLevel};
-use isthmus_catalog::{Catalog, VolumeRecord};
+use isthmus_catalog::{Catalog, Owner, VolumeRecord};
 use isthmus_engine::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A node's machine, unless that has the node's name.
 pub fn named(catalog: &Catalog, node: NodeId) -> Option<String> {
@@ -52,6 +52,25 @@ pub fn doubled_replicas(catalog: &Catalog) -> Option<Finding> {
         volumes: vec![name.clone()],
         node: Some(node),
         ..Finding::new(VerdictLevel::Warning, text, next)
+    })
+}
+
+/// The volume's ownership as the API shows it, while it has a holder.
+pub fn ownership(catalog: &Catalog, record: &VolumeRecord) -> Option<isthmus_api::Ownership> {
+    let text = |owner: &Owner| match owner {
+        Owner::Machine(node) => format!("machine/{}", catalog.machine_of(*node)),
+        Owner::Kubernetes(id) => format!("kubernetes/{id}"),
+        Owner::Site(site) => format!(
+            "site/{}",
+            catalog.domains.get(site).map_or("?", |it| &it.name)
+        ),
+    };
+    record.holders().next()?;
+    let evicted = BTreeSet::from_iter(record.ownership.evicted.iter().map(text));
+    Some(isthmus_api::Ownership {
+        owner: text(record.ownership.owner.as_ref()?),
+        evicted: evicted.into_iter().collect(),
+        unconfirmed: record.unconfirmed_attachment().map(|it| it.to_string()),
     })
 }
 

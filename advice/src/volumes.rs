@@ -141,6 +141,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
                 read_only: attachment.read_only,
             })
             .collect(),
+        ownership: crate::machines::ownership(&facts.catalog, record),
         relocating: facts.catalog.relocation(id).map(|relocation| Relocating {
             to: facts.node_name(relocation.to),
             since_ms: relocation.since_ms,
@@ -197,7 +198,11 @@ fn why_unproven(facts: &Facts, id: VolumeId) -> String {
 }
 
 /// Whether the volume's clients are answered, why not, and what to do.
-fn service(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> (ServiceState, String, String) {
+pub(crate) fn service(
+    facts: &Facts,
+    id: VolumeId,
+    record: &VolumeRecord,
+) -> (ServiceState, String, String) {
     if facts.catalog.is_unproven(id) {
         return (
             ServiceState::Stopped,

@@ -33,9 +33,36 @@ pub struct AttachVolume {
     /// The ids of attachments that end in the same step.
     #[serde(default)]
     pub replaces: Vec<String>,
-    /// End every conflicting attachment, even a connected one.
+    /// Take the volume over: evict every other holder, even a connected one. Refused while the volume can't be served.
     #[serde(default)]
     pub force: bool,
+    /// With `force`: the id of the node's attachment, which then goes on instead of a new one. Needs level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keeps: Option<String>,
+    /// Join the present holder, for a live migration. Not with `force`. Needs level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hand_over: bool,
+}
+
+/// The first holder of a hand-over will resend no acknowledged write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ConfirmHandOver {
+    /// The id of the second holder's attachment.
+    pub id: String,
+}
+
+/// Who owns a volume that is attached or published.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Ownership {
+    /// `machine/NAME`, `kubernetes/ID`, or `site/NAME` for an orchestrator that is known only by its site.
+    pub owner: String,
+    /// The owners that a take-over keeps out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub evicted: Vec<String>,
+    /// The id of a hand-over's second attachment, while that waits for the first holder's confirmation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<String>,
 }
 
 /// Ends an attachment.

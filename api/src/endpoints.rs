@@ -102,6 +102,8 @@ endpoints! {
     unpublish_volume: Operator POST "/v1/volumes/{name}/unpublish" (name: VOLUME) body(UnpublishVolume) => ObservedVolume [200 "Done"];
     /// Lets a node's machine use the volume as a block device; `isthmusd attach` calls this
     attach_volume: Operator POST "/v1/volumes/{name}/attach" (name: VOLUME) body(AttachVolume) => ObservedVolume [200 "Done"];
+    /// Admits the second holder of a hand-over; the first holder's device calls this once it has flushed
+    confirm_hand_over: Operator POST "/v1/volumes/{name}/confirm-hand-over" (name: VOLUME) body(ConfirmHandOver) => ObservedVolume [200 "Done"];
     /// Ends an attachment: its device can no longer read or write
     detach_volume: Operator POST "/v1/volumes/{name}/detach" (name: VOLUME) body(DetachVolume) => ObservedVolume [200 "Done"];
     /// Starts a planned move of a volume's primary

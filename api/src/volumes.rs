@@ -191,6 +191,9 @@ pub struct Volume {
     /// The machines that have it as a block device.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attachments: Vec<Attachment>,
+    /// Who owns it; omitted while it has no holder, or one from below level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ownership: Option<crate::Ownership>,
     /// Where its primary is being moved; null while it is not.
     #[serde(default)]
     pub relocating: Option<Relocating>,
@@ -323,6 +326,9 @@ pub struct PublishVolume {
     /// Let several nodes use it at once. Each gets a shared attachment, which `detach` ends. Needs level 3.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
+    /// The orchestrator: `kubernetes/ID`, or `site/NAME` if it has no id. By default, the node's machine owns the volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// Ends a volume's publication to a node.

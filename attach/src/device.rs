@@ -169,6 +169,23 @@ impl Device {
 }
 
 /// None for what is not there; any other error says nothing about that.
+/// Whether this machine can make a block device at all.
+///
+/// # Errors
+/// What it lacks.
+pub fn check_support() -> io::Result<()> {
+    let Err(no_nbd) = kernel::find() else {
+        return Ok(());
+    };
+    for path in ["/dev/fuse", "/dev/loop-control"] {
+        File::open(path).map_err(|error| {
+            let text = format!("this machine can use neither the kernel's NBD client ({no_nbd}) nor {path} ({error})");
+            io::Error::new(error.kind(), text)
+        })?;
+    }
+    Ok(())
+}
+
 fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(found) => Ok(Some(found)),

@@ -96,6 +96,43 @@ pub(crate) fn open(base: Device, name: &str, key: &Key, how: &Unlock<'_>) -> any
     Ok(())
 }
 
+/// Checks that the key would unlock a volume of so many bytes, on a copy of its header. `read` fills a buffer from an offset.
+///
+/// # Errors
+/// Why it would not.
+pub fn check_key(
+    key: &Key,
+    bytes: u64,
+    may_format: bool,
+    mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
+) -> anyhow::Result<()> {
+    let (copy, path) = file_in_memory()?;
+    let (mut piece, mut is_blank) = (vec![0; USED_HEADER_BYTES], true);
+    for at in (0..HEADER_BYTES.min(bytes)).step_by(USED_HEADER_BYTES) {
+        let piece = &mut piece[..(bytes - at).min(USED_HEADER_BYTES as u64) as usize];
+        match read(at, piece) {
+            Ok(()) => copy.write_all_at(piece, at)?,
+            Err(error) if at == 0 => return Err(error).context("its header can't be read"),
+            // Most of the header is unused.
+            Err(_) => break,
+        }
+        is_blank &= piece.iter().all(|it| *it == 0);
+    }
+    if is_blank {
+        ensure!(
+            may_format && bytes >= VOLUME_BYTES_MIN,
+            "it has no LUKS header, and gets one only if it is writable, not shared, and at least 32 MiB"
+        );
+    } else {
+        cryptsetup(
+            &["open", "--type=luks2", "--test-passphrase", &path],
+            Some(key),
+        )?;
+    }
+    File::open("/dev/mapper/control").context("this machine's kernel has no device mapper")?;
+    Ok(())
+}
+
 /// Writes a header to a device of so many bytes, if all of them are zero.
 ///
 /// # Errors
@@ -141,21 +178,26 @@ pub fn format_if_blank(
 }
 
 fn new_header(sector_bytes: u32, key: &Key) -> io::Result<Vec<u8>> {
-    let draft = File::from(rustix::fs::memfd_create(
-        "luks-header",
-        MemfdFlags::CLOEXEC,
-    )?);
-    draft.set_len(VOLUME_BYTES_MIN)?;
+    let (draft, path) = file_in_memory()?;
     let words = format!(
-        "{FORMAT} --sector-size={sector_bytes} --offset={} /proc/{}/fd/{}",
-        HEADER_BYTES / 512,
-        std::process::id(),
-        draft.as_raw_fd()
+        "{FORMAT} --sector-size={sector_bytes} --offset={} {path}",
+        HEADER_BYTES / 512
     );
     cryptsetup(&Vec::from_iter(words.split(' ')), Some(key))?;
     let mut header = vec![0; USED_HEADER_BYTES];
     draft.read_exact_at(&mut header, 0)?;
     Ok(header)
+}
+
+/// An empty volume of the least size, and the path by which `cryptsetup` opens it.
+fn file_in_memory() -> io::Result<(File, String)> {
+    let file = File::from(rustix::fs::memfd_create(
+        "luks-header",
+        MemfdFlags::CLOEXEC,
+    )?);
+    file.set_len(VOLUME_BYTES_MIN)?;
+    let path = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+    Ok((file, path))
 }
 
 /// Grows a mapping to the end of its base device.

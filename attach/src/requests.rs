@@ -79,6 +79,8 @@ struct Request {
     tries: u32,
     /// For a flush: the end of the unflushed changes when it was last sent.
     covers: u64,
+    /// For a change: whether it was last sent with FUA.
+    is_durable: bool,
     /// None for this process's own flushes and resends.
     done: Option<Done>,
 }
@@ -131,6 +133,8 @@ struct State {
     /// The unanswered resends of unflushed changes. Nothing else is sent meanwhile.
     resends: BTreeSet<u64>,
     unflushed: Unflushed,
+    /// Changes are sent with FUA.
+    writes_through: bool,
     /// A flush of this process's own is unanswered.
     is_flushing: bool,
     /// The sender wakes by itself, no later than the next flush is due.
@@ -165,6 +169,7 @@ impl State {
             offset,
             tries: 0,
             covers: 0,
+            is_durable: false,
             done,
         };
         self.requests.insert(cookie, request);
@@ -233,6 +238,7 @@ impl Requests {
         let state = State {
             bytes: export.bytes,
             next_cookie: 1,
+            writes_through: caching == Caching::WriteThrough,
             ..State::default()
         };
         let shared = Arc::new(Shared {
@@ -257,7 +263,7 @@ impl Requests {
         }
         let cookie = state.add(action, offset, Some(done));
         if sending::is_alone(&state, cookie) {
-            sending::send(&mut state, self.shared.caching);
+            sending::send(&mut state);
         }
         self.shared.wake_sender(&state);
     }
@@ -265,6 +271,20 @@ impl Requests {
     /// Whether the device needs flushes.
     pub fn has_cache(&self) -> bool {
         self.shared.caching != Caching::WriteThrough
+    }
+
+    /// Makes a device with a write cache send every change with FUA from now on, or ends that.
+    pub fn write_through(&self, is_on: bool) {
+        self.shared.state.lock().writes_through = is_on || !self.has_cache();
+    }
+
+    /// Whether an acknowledged change may be sent again. After [`Requests::write_through`], the device's next flush ends that.
+    pub fn may_resend(&self) -> bool {
+        let state = self.shared.state.lock();
+        let mut sent = state.sent.iter().filter_map(|it| state.requests.get(it));
+        !state.writes_through
+            || state.unflushed.since().is_some()
+            || sent.any(|it| it.changes() && !it.is_durable)
     }
 
     /// The export's size.
@@ -452,7 +472,7 @@ fn send_all(shared: &Shared, stream: Link) -> (End, Link) {
             if let Some(stream) = state.link.take() {
                 return (end, stream);
             }
-        } else if !state.leave && sending::send(&mut state, shared.caching) {
+        } else if !state.leave && sending::send(&mut state) {
             continue;
         }
         state.has_flush_timer = flush_at.is_some();
@@ -534,7 +554,9 @@ fn receive(shared: &Shared, input: &mut impl Read, cookie: u64, error: u32) -> i
                     state.unflushed.forget(request.covers);
                     state.own_errors = 0;
                 }
-                _ => state.unflushed.note(request.offset, &request.action),
+                _ => state
+                    .unflushed
+                    .note(request.offset, &request.action, request.is_durable),
             }
         }
         if request.done.is_none() && !is_resend {

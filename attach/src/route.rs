@@ -34,6 +34,21 @@ pub struct Place {
     pub tls_name: Option<String>,
     /// Whether it holds a replica. Otherwise it forwards.
     pub holds_replica: bool,
+    /// When to ask it to forward the device although it holds a replica.
+    #[serde(default)]
+    pub forwarding: Forwarding,
+}
+
+/// When a device asks a node with a replica to forward it. Otherwise that node refuses it while another one is the primary.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Forwarding {
+    /// The node may not know how to.
+    #[default]
+    Never,
+    /// After some rounds in which another replica was unreachable, as behind a firewall.
+    AsLastResort,
+    /// Another replica has no address that this machine can use.
+    Always,
 }
 
 /// The places, the likeliest first. Whoever hears of changes replaces them.
@@ -65,6 +80,8 @@ pub struct Route {
     /// What was found while the connection was silent, for the next dial.
     spare: Option<Dialed>,
     failed_rounds: u32,
+    /// Whether a replica was unreachable in the last of them.
+    misses_replica: bool,
     /// Asks whether that server answers. This can take seconds, during which the others are asked.
     probe: Option<JoinHandle<bool>>,
     /// The rounds since it last did.
@@ -90,6 +107,7 @@ impl Route {
             was_away: false,
             spare: None,
             failed_rounds: 0,
+            misses_replica: false,
             probe: None,
             rounds_away: 0,
             returns_to_first: false,
@@ -115,7 +133,7 @@ impl Route {
         if !self.returns_to_first {
             places.sort_by_key(|place| (!self.is_last(place), !place.holds_replica));
         }
-        let (mut reasons, mut is_answered) = (Vec::new(), false);
+        let (mut reasons, mut is_answered, mut misses_replica) = (Vec::new(), false, false);
         for place in places {
             let is_direct = place.holds_replica || self.is_last(&place);
             if !is_direct && is_answered && self.failed_rounds < DIRECT_ROUNDS {
@@ -124,12 +142,15 @@ impl Route {
             match self.ask(&place) {
                 Ok(dialed) => return dialed,
                 Err(error) => {
-                    is_answered |= !matches!(error, OpenError::Unreachable(_));
+                    let is_unreachable = matches!(error, OpenError::Unreachable(_));
+                    is_answered |= !is_unreachable;
+                    misses_replica |= is_unreachable && place.holds_replica;
                     reasons.push(format!("{} at {}: {error}", place.node, place.address));
                 }
             }
         }
         self.failed_rounds = self.failed_rounds.saturating_add(1);
+        self.misses_replica = misses_replica;
         let reason = reasons.join("; ");
         (self.tell)(Standing::Waiting(reason.clone()));
         Dialed::NotNow(reason)
@@ -236,10 +257,17 @@ impl Route {
 
     /// A connection, or the word that there will never be one.
     fn ask(&mut self, place: &Place) -> Result<Dialed, OpenError> {
+        let forwards = match place.forwarding {
+            Forwarding::Never => false,
+            Forwarding::AsLastResort => self.misses_replica && self.failed_rounds >= DIRECT_ROUNDS,
+            Forwarding::Always => true,
+        };
+        let suffix = if forwards { "&forward" } else { "" };
+        let export = format!("{}{suffix}", self.export);
         let opened = match (&place.tls_name, &self.tls) {
-            (None, _) => nbd::open(&place.address, &self.export),
+            (None, _) => nbd::open(&place.address, &export),
             (Some(name), Some(files)) => {
-                nbd::open_secured(&place.address, files.session(name)?, &self.export)
+                nbd::open_secured(&place.address, files.session(name)?, &export)
             }
             (Some(_), None) => Err(io::Error::other("there is no certificate for TLS").into()),
         };
@@ -262,5 +290,62 @@ impl Route {
 
     fn is_last(&self, place: &Place) -> bool {
         self.last.as_ref() == Some(&place.node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+    use std::sync::mpsc;
+
+    /// A server that refuses so many clients, and tells the export that each has asked for.
+    fn refusing(clients: usize) -> (String, mpsc::Receiver<String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let (asked, names) = mpsc::channel();
+        thread::spawn(move || {
+            for mut stream in listener.incoming().take(clients).map(Result::unwrap) {
+                stream.write_all(b"NBDMAGICIHAVEOPT\0\x01").unwrap();
+                let mut head = [0; 24];
+                stream.read_exact(&mut head).unwrap();
+                let mut rest = vec![0; usize::from(head[23]) + 4];
+                stream.read_exact(&mut rest).unwrap();
+                rest.truncate(head[23].into());
+                asked.send(String::from_utf8(rest).unwrap()).unwrap();
+                let policy = b"\0\x03\xe8\x89\x04\x55\x65\xa9\0\0\0\x07\x80\0\0\x02\0\0\0\0";
+                stream.write_all(policy).unwrap();
+            }
+        });
+        (address, names)
+    }
+
+    #[test]
+    fn a_secondary_is_asked_to_forward_only_while_another_replica_is_out_of_reach() {
+        const ROUNDS: usize = DIRECT_ROUNDS as usize + 1;
+        for (forwarding, is_reached, forwarded) in [
+            (Forwarding::Never, false, 0),
+            (Forwarding::AsLastResort, true, 0),
+            (Forwarding::AsLastResort, false, 1),
+            (Forwarding::Always, true, ROUNDS),
+        ] {
+            let (secondary, names) = refusing(ROUNDS);
+            let (primary, _names) = refusing(if is_reached { ROUNDS } else { 0 });
+            let places = [primary, secondary].map(|address| Place {
+                node: address.clone(),
+                address,
+                tls_name: None,
+                holds_replica: true,
+                forwarding,
+            });
+            let places = Arc::new(Mutex::new(places.into()));
+            let mut route = Route::new("db".to_owned(), None, places, Box::new(drop));
+            for _ in 0..ROUNDS {
+                assert!(matches!(route.dial(), Dialed::NotNow(_)));
+            }
+            let count = names.try_iter().filter(|it| it == "db&forward").count();
+            assert_eq!(count, forwarded, "{forwarding:?}, {is_reached}");
+        }
     }
 }

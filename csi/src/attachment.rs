@@ -14,7 +14,7 @@ use isthmus_attach::device::Device;
 use isthmus_attach::nbd::{self, OpenError};
 use isthmus_attach::partitions::Partitions;
 use isthmus_attach::requests::{Caching, Dialed, Requests};
-use isthmus_attach::route::Place;
+use isthmus_attach::route::{Forwarding, Place};
 use isthmus_attach::{AttachError, Attachments, Launch, process};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -197,6 +197,7 @@ pub fn run(options: Options) -> anyhow::Result<()> {
                 address: options.nbd,
                 tls_name: None,
                 holds_replica: true,
+                forwarding: Forwarding::Never,
             };
             let mut route = route::through_site(cluster, own, export_name(&volume, Some(id)))?;
             match route.dial() {

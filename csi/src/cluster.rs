@@ -155,13 +155,27 @@ impl Cluster {
     }
 
     /// Lets a volume be opened at a node: only there, or at all nodes that share it.
-    pub fn publish(&self, name: &str, node: &str, access: &Access) -> Result<Volume, Trouble> {
-        let body = PublishVolume {
-            node: node.to_owned(),
-            read_only: access.read_only,
-            shared: access.shared,
+    pub fn publish(
+        &self,
+        name: &str,
+        node: &str,
+        access: &Access,
+        owner: String,
+    ) -> Result<Volume, Trouble> {
+        let publish = |owner| {
+            let body = PublishVolume {
+                node: node.to_owned(),
+                read_only: access.read_only,
+                shared: access.shared,
+                owner,
+            };
+            Ok(self.call(&endpoints::publish_volume(name, &body))?.volume)
         };
-        Ok(self.call(&endpoints::publish_volume(name, &body))?.volume)
+        match publish(Some(owner)) {
+            // Version 0.3 refuses the field.
+            Err(Trouble::Invalid(_)) => publish(None),
+            published => published,
+        }
     }
 
     /// Ends that, once it is proven that the node can serve the volume no more.

@@ -3,6 +3,7 @@
 use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::contact::Contact;
+use crate::kubernetes::Server;
 use crate::log;
 use isthmus_api::Node;
 use isthmus_attach::device::kernel;
@@ -15,7 +16,7 @@ use isthmus_csi_interface::v1::{
     GetPluginInfoResponse, PluginCapability, ProbeRequest, ProbeResponse,
 };
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tonic::{Request, Response, Status};
 use tracing::warn;
 
@@ -36,9 +37,35 @@ pub struct Driver {
     pub claims: Claims,
     /// The name of this machine's isthmusd; none to ask it.
     pub node_name: Option<String>,
+    /// The Kubernetes cluster in whose name it publishes volumes.
+    pub kubernetes: Option<Server>,
+    /// See [`Driver::owner`].
+    pub owner: OnceLock<String>,
 }
 
 impl Driver {
+    /// Who owns the volumes that it publishes: its Kubernetes cluster, or else the orchestrator at its site.
+    pub fn owner(&self) -> Result<String, Status> {
+        if let Some(owner) = self.owner.get() {
+            return Ok(owner.clone());
+        }
+        let owner = match &self.kubernetes {
+            Some(server) => server.cluster_id().map(|id| format!("kubernetes/{id}")).map_err(|error| {
+                Status::unavailable(format!(
+                    "can't read the namespace kube-system, which identifies this Kubernetes cluster: {error:#}; check the controller's rights in rbac.yaml"
+                ))
+            })?,
+            // Any node may have to answer, while this machine's is down.
+            None => {
+                let name = self.node_name.clone().map_or_else(|| self.cluster.local_node().map(|it| it.name), Ok)?;
+                let own = self.cluster.nodes()?.into_iter().find(|it| it.name == name);
+                let own = own.ok_or_else(|| Status::failed_precondition(format!("the cluster has no node {name}: check --node-name")))?;
+                format!("site/{}", own.domain)
+            }
+        };
+        Ok(self.owner.get_or_init(|| owner).clone())
+    }
+
     /// This machine's isthmusd, as the cluster knows it.
     pub fn own_node(&self) -> Result<Node, Status> {
         self.own_node_for(|_| false)

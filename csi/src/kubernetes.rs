@@ -1,4 +1,4 @@
-//! A client for the three Kubernetes calls of the node service: list this node's pods, record an event, delete a pod.
+//! A client for the driver's four Kubernetes calls: identify the cluster, list this node's pods, record an event, delete a pod.
 //!
 //! Every call blocks, and ends within [`TIMEOUT`].
 
@@ -25,8 +25,14 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// The API server, as one node uses it.
 #[derive(Debug)]
 pub struct Kubernetes {
-    url: String,
+    server: Server,
     node: String,
+}
+
+/// The API server.
+#[derive(Debug)]
+pub struct Server {
+    url: String,
 }
 
 #[derive(Deserialize)]
@@ -40,23 +46,14 @@ impl Kubernetes {
     /// # Errors
     /// When there is no address, or it is not an HTTP URL.
     pub fn new(node: &str, url: Option<&str>) -> anyhow::Result<Kubernetes> {
-        let url = match url {
-            Some(url) => url.trim_end_matches('/').to_owned(),
-            None => url_in_pod().context(
-                "--kubernetes-node needs --kubernetes-api, unless the driver runs in a pod",
-            )?,
-        };
-        ensure!(
-            url.starts_with("https://") || url.starts_with("http://"),
-            "--kubernetes-api {url}: use https://HOST:PORT or http://HOST:PORT"
-        );
+        let server = Server::new(url, "--kubernetes-node")?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-".contains(&byte);
         ensure!(
             !node.is_empty() && node.bytes().all(is_plain),
             "--kubernetes-node {node:?}: use the name that `kubectl get nodes` shows"
         );
         let node = node.to_owned();
-        Ok(Kubernetes { url, node })
+        Ok(Kubernetes { server, node })
     }
 
     /// This machine's name in Kubernetes.
@@ -71,7 +68,7 @@ impl Kubernetes {
             "pods?resourceVersion=0&fieldSelector=spec.nodeName%3D{}",
             self.node
         );
-        let list: PodList = serde_json::from_slice(&self.call(Method::GET, &path, None)?)?;
+        let list: PodList = serde_json::from_slice(&self.server.call(Method::GET, &path, None)?)?;
         Ok(list.items)
     }
 
@@ -98,7 +95,9 @@ impl Kubernetes {
             "source": {"component": "isthmus-csi", "host": self.node},
         });
         let path = format!("namespaces/{}/events", pod.namespace);
-        self.call(Method::POST, &path, Some(&event)).map(drop)
+        self.server
+            .call(Method::POST, &path, Some(&event))
+            .map(drop)
     }
 
     /// Deletes a pod with its usual grace period. A newer pod of the same name is left alone.
@@ -110,7 +109,34 @@ impl Kubernetes {
             "preconditions": {"uid": pod.uid},
         });
         let path = format!("namespaces/{}/pods/{}", pod.namespace, pod.name);
-        self.call(Method::DELETE, &path, Some(&options)).map(drop)
+        self.server
+            .call(Method::DELETE, &path, Some(&options))
+            .map(drop)
+    }
+}
+
+impl Server {
+    /// The server at `url`, or else the pod's own, which the option `flag` needs.
+    pub fn new(url: Option<&str>, flag: &str) -> anyhow::Result<Server> {
+        let url = match url {
+            Some(url) => url.trim_end_matches('/').to_owned(),
+            None => url_in_pod().with_context(|| {
+                format!("{flag} needs --kubernetes-api, unless the driver runs in a pod")
+            })?,
+        };
+        ensure!(
+            url.starts_with("https://") || url.starts_with("http://"),
+            "--kubernetes-api {url}: use https://HOST:PORT or http://HOST:PORT"
+        );
+        Ok(Server { url })
+    }
+
+    /// The UID of the namespace `kube-system`, which lasts as long as the cluster.
+    pub fn cluster_id(&self) -> anyhow::Result<String> {
+        let namespace: Value =
+            serde_json::from_slice(&self.call(Method::GET, "namespaces/kube-system", None)?)?;
+        let uid = namespace["metadata"]["uid"].as_str();
+        Ok(uid.context("it has no UID")?.to_owned())
     }
 
     fn call(&self, method: Method, path: &str, body: Option<&Value>) -> anyhow::Result<Vec<u8>> {

@@ -7,7 +7,7 @@ use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::contact::Contact;
 use crate::identity::{Driver, IdentityService};
-use crate::kubernetes::Kubernetes;
+use crate::kubernetes::{self, Kubernetes};
 use crate::node::freezer::Freezer;
 use crate::node::{Machine, filesystem, watchdog};
 use crate::service::Service;
@@ -31,7 +31,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -49,6 +49,7 @@ const END_WITHIN: Duration = Duration::from_secs(5);
 
 /// What to serve, and for whom.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("kubernetes").multiple(true))]
 pub struct Options {
     /// The socket: a path, or unix:///PATH
     #[arg(long, env = "CSI_ENDPOINT", value_name = "SOCKET")]
@@ -91,10 +92,13 @@ pub struct Options {
     #[arg(long, value_name = "PATH")]
     attach_program: Option<PathBuf>,
     /// This machine's name in Kubernetes; if set, pods whose attachment has died get a warning event, and are deleted if a controller replaces them
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", group = "kubernetes")]
     kubernetes_node: Option<String>,
+    /// Publish volumes in the name of this Kubernetes cluster, so that no other cluster shares them; without it, the owner is this site
+    #[arg(long, group = "kubernetes")]
+    kubernetes_owner: bool,
     /// The Kubernetes API server; defaults to the pod's own. An http:// address, such as that of `kubectl proxy`, gets no token
-    #[arg(long, value_name = "URL", requires = "kubernetes_node")]
+    #[arg(long, value_name = "URL", requires = "kubernetes")]
     kubernetes_api: Option<String>,
     /// Address to serve Prometheus metrics on, e.g. 127.0.0.1:9444
     #[arg(long, value_name = "ADDRESS")]
@@ -154,6 +158,12 @@ async fn serve(options: Options) -> anyhow::Result<()> {
             .map(|seconds| Contact::new(Duration::from_secs(seconds.get()))),
         claims: Claims::default(),
         node_name: options.node_name.clone(),
+        kubernetes: (options.kubernetes_owner)
+            .then(|| {
+                kubernetes::Server::new(options.kubernetes_api.as_deref(), "--kubernetes-owner")
+            })
+            .transpose()?,
+        owner: OnceLock::new(),
     });
     let service = || Service(Arc::clone(&driver));
     let mut router = Server::builder()

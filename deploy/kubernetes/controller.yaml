@@ -39,6 +39,7 @@ spec:
             - --api=http://127.0.0.1:9440
             # If this machine's isthmusd is dead or cut off, the driver ends, and the sidecars and their leases with it.
             - --give-up-after=15
+            - --kubernetes-owner
             - --metrics-listen=127.0.0.1:9444
             - --log-format=json
           volumeMounts:

@@ -14,6 +14,11 @@ kind: ClusterRole
 metadata:
   name: isthmus-csi-controller
 rules:
+  # The driver's own: this namespace's UID identifies the cluster as the owner of its volumes.
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: [kube-system]
+    verbs: [get]
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, list, watch, create, patch, update, delete]

@@ -1,11 +1,13 @@
 //! Decides which of a node's connections may write to a volume (I16).
 //!
-//! The catalog names a volume's *holder*: the machine with its exclusive attachment or its publication. The rules follow the catalog,
-//! not the holder's connection, so they also apply while the holder is away:
+//! The catalog names a volume's *holders*: the machine with its exclusive attachment or its publication, both machines of a hand-over,
+//! or the machines that share it after a take-over. The rules follow the catalog, not the holders' connections, so they also apply
+//! while a holder is away:
 //!
-//! * Only clients on the holder's machine may write. Others are refused, or may read if they ask for `?shared`.
+//! * Only clients on a holder's machine may write. Others are refused, or may read if they ask for `?shared`.
 //! * An attachment has one connection at a time, and none once it has ended.
-//! * A new exclusive attachment closes every earlier connection.
+//! * A new exclusive attachment or a take-over closes every earlier NBD connection.
+//! * The second holder of a hand-over waits for the first one's confirmation. The first hears of that by losing its connection.
 //! * An attachment in an inactive domain yields once the volume has been idle for [`YIELD_AFTER`]. The newcomer is admitted only after
 //!   kvdb has ended the attachment, so its device cannot come back.
 //!
@@ -99,8 +101,10 @@ pub enum Submission {
 struct Permit {
     applicant: Applicant,
     access: Access,
-    /// The volume's exclusive attachment at the time of admission.
-    under: Option<AttachmentId>,
+    /// The volume's [`tenure`] at the time of admission.
+    under: Tenure,
+    /// The attachment that waited for a confirmation then.
+    unconfirmed: Option<AttachmentId>,
     has_submitted: bool,
 }
 
@@ -180,11 +184,12 @@ impl Writers {
         if let Some(earlier) = replaces {
             self.permits.remove(&(volume, earlier));
         }
-        let holder = catalog.volumes.get(&volume).and_then(exclusive);
+        let record = catalog.volumes.get(&volume);
         let permit = Permit {
             applicant,
             access,
-            under: holder.map(|(_, it)| it.id),
+            under: record.map(tenure).unwrap_or_default(),
+            unconfirmed: record.and_then(VolumeRecord::unconfirmed_attachment),
             has_submitted: false,
         };
         self.permits.insert((volume, connection), permit);
@@ -265,8 +270,9 @@ impl Writers {
         let record = catalog.volumes.get(&volume);
         let abandoned = record
             .filter(|record| record.primary.is_none_or(|it| it.node == self.me))
+            .filter(|record| record.holders().all(|it| is_inactive(catalog, it)))
             .and_then(exclusive)
-            .filter(|(holder, _)| is_inactive(catalog, *holder) && !self.is_in_use(volume));
+            .filter(|_| !self.is_in_use(volume));
         match (abandoned, self.idle.get(&volume)) {
             (Some((_, attachment)), Some((id, _))) if attachment.id == *id => {}
             (Some((_, attachment)), _) => _ = self.idle.insert(volume, (attachment.id, now)),
@@ -287,28 +293,28 @@ impl Writers {
     }
 
     fn assert_one_writer(&self, catalog: &Catalog, volume: VolumeId) {
-        let Some(record) = catalog.volumes.get(&volume) else {
-            return;
-        };
-        let attached = exclusive(record);
-        let published = record.published.map(|it| it.node);
-        let Some(holder) = attached.map(|(node, _)| node).or(published) else {
+        let Some(record) = catalog.volumes.get(&volume).filter(|it| is_reserved(it)) else {
             return;
         };
         // The simulator's checker has to find these by itself.
         if Mutation::AdmitWhileHolderIsAway.is_on() || Mutation::TakeoverKeepsClients.is_on() {
             return;
         }
-        let device = attached
-            .map(|(_, it)| it.id)
-            .or(record.published_device())
-            .map(Manner::Attachment);
         for (_, permit) in self.permits_of(volume) {
+            let is_holder = match permit.applicant.manner {
+                Manner::Attachment(id) => {
+                    matches!(
+                        catalog.attachment(Some(record), id),
+                        AttachmentState::Valid(_)
+                    )
+                }
+                Manner::Alone | Manner::Shared => {
+                    (record.holders()).any(|it| permit.applicant.runs_on(catalog, it))
+                }
+            };
             assert!(
-                permit.access == Access::Read
-                    || Some(permit.applicant.manner) == device
-                    || permit.applicant.runs_on(catalog, holder),
-                "{volume} is held by {holder}, and another machine may write (I16): {permit:?}"
+                permit.access == Access::Read || is_holder,
+                "{volume} is held, and another machine may write (I16): {permit:?}"
             );
         }
     }
@@ -321,12 +327,15 @@ impl Permit {
         if Mutation::TakeoverKeepsClients.is_on() && !is_device {
             return None;
         }
-        let is_taken_over = record.is_some_and(|record| {
-            !record.attachments.is_empty() && exclusive(record).map(|(_, it)| it.id) != self.under
-        });
+        let is_taken_over = !is_device
+            && record.is_some_and(|it| !it.attachments.is_empty() && tenure(it) != self.under);
+        let unconfirmed = record.and_then(VolumeRecord::unconfirmed_attachment);
         match access(catalog, record, &self.applicant) {
             Err(reason) => Some(reason),
             Ok(_) if is_taken_over => Some("the volume has been attached anew".to_owned()),
+            Ok(_) if is_device && unconfirmed.is_some() && unconfirmed != self.unconfirmed => {
+                Some("a hand-over has begun".to_owned())
+            }
             Ok(Access::Read) if self.access == Access::Write => {
                 Some("only another machine may write to the volume now".to_owned())
             }
@@ -378,6 +387,9 @@ pub fn access(
 ) -> Result<Access, String> {
     if let Manner::Attachment(id) = applicant.manner {
         return match catalog.attachment(record, id) {
+            AttachmentState::Valid(_) if record.is_some_and(|it| is_unconfirmed(it, id)) => Err(
+                "the machine that has the volume has not confirmed the hand-over. If it is lost, attach with --force; if version 0.3 attached its device, attach that anew".to_owned(),
+            ),
             AttachmentState::Valid(it) if it.read_only => Ok(Access::Read),
             AttachmentState::Valid(_) => Ok(Access::Write),
             AttachmentState::Unheard => {
@@ -387,22 +399,27 @@ pub fn access(
         };
     }
     // The host refuses clients of a volume that it does not know.
-    let Some(record) = record else {
+    let Some(record) = record.filter(|it| is_reserved(it)) else {
         return Ok(Access::Write);
     };
     let published = record.published.map(|it| it.node);
-    let Some(holder) = published.or(exclusive(record).map(|(node, _)| node)) else {
-        return Ok(Access::Write);
-    };
     if published.is_none_or(|node| node == applicant.came_to) {
-        if applicant.runs_on(catalog, holder) {
+        let waits =
+            |node| (record.attachments.get(&node)).is_some_and(|it| is_unconfirmed(record, it.id));
+        if (record.holders()).any(|it| applicant.runs_on(catalog, it) && !waits(it)) {
             return Ok(Access::Write);
         }
         if applicant.manner == Manner::Shared {
             return Ok(Access::Read);
         }
     }
-    let (name, node) = (&record.name, catalog.node_name(holder));
+    let holder = exclusive(record)
+        .map(|(node, _)| node)
+        .or(record.holders().next());
+    let (name, node) = (
+        &record.name,
+        holder.map(|it| catalog.node_name(it)).unwrap_or_default(),
+    );
     Err(match published {
         Some(_) => format!(
             "volume {name} is published to {node}, and can only be opened there; `domain-ctl unpublish volume {name} --node {node}` releases it"
@@ -413,9 +430,28 @@ pub fn access(
     })
 }
 
-/// A volume's exclusive attachment, and its node. It has no other attachment then.
+/// Whether only the volume's holders may write.
+fn is_reserved(record: &VolumeRecord) -> bool {
+    let is_taken =
+        record.ownership.taken_revision.is_some() && !Mutation::AdmitEvictedClients.is_on();
+    record.published.is_some() || record.attachments.values().any(|it| is_taken || !it.shared)
+}
+
+fn is_unconfirmed(record: &VolumeRecord, id: AttachmentId) -> bool {
+    record.unconfirmed_attachment() == Some(id) && !Mutation::AdmitUnconfirmed.is_on()
+}
+
+/// A volume's exclusive attachment, and the revision of its take-over. NBD connections end when either changes.
+type Tenure = (Option<AttachmentId>, Option<u64>);
+
+fn tenure(record: &VolumeRecord) -> Tenure {
+    let attachment = exclusive(record).map(|(_, it)| it.id);
+    (attachment, record.ownership.taken_revision)
+}
+
+/// A volume's exclusive attachment, and its node. In a hand-over, the older of the two.
 fn exclusive(record: &VolumeRecord) -> Option<(NodeId, Attachment)> {
-    let (node, attachment) = record.attachments.first_key_value()?;
+    let (node, attachment) = record.attachments.iter().min_by_key(|(_, it)| it.id)?;
     (!attachment.shared).then_some((*node, *attachment))
 }
 

@@ -3,9 +3,9 @@
 use isthmus_api::client::{Answer, Client, ClientError, Options, Route, is_confirmed};
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
-    BackupFiles, ClusterDomain, ClusterDomainsStatus, DomainChange, DomainChanged, DomainState,
-    FilesQuery, Published, StageFiles, UnpublishVolume, UpdateAction, UpdateStatus, Volume,
-    VolumeQuery, endpoints,
+    BackupFiles, ClusterDomain, ClusterDomainsStatus, DetachVolume, DomainChange, DomainChanged,
+    DomainState, FilesQuery, Published, StageFiles, UnpublishVolume, UpdateAction, UpdateStatus,
+    Volume, VolumeQuery, endpoints,
 };
 use isthmus_resources::Error;
 use serde::de::DeserializeOwned;
@@ -200,7 +200,7 @@ impl Storage {
         Ok(users)
     }
 
-    /// Ends these volumes' publications in an inactive domain. Until then, I/O of its pods hangs instead of failing.
+    /// Ends these volumes' publications in an inactive domain, shared ones too. Until then, I/O of its pods hangs instead of failing.
     pub async fn unpublish(&self, names: &[String], domain: &str) -> Result<(), Error> {
         let nodes = self.confirmed(endpoints::list_nodes()).await?;
         let is_fenced = |name: &str| {
@@ -214,6 +214,15 @@ impl Storage {
             for Published { node, .. } in volume.published.iter().filter(|it| is_fenced(&it.node)) {
                 let body = UnpublishVolume { node: node.clone() };
                 let request = endpoints::unpublish_volume(&volume.name, &body);
+                self.send(Route::AwakeFirst, request).await?;
+            }
+            for attachment in volume
+                .attachments
+                .iter()
+                .filter(|it| it.shared && is_fenced(&it.node))
+            {
+                let (id, force) = (attachment.id.clone(), true);
+                let request = endpoints::detach_volume(&volume.name, &DetachVolume { id, force });
                 self.send(Route::AwakeFirst, request).await?;
             }
         }

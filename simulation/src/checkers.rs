@@ -24,6 +24,7 @@ mod merging;
 mod moments;
 mod older_copies;
 pub mod outages;
+pub mod owners;
 mod progress;
 pub mod rebuilds;
 mod replicas;
@@ -108,6 +109,8 @@ pub struct Checkers {
     pub handover: handover::Handover,
     /// One failure needs no human.
     pub outages: outages::Outages,
+    /// I16: who holds each volume.
+    pub owners: owners::Owners,
     /// What each site showed at the end.
     pub replicas: Replicas,
     /// Which signs of life the failover policy knew.
@@ -139,6 +142,7 @@ impl Checkers {
             rewinding: rewinding::Rewinding::default(),
             handover: handover::Handover::default(),
             outages: outages::Outages::default(),
+            owners: owners::Owners::default(),
             losing: BTreeMap::new(),
             accepted: BTreeSet::new(),
             schedules: schedules::Schedules::default(),

@@ -31,6 +31,7 @@ use isthmus_simulated_disk::{Ailment, Course};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+pub use attachments::{Claim, OWNER_SEEDS};
 pub use drawing::{FRESH_FROM, Style, UNPINNED_FROM};
 pub use operations::SchedulePlan;
 pub use outages::{Layout, OUTAGE_SEEDS, WORKER};
@@ -542,12 +543,21 @@ pub enum Wish {
     ExpandVolume { volume: usize, blocks: u64 },
     /// `domain-ctl relocate volume`, of the volume with this index, to the node with this one.
     RelocateVolume { volume: usize, node: usize },
-    /// `isthmusd attach --force`, of the volume with this index, on the machine of the node with this one.
+    /// `isthmusd attach --force` of version 0.3, of the volume with this index, on the machine of the node with this one.
     AttachVolume {
         volume: usize,
         node: usize,
         shared: bool,
     },
+    /// `isthmusd attach`, in one of its ways.
+    ClaimVolume {
+        volume: usize,
+        node: usize,
+        shared: bool,
+        claim: Claim,
+    },
+    /// The first holder's device confirms the volume's hand-over, if one waits for that.
+    ConfirmHandOver { volume: usize },
     /// `domain-ctl publish volume`. The volume's clients then are that publication's device.
     PublishVolume { volume: usize, node: usize },
     /// `domain-ctl detach volume --force`, wherever it is attached.

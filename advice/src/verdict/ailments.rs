@@ -12,6 +12,9 @@ use isthmus_catalog::{Level, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_mutation::Mutation;
 
+/// A live migration rarely takes an hour.
+const HAND_OVER_MS_MAX: u64 = 3_600_000;
+
 /// The findings about all volumes: first whether they are served, then whether they are safe.
 pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<Finding> {
     let (mut service, mut safety) = (Groups::default(), Groups::default());
@@ -35,6 +38,7 @@ pub fn findings(facts: &Facts, silences: &Silences, volumes: &[Volume]) -> Vec<F
         service.add(shown, case.restore());
         safety.add(shown, case.difference());
         safety.add(shown, case.loss());
+        safety.add(shown, case.hand_over());
         for (replica, node) in shown.replicas.iter().zip(&record.replicas) {
             safety.add(shown, case.bad_blocks(replica, *node));
             safety.add(shown, case.lack(replica, *node));
@@ -233,6 +237,32 @@ Ailment::new(Warning, text, format!("make room on the disk of {name}")).at(node,
         Some(Ailment {
             since_ms: Some(loss.at_ms),
             ..Ailment::new(Warning, "may be missing acknowledged writes", next)
+        })
+    }
+
+    /// A migration whose machine has crashed leaves two holders.
+    fn hand_over(&self) -> Option<Ailment> {
+        let since_ms = self
+            .record
+            .attachments
+            .values()
+            .map(|it| it.id.since_ms)
+            .max();
+        let since_ms = since_ms.filter(|it| {
+            self.record.is_in_hand_over()
+                && self.facts.now_ms.saturating_sub(*it) > HAND_OVER_MS_MAX
+        })?;
+        let next = format!(
+            "if no migration is running, run isthmusd detach {0} on the machine that does not use it, or domain-ctl detach volume {0} --node NODE --force",
+            self.shown.name
+        );
+        Some(Ailment {
+            since_ms: Some(since_ms),
+            ..Ailment::new(
+                Warning,
+                "[is|are] still attached at both machines of a hand-over",
+                next,
+            )
         })
     }
 

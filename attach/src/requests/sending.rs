@@ -1,6 +1,6 @@
 //! Which requests go out next, and how: all that may, in one system call.
 
-use super::{Action, Caching, Request, State};
+use super::{Action, Request, State};
 use crate::link::write_all_vectored;
 use crate::nbd::{self, command};
 use parking_lot::MutexGuard;
@@ -21,19 +21,20 @@ pub(super) fn is_alone(state: &State, cookie: u64) -> bool {
 }
 
 /// Sends what may be sent, without the lock meanwhile. Returns false if there is nothing, or another thread has the connection.
-pub(super) fn send(state: &mut MutexGuard<'_, State>, caching: Caching) -> bool {
+pub(super) fn send(state: &mut MutexGuard<'_, State>) -> bool {
     let cookies = sendable(state);
     let Some(mut link) = state.link.take_if(|_| !cookies.is_empty()) else {
         return false;
     };
     let covers = state.unflushed.end();
+    let is_durable = state.writes_through;
     let messages = cookies.into_iter().map(|cookie| {
         state.unsent.remove(&cookie);
         state.sent.insert(cookie);
         let request = state.requests.get_mut(&cookie);
         let request = request.expect("an unsent request is unanswered");
-        request.covers = covers;
-        message(cookie, request, caching)
+        (request.covers, request.is_durable) = (covers, is_durable);
+        message(cookie, request)
     });
     let messages: Vec<_> = messages.collect();
     let sent = MutexGuard::unlocked(state, || {
@@ -63,14 +64,14 @@ fn sendable(state: &State) -> Vec<u64> {
     unsent.filter(may_go).take(BATCH_MAX).collect()
 }
 
-fn message(cookie: u64, request: &Request, caching: Caching) -> ([u8; 28], Option<Arc<[u8]>>) {
+fn message(cookie: u64, request: &Request) -> ([u8; 28], Option<Arc<[u8]>>) {
     let (command, data) = match &request.action {
         Action::Read(_) => (command::READ, None),
         Action::Write(data) => (command::WRITE, Some(Arc::clone(data))),
         Action::Zero(_) => (command::WRITE_ZEROES, None),
         Action::Flush => (command::FLUSH, None),
     };
-    let is_durable = request.changes() && caching == Caching::WriteThrough;
+    let is_durable = request.changes() && request.is_durable;
     let flags = if is_durable { nbd::FUA } else { 0 };
     let header = nbd::header(command, flags, cookie, request.offset, request.bytes());
     (header, data)

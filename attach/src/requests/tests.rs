@@ -390,3 +390,36 @@ fn requests_of_many_threads_arrive_whole_whoever_sends_them() {
         }
     });
 }
+
+#[test]
+fn a_device_that_writes_through_resends_nothing_after_its_next_flush() {
+    let (world, mut peer) = World::exclusive();
+    world.write(1, 0);
+    let volatile = peer.see();
+    world.requests.write_through(true);
+    assert!(world.requests.may_resend());
+    peer.answer(volatile.cookie, 0, &[]);
+    world.write(2, 0);
+    assert_eq!(peer.serve().flags, nbd::FUA);
+    assert_eq!((world.result().0, world.result().0), (1, 2));
+    assert!(world.requests.may_resend());
+
+    // The durable write still hides the older one.
+    drop(peer);
+    let mut peer = world.accept();
+    assert_eq!(peer.serve().data[0], 2);
+
+    // A durable write that the flush does not cover is not kept either.
+    world.submit(3, Action::Flush, 0);
+    let flush = peer.see();
+    world.write(4, 8192);
+    peer.serve();
+    assert_eq!(world.result().0, 4);
+    peer.answer(flush.cookie, 0, &[]);
+    assert_eq!(world.result().0, 3);
+    assert!(!world.requests.may_resend());
+
+    world.requests.write_through(false);
+    world.write(5, 0);
+    assert_eq!(peer.serve().flags, 0);
+}

@@ -20,6 +20,8 @@ struct Change {
     /// None for zeroes.
     data: Option<Arc<[u8]>>,
     acknowledged: Instant,
+    /// It was sent with FUA, and is kept only so that a resend of older changes does not undo it.
+    is_durable: bool,
 }
 
 impl Change {
@@ -50,7 +52,10 @@ pub(super) struct Unflushed {
 
 impl Unflushed {
     /// The server has acknowledged a request.
-    pub fn note(&mut self, offset: u64, action: &Action) {
+    pub fn note(&mut self, offset: u64, action: &Action, is_durable: bool) {
+        if is_durable && self.changes.is_empty() {
+            return;
+        }
         let (bytes, data) = match action {
             Action::Write(data) => (data.len() as u32, Some(Arc::clone(data))),
             Action::Zero(bytes) => (*bytes, None),
@@ -61,6 +66,7 @@ impl Unflushed {
             bytes,
             data,
             acknowledged: Instant::now(),
+            is_durable,
         };
         self.memory += change.memory();
         self.changes.push_back(change);
@@ -73,11 +79,13 @@ impl Unflushed {
 
     /// A flush that was sent at this [`Unflushed::end`] has succeeded.
     pub fn forget(&mut self, end: u64) {
-        let count = end.saturating_sub(self.flushed);
-        for change in self.changes.drain(..count as usize) {
+        while let Some(change) = self.changes.front()
+            && (self.flushed < end || change.is_durable)
+        {
             self.memory -= change.memory();
+            self.changes.pop_front();
+            self.flushed += 1;
         }
-        self.flushed += count;
     }
 
     /// When the oldest was acknowledged.
@@ -138,7 +146,7 @@ mod tests {
                     0 => Action::Zero(range.len() as u32),
                     _ => Action::Write(range.clone().map(byte).collect()),
                 };
-                unflushed.note(range.start as u64, &action);
+                unflushed.note(range.start as u64, &action, false);
             }
             for (offset, action) in unflushed.resends() {
                 let data = match action {

@@ -154,6 +154,7 @@ fn an_operators_relocation_beats_a_return_under_way_and_outlasts_the_leader() {
 fn a_primary_that_was_away_before_level_3_stays() {
     let mut world = World::new();
     world.catalog.level = Level::SECOND;
+    world.edit(|it| it.ownership = isthmus_catalog::Ownership::default());
     assert_eq!(world.run(100), None);
     let (newest, lease_ms) = (Level::THIRD, 3000);
     let terms = NodeTerms { newest, lease_ms };

@@ -4,7 +4,7 @@
 
 use crate::cluster::Cluster;
 use isthmus_api::{CertificateFiles, Node};
-use isthmus_attach::route::{Place, Places, Route, Standing};
+use isthmus_attach::route::{Forwarding, Place, Places, Route, Standing};
 use isthmus_attach::tls::TlsFiles;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -74,6 +74,7 @@ fn learn(places: &mut Vec<Place>, nodes: &[Node], files: Option<&CertificateFile
             address,
             tls_name,
             holds_replica: false,
+            forwarding: Forwarding::Never,
         });
         let place = place.or_else(|| old.iter().find(|it| it.node == node.name).cloned());
         is_complete &= place.is_some() || node.answers;

@@ -37,7 +37,7 @@ pub fn publish(
     access.read_only |= request.readonly;
     let read_only = access.read_only;
     let node = &serving_node(driver, id, node)?;
-    match driver.cluster.publish(id, node, &access) {
+    match driver.cluster.publish(id, node, &access, driver.owner()?) {
         Ok(_) => Ok(ControllerPublishVolumeResponse {
             publish_context: HashMap::from([(READ_ONLY.to_owned(), read_only.to_string())]),
         }),

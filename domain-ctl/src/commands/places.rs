@@ -118,6 +118,7 @@ pub fn publish(client: &Client, what: &Publish) -> Result<(), Failure> {
         node: node.clone(),
         read_only: *read_only,
         shared: false,
+        owner: None,
     };
     let volume = client.call(&endpoints::publish_volume(name, &wanted))?;
     output::print(&volume, |_| {

@@ -363,6 +363,12 @@ fn text(volume: &Volume, now_ms: u64) -> String {
             format!("at {}{shared}{read_only}, for {age}", attachment.node),
         ));
     }
+    if let Some(ownership) = &volume.ownership {
+        lines.push(("Owner", ownership.owner.clone()));
+        if !ownership.evicted.is_empty() {
+            lines.push(("Kept out", ownership.evicted.join(", ")));
+        }
+    }
     if let Some(relocating) = &volume.relocating {
         lines.push((
             "Moving",

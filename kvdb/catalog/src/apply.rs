@@ -3,7 +3,7 @@
 //! [`Catalog::apply`] finds repeats, hands the command to its topic (`dispatch`), and records what changed. Each topic's functions first
 //! check everything, then change: a refusal leaves the catalog exactly as it was. Reading order: `cluster` (form),
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `losses` (members that lost their caches), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
-//! is used, and is moved to), `attachments` (who has it as a block device), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
+//! is used, and is moved to), `attachments` (who has it as a block device), `ownership` (take-overs and hand-overs), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
 //! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `far`, `jobs`, `upkeep`, `capacity`, `access` (credentials, the authority), and `audit`.
 
@@ -34,6 +34,7 @@ mod losses;
 mod machines;
 mod marks;
 mod nodes;
+mod ownership;
 mod places;
 mod replicas;
 mod repositories;

@@ -135,6 +135,12 @@ impl Catalog {
                     && volume.relocation.is_none()),
             "nobody uses a deleted volume",
         );
+        let all = volume.attachments.len();
+        let exclusive = volume.attachments.values().filter(|it| !it.shared).count();
+        rule(
+            exclusive == 0 || (exclusive == all && all <= 2),
+            "an exclusive attachment is alone, or one of the two of a hand-over",
+        );
         let holds = |node| volume.replicas.contains(node);
         rule(
             (volume.successors.iter()).all(|(old, new)| holds(old) && holds(new)),

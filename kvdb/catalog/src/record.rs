@@ -13,6 +13,7 @@ mod intake;
 mod job;
 mod jobs;
 mod node;
+mod ownership;
 mod peer;
 mod protection;
 mod replica;
@@ -48,6 +49,7 @@ pub use job::{
 };
 pub use jobs::Jobs;
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
+pub use ownership::{Owner, Ownership};
 pub use peer::{Contact, Far, Invitation, Pairing, PeerChange, PeerLimit, PeerRecord};
 pub use protection::{
     Announcement, Membership, PointId, PointRecord, ProtectionPlan, ProtectionRecord,

@@ -21,6 +21,7 @@ mod jobs;
 mod levels;
 mod losses;
 mod nodes;
+mod ownership;
 mod places;
 mod properties;
 mod replicas;

@@ -6,7 +6,7 @@ use super::unit;
 use isthmus_api::client::{Cause, Client, ClientError, Options, Route};
 use isthmus_api::endpoint::Request;
 use isthmus_api::text::visible;
-use isthmus_api::{AttachVolume, DetachVolume, Node, Volume, endpoints};
+use isthmus_api::{AttachVolume, ConfirmHandOver, DetachVolume, Node, Volume, endpoints};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
@@ -43,6 +43,19 @@ impl Admin {
         Ok(self
             .call(Route::InTurn, &endpoints::get_volume(name))?
             .volume)
+    }
+
+    /// The volume as a majority of kvdb's voters has it now; none if no node can tell.
+    pub fn confirmed_volume(&self, name: &str) -> Option<Volume> {
+        let answer = self
+            .call(Route::AwakeFirst, &endpoints::get_volume(name))
+            .ok()?;
+        answer.observed.confirmed.then_some(answer.volume)
+    }
+
+    pub fn confirm_hand_over(&self, name: &str, id: &str) -> Result<(), Setback> {
+        let request = endpoints::confirm_hand_over(name, &ConfirmHandOver { id: id.to_owned() });
+        self.call(Route::AwakeFirst, &request).map(drop)
     }
 
     pub fn nodes(&self) -> Result<Vec<Node>, Setback> {

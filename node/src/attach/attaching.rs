@@ -5,6 +5,7 @@ use super::home::{Home, HomeOptions};
 use super::local::{self, Local, Record};
 use super::patience::{Setback, note, persist};
 use super::places::{out_of_reach, places};
+use super::take_over::{self, Needs};
 use super::{names, process, unit};
 use crate::logging::LogFormat;
 use crate::standard_output::say;
@@ -15,7 +16,7 @@ use isthmus_attach::link::Link;
 use isthmus_attach::luks::{self, Key, Unlock};
 use isthmus_attach::nbd::allocation::Allocation;
 use isthmus_attach::partitions::{self, Partitions};
-use isthmus_attach::route::{Place, Standing};
+use isthmus_attach::route::{Forwarding, Place, Standing};
 use isthmus_attach::{Launch, nbd};
 use parking_lot::Mutex;
 use std::fs::{self, File};
@@ -31,13 +32,15 @@ const LOST_AFTER: Duration = Duration::from_secs(10);
 const UNUSED_WITHIN: Duration = Duration::from_secs(2);
 /// How long a client that has left may still be counted.
 const LEFT_WITHIN: Duration = Duration::from_secs(6);
+/// How long a volume may take to open after an eviction, even if `--timeout` is over. Giving up would leave it without a holder.
+const REOPEN_WITHIN: Duration = Duration::from_secs(30);
 /// How long the first read may take, even if `--timeout` is over.
 const READ_WITHIN: Duration = Duration::from_secs(5);
 
 /// The command line of attach.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  isthmusd attach db && mount /dev/isthmus/db /srv/db\n  isthmusd attach db --force\n  isthmusd attach db --key-file /etc/isthmus-keys/db\nThe device lasts through restarts, moves and failovers. To attach at every boot: systemctl enable --now isthmus-attach@db"
+    after_help = "Examples:\n  isthmusd attach db && mount /dev/isthmus/db /srv/db\n  isthmusd attach db --force\n  isthmusd attach vm-1 --hand-over\n  isthmusd attach db --key-file /etc/isthmus-keys/db\nThe device lasts through restarts, moves and failovers. To attach at every boot: systemctl enable --now isthmus-attach@db"
 )]
 pub struct Attach {
     /// The volume's name
@@ -48,9 +51,12 @@ pub struct Attach {
     /// Refuse writes to the device
     #[arg(long)]
     read_only: bool,
-    /// Take the volume from the machine that has it. That machine's I/O fails from now on, and it loses what it has not synced
+    /// Take the volume from every other machine, if it can be served here. Their I/O fails from now on, and they lose what they have not synced
     #[arg(long)]
     force: bool,
+    /// Join the machine that has the volume, for a live migration. Both can write until one of them detaches
+    #[arg(long, conflicts_with = "force")]
+    hand_over: bool,
     /// Unlock the volume with the key in this file. An empty volume is first encrypted with it (LUKS2)
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
@@ -84,28 +90,28 @@ pub fn attach(wanted: &Attach, format: LogFormat) -> anyhow::Result<()> {
     }
     if let Some(old) = own(&home) {
         if let Some(device) = old.working_device()? {
-            return again(wanted, &admin, old, device, key.as_ref());
+            check_same_options(wanted, old, device)?;
+            if !wanted.force || evict_others(wanted, &admin, &old.record, end)? {
+                return again(&admin, old, device, key.as_ref());
+            }
         }
         old.remove(UNUSED_WITHIN)
             .context("the earlier attachment has ended, and must be removed first")?;
         home.node.clone_from(&old.record.home.node);
     }
-    let record = claim(wanted, &admin, home, end)?;
+    let record = claim(wanted, &admin, home, key.as_ref(), end)?;
     let id = record.attachment.id.clone();
+    let end = match wanted.force {
+        true => end.max(Instant::now() + REOPEN_WITHIN),
+        false => end,
+    };
     let made = make(record, &admin, key.as_ref(), end, format);
     // If this fails too, the next attach or detach here gives the right back.
     let device = made.inspect_err(|_| _ = admin.detach(volume, &id, true))?;
     say(&format!("{}\n", device.path().display()))
 }
 
-/// The volume is attached already. Its device takes the volume's present size.
-fn again(
-    wanted: &Attach,
-    admin: &Admin,
-    local: &Local,
-    device: Device,
-    key: Option<&Key>,
-) -> anyhow::Result<()> {
+fn check_same_options(wanted: &Attach, local: &Local, device: Device) -> anyhow::Result<()> {
     let (volume, had) = (&wanted.volume, &local.record.attachment);
     let path = device.path();
     ensure!(
@@ -116,12 +122,51 @@ fn again(
         if had.read_only { "with" } else { "without" },
     );
     ensure!(
-        local.record.is_encrypted == key.is_some(),
+        local.record.is_encrypted == wanted.key_file.is_some(),
         "volume {volume} is already attached {} --key-file: repeat that, or detach it first",
-        if key.is_some() { "without" } else { "with" },
+        if wanted.key_file.is_some() {
+            "without"
+        } else {
+            "with"
+        },
     );
+    Ok(())
+}
+
+/// Takes the volume over for the device that this machine has. Returns false if that device's attachment has ended.
+fn evict_others(
+    wanted: &Attach,
+    admin: &Admin,
+    record: &Record,
+    end: Instant,
+) -> anyhow::Result<bool> {
+    let (name, own) = (&record.volume, &record.attachment);
+    let before = persist(left(end), || {
+        let why = "no node reaches a majority of kvdb's voters: see domain-ctl status";
+        admin
+            .confirmed_volume(name)
+            .ok_or_else(|| Setback::NotYet(why.to_owned()))
+    })?;
+    if !before.attachments.contains(own) {
+        return Ok(false);
+    }
+    // A shared attachment may have NBD clients beside it, which only level 4 evicts.
+    if before.attachments.len() > 1 || (own.shared && before.ownership.is_some()) {
+        let asked = AttachVolume {
+            keeps: Some(own.id.clone()),
+            ..request(wanted, &own.node)
+        };
+        let volume = persist(left(end), || admin.attach(name, &asked))?;
+        note_evicted(&own.node, &before, &volume);
+    }
+    Ok(true)
+}
+
+/// The volume is attached already. Its device takes the volume's present size.
+fn again(admin: &Admin, local: &Local, device: Device, key: Option<&Key>) -> anyhow::Result<()> {
+    let (volume, had) = (&local.record.volume, &local.record.attachment);
     local.process()?.map(unit::adopt).transpose()?;
-    let device = key.map_or(Ok(device), |key| unlock(local, key))?;
+    let device = key.map_or(Ok(device), |key| unlock(admin, local, key))?;
     finish(local, device)?;
     if let Standing::Waiting(reason) = local.standing()? {
         note(&format!("warning: its I/O waits: {reason}"));
@@ -135,7 +180,13 @@ fn again(
 }
 
 /// Gets this machine's right to the volume from the cluster.
-fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Result<Record> {
+fn claim(
+    wanted: &Attach,
+    admin: &Admin,
+    home: Home,
+    key: Option<&Key>,
+    end: Instant,
+) -> anyhow::Result<Record> {
     let name = &wanted.volume;
     let node = home
         .node
@@ -146,12 +197,18 @@ fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Re
         let places = reach(&home, &volume, &nodes)?;
         Ok((volume, nodes, places))
     })?;
+    if wanted.force {
+        let needs = Needs {
+            home: &home,
+            places: &places,
+            key,
+            may_format: !wanted.shared && !wanted.read_only,
+        };
+        take_over::check(&before, &nodes, &needs, left(end))?;
+    }
     let asked = AttachVolume {
-        node: node.clone(),
-        shared: wanted.shared,
-        read_only: wanted.read_only,
         replaces: lost(wanted, admin, &node, &before, &nodes),
-        force: wanted.force,
+        ..request(wanted, &node)
     };
     // Only this node's own last connection, from before a reboot, is worth a long wait. At boot, so is anything.
     let had_it = before.attachments.iter().any(|it| it.node == node);
@@ -159,6 +216,7 @@ fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Re
     let volume = persist(left(end), || match admin.attach(name, &asked) {
         Err(Setback::NotYet(reason))
             if !had_it
+                && !wanted.force
                 && !unit::is_running_this()
                 && begun.elapsed() > LEFT_WITHIN
                 && is_served(admin, name) =>
@@ -167,14 +225,10 @@ fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Re
         }
         outcome => outcome,
     })?;
-    for old in &before.attachments {
-        if old.node != node && !volume.attachments.contains(old) {
-            note(&format!(
-                "took volume {name} over from {}, which can no longer read or write it",
-                old.node
-            ));
-        }
-    }
+    note_evicted(&node, &before, &volume);
+    // Whether a node forwards the device is known only now.
+    let places = self::places(&home, &volume, &nodes, &places);
+    warn_of_gaps(&home, &volume, &nodes, &places);
     let attachment = volume.attachments.into_iter().find(|it| it.node == node);
     Ok(Record {
         volume: name.clone(),
@@ -186,10 +240,67 @@ fn claim(wanted: &Attach, admin: &Admin, home: Home, end: Instant) -> anyhow::Re
     })
 }
 
-/// The places, if there are any. Warns where a failover would leave the device without one.
+fn request(wanted: &Attach, node: &str) -> AttachVolume {
+    AttachVolume {
+        node: node.to_owned(),
+        shared: wanted.shared,
+        read_only: wanted.read_only,
+        replaces: Vec::new(),
+        force: wanted.force,
+        keeps: None,
+        hand_over: wanted.hand_over,
+    }
+}
+
+fn note_evicted(node: &str, before: &Volume, after: &Volume) {
+    let attached = before
+        .attachments
+        .iter()
+        .filter(|it| !after.attachments.contains(it));
+    let holders = attached
+        .map(|it| &it.node)
+        .chain(before.published.iter().map(|it| &it.node));
+    for holder in holders.filter(|it| *it != node) {
+        note(&format!(
+            "took volume {} over from {holder}, which can no longer read or write it",
+            after.name
+        ));
+    }
+}
+
+/// The places, if there are any.
 fn reach(home: &Home, volume: &Volume, nodes: &[Node]) -> Result<Vec<Place>, Setback> {
     let places = places(home, volume, nodes, &[]);
-    let mut beyond = out_of_reach(volume, &places);
+    match gap(home, volume, nodes, &places) {
+        _ if !places.is_empty() => Ok(places),
+        None => Err(Setback::NotYet(
+            "no node with a replica answers: see domain-ctl status".to_owned(),
+        )),
+        Some((words, remedy)) => Err(Setback::Final(format!("{words}: {remedy}"))),
+    }
+}
+
+/// Warns where a failover would leave the device without a place, or dependent on a node that forwards it.
+fn warn_of_gaps(home: &Home, volume: &Volume, nodes: &[Node], places: &[Place]) {
+    if let Some((words, remedy)) = gap(home, volume, nodes, places)
+        && places.iter().all(|place| place.holds_replica)
+    {
+        let effect = match places.iter().any(|it| it.forwarding != Forwarding::Never) {
+            true => "so I/O waits if the volume is served there while this site's node is down",
+            false => "so I/O waits while the volume is served there",
+        };
+        note(&format!("warning: {words}, {effect}: {remedy}"));
+    }
+}
+
+/// Names the replicas that this machine can't reach, and the remedy.
+fn gap(
+    home: &Home,
+    volume: &Volume,
+    nodes: &[Node],
+    places: &[Place],
+) -> Option<(String, &'static str)> {
+    let mut beyond = out_of_reach(volume, places);
     // A node that is down tells its address later.
     beyond.retain(|name| nodes.iter().any(|node| node.name == *name && node.answers));
     let remedy = match home.configured {
@@ -200,19 +311,7 @@ fn reach(home: &Home, volume: &Volume, nodes: &[Node]) -> Result<Vec<Place>, Set
         "this machine can't reach the NBD server of {}",
         beyond.join(" or ")
     );
-    match (places.is_empty(), beyond.is_empty()) {
-        (true, true) => Err(Setback::NotYet(
-            "no node with a replica answers: see domain-ctl status".to_owned(),
-        )),
-        (true, false) => Err(Setback::Final(format!("{words}: {remedy}"))),
-        (false, false) if places.iter().all(|place| place.holds_replica) => {
-            note(&format!(
-                "warning: {words}, so I/O waits while the volume is served there: {remedy}"
-            ));
-            Ok(places)
-        }
-        (false, _) => Ok(places),
-    }
+    (!beyond.is_empty()).then_some((words, remedy))
 }
 
 fn is_served(admin: &Admin, name: &str) -> bool {
@@ -238,7 +337,11 @@ fn lost(
             .iter()
             .any(|it| it.name == name && it.domain_state == DomainState::Inactive)
     };
-    if wanted.force || others.is_empty() || !others.iter().all(|it| is_inactive(&it.node)) {
+    if wanted.force
+        || wanted.hand_over
+        || others.is_empty()
+        || !others.iter().all(|it| is_inactive(&it.node))
+    {
         return Vec::new();
     }
     let absent = format!(
@@ -286,7 +389,7 @@ fn make(
     // Only now, so that the primary stays where it is.
     nbd::leave(&mut link);
     let device = device.and_then(|base| {
-        let device = key.map_or(Ok(base), |key| unlock(&local, key))?;
+        let device = key.map_or(Ok(base), |key| unlock(admin, &local, key))?;
         finish(&local, device).map(|()| device)
     });
     device.inspect_err(|_| _ = local.remove(UNUSED_WITHIN))
@@ -329,7 +432,7 @@ fn start(local: &Local, block_bytes: u32, format: LogFormat) -> anyhow::Result<D
 }
 
 /// The mapping on top of the attachment's device.
-fn unlock(local: &Local, key: &Key) -> anyhow::Result<Device> {
+fn unlock(admin: &Admin, local: &Local, key: &Key) -> anyhow::Result<Device> {
     let Record {
         volume,
         attachment,
@@ -338,7 +441,12 @@ fn unlock(local: &Local, key: &Key) -> anyhow::Result<Device> {
     } = &local.record;
     let how = Unlock {
         read_only: attachment.read_only,
-        may_format: &|| !attachment.shared,
+        may_format: &|| {
+            !attachment.shared
+                && admin
+                    .volume(volume)
+                    .is_ok_and(|it| it.attachments.len() == 1)
+        },
         allocation: &|| {
             // A second connection under the attachment's own name would end the first.
             let mut plain = places.iter().filter(|it| it.tls_name.is_none());

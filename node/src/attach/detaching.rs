@@ -44,7 +44,7 @@ pub fn detach(wanted: &Detach) -> anyhow::Result<()> {
     let mut home = wanted.home.home()?;
     let admin = Admin::new(&home)?;
     if let Some(node) = &wanted.node {
-        return match release(wanted, &admin, node)? {
+        return match release(wanted, &admin, node, false)? {
             true => say(&format!("Volume {volume} detached at {node}\n")),
             false => say(&format!("Volume {volume} is not attached at {node}\n")),
         };
@@ -67,7 +67,7 @@ pub fn detach(wanted: &Detach) -> anyhow::Result<()> {
     if let Err(error) = admin.volume(volume) {
         note(&format!("warning: {error}"));
     } else if let Some(node) = &home.node
-        && release(wanted, &admin, node)?
+        && release(wanted, &admin, node, home.configured.is_some())?
     {
         return say(&format!("Volume {volume} detached\n"));
     }
@@ -120,13 +120,20 @@ fn remove(wanted: &Detach, local: &Local) -> anyhow::Result<()> {
 }
 
 /// Ends a node's attachment in the cluster; whether it had one.
-fn release(wanted: &Detach, admin: &Admin, node: &str) -> anyhow::Result<bool> {
+fn release(
+    wanted: &Detach,
+    admin: &Admin,
+    node: &str,
+    has_no_device: bool,
+) -> anyhow::Result<bool> {
     let volume = admin.volume(&wanted.volume)?;
     let Some(attachment) = volume.attachments.iter().find(|it| it.node == node) else {
         return Ok(false);
     };
+    // The cluster would take the other holders' connections for this one's.
+    let force = wanted.force || (has_no_device && volume.attachments.len() > 1);
     persist(LEFT_WITHIN, || {
-        admin.detach(&wanted.volume, &attachment.id, wanted.force)
+        admin.detach(&wanted.volume, &attachment.id, force)
     })?;
     Ok(true)
 }

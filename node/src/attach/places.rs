@@ -2,7 +2,7 @@
 
 use super::home::Home;
 use isthmus_api::{Node, NodeRole, Volume};
-use isthmus_attach::route::Place;
+use isthmus_attach::route::{Forwarding, Place};
 
 /// The places, the likeliest first. A node that is down may not tell its TLS address, so it keeps the one in `known`.
 pub fn places(home: &Home, volume: &Volume, nodes: &[Node], known: &[Place]) -> Vec<Place> {
@@ -54,9 +54,20 @@ pub fn places(home: &Home, volume: &Volume, nodes: &[Node], known: &[Place]) -> 
             address,
             tls_name,
             holds_replica: volume.replicas.iter().any(|it| it.node == node.name),
+            forwarding: Forwarding::Never,
         })
     };
-    nodes.into_iter().filter_map(place).collect()
+    let mut places = Vec::from_iter(nodes.into_iter().filter_map(place));
+    // An owner is recorded from level 4 on. Version 0.2 would end a device that asks to be forwarded.
+    let forwarding = match (&volume.ownership, out_of_reach(volume, &places).is_empty()) {
+        (None, _) => Forwarding::Never,
+        (Some(_), true) => Forwarding::AsLastResort,
+        (Some(_), false) => Forwarding::Always,
+    };
+    for place in places.iter_mut().filter(|it| it.holds_replica) {
+        place.forwarding = forwarding;
+    }
+    places
 }
 
 /// The nodes that hold a replica, and that no place leads to.

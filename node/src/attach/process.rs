@@ -1,6 +1,7 @@
 //! `isthmusd attachment`: the process behind one device.
 
 use super::admin::Admin;
+use super::hand_over;
 use super::local::{Local, Record};
 use super::names;
 use super::patience::{Setback, persist};
@@ -59,11 +60,13 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
         tracing::warn!(%error, "new partitions get their names only when isthmusd attach is repeated");
     }
 
+    let (connected, connects) = mpsc::sync_channel(1);
     let its = local.clone();
     let tell = move |standing: Standing| {
         match &standing {
             Standing::Connected(node) => {
-                tracing::info!(volume = its.record.volume, "connected to {node}")
+                tracing::info!(volume = its.record.volume, "connected to {node}");
+                let _ = connected.try_send(());
             }
             // If the channel is full, a refresh is due already.
             Standing::Waiting(_) => _ = waits.try_send(()),
@@ -80,13 +83,21 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
             true => Caching::WriteThrough,
             false => Caching::EXCLUSIVE,
         };
+    let (requests, sender) = route.follow(link, export, caching)?;
+    if !record.attachment.shared {
+        requests.write_through(true);
+        let (admin, record, requests) =
+            (Admin::new(&record.home)?, record.clone(), requests.clone());
+        let following = thread::Builder::new().name("hand-over".to_owned());
+        following.spawn(move || hand_over::follow(&admin, &record, &requests, &connects))?;
+    }
     process::serve(
         volume,
         &parts.mount_point(volume),
         &lock,
         export,
         Partitions::Shown,
-        route.follow(link, export, caching)?,
+        (requests, sender),
     )
 }
 

@@ -11,6 +11,14 @@ pub enum Mutation {
     AdmitWhileHolderIsAway,
     /// A new exclusive attachment leaves earlier NBD clients connected (I16).
     TakeoverKeepsClients,
+    /// A shared take-over leaves the other shared attachments (I16).
+    TakeoverKeepsShared,
+    /// An evicted machine may attach again beside the new owner (I16).
+    ReadmitEvicted,
+    /// After a shared take-over, NBD clients on any machine may write (I16).
+    AdmitEvictedClients,
+    /// The second holder of a hand-over is admitted while the first may resend writes (I16).
+    AdmitUnconfirmed,
     /// A connection's first request does not wait for earlier changes (I16).
     OvertakeDeadClient,
     /// A write is acknowledged when it is durable at the primary, whatever the members hold (I1).
@@ -283,9 +291,13 @@ impl Mutation {
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 123] = [
+    pub const ALL: [Mutation; 127] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
+        Mutation::TakeoverKeepsShared,
+        Mutation::ReadmitEvicted,
+        Mutation::AdmitEvictedClients,
+        Mutation::AdmitUnconfirmed,
         Mutation::OvertakeDeadClient,
         Mutation::AcknowledgeBeforePeers,
         Mutation::IgnoreCredit,

@@ -1,5 +1,6 @@
-//! One writer (I16): a node accepts changes only from the machine that has the exclusive attachment, and a new connection gets no reply
-//! while a change that arrived before its first request is undecided.
+//! One writer (I16): a node accepts changes only from the machine that has the exclusive attachment, from both machines of a
+//! confirmed hand-over, or from those that share the volume after a take-over. A new connection gets no reply while a change that
+//! arrived before its first request is undecided.
 //!
 //! Why it must hold: a file system assumes that its disk changes only by its own writes. A second machine breaks that assumption, and so
 //! does a dead predecessor's write that lands after the first read.
@@ -61,15 +62,29 @@ impl Writers {
         {
             return Err(format!("{} after its attachment {id} ended", accepted()));
         }
-        match attachments.iter().find(|(_, it)| !it.shared) {
-            Some((holder, _)) if *holder != machine => {
-                Err(format!("{}, but {holder} has it attached", accepted()))
-            }
-            Some((_, it)) if connection.revision < it.id.revision => Err(format!(
-                "{} on a connection from before attachment {}",
+        if connection.attachment.is_some()
+            && connection.attachment == record.unconfirmed_attachment()
+        {
+            return Err(format!(
+                "{} before the first holder has confirmed the hand-over",
+                accepted()
+            ));
+        }
+        let exclusive = attachments.values().filter(|it| !it.shared);
+        let exclusive_since = exclusive.map(|it| it.id.revision).min();
+        let taken = (record.ownership.taken_revision).filter(|_| !attachments.is_empty());
+        match exclusive_since.max(taken) {
+            Some(_) if !attachments.contains_key(&machine) => Err(format!(
+                "{}, but it is attached at {:?}",
                 accepted(),
-                it.id
+                attachments.keys()
             )),
+            Some(since) if connection.revision < since && connection.attachment.is_none() => {
+                Err(format!(
+                    "{} on a connection from before the volume's owner came, at revision {since}",
+                    accepted()
+                ))
+            }
             Some(_) | None => Ok(()),
         }
     }

@@ -6,13 +6,14 @@
 use super::Simulation;
 use super::node::{Input, id_of};
 use crate::checkers::writers::Connection;
+use crate::scenario::Claim;
 use isthmus_catalog::{
     AttachmentId, AttachmentState, Catalog, Command, Concerned, VolumeCommand, VolumeRecord,
 };
 use isthmus_engine::{NodeId, Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant, Denial, Manner, Submission, Writers};
 use isthmus_host::{ClientRequest, Outcome};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -44,6 +45,54 @@ impl Simulation {
             read_only: false,
             replaces: in_the_way.map(|it| it.id).collect(),
         }));
+    }
+
+    pub(super) fn wish_claim(&mut self, volume: usize, node: usize, shared: bool, claim: Claim) {
+        let Some(volume) = self.volume_numbered(volume) else {
+            return;
+        };
+        let (node, read_only) = (id_of(node), false);
+        let command = match claim {
+            Claim::Plain => VolumeCommand::Attach {
+                volume,
+                node,
+                shared,
+                read_only,
+                replaces: BTreeSet::new(),
+            },
+            Claim::TakeOver => VolumeCommand::TakeOver {
+                volume,
+                node,
+                shared,
+                read_only,
+                keeps: None,
+            },
+            Claim::HandOver => {
+                self.checkers.owners.asks_for_hand_over(volume, node);
+                VolumeCommand::HandOver {
+                    volume,
+                    node,
+                    shared,
+                    read_only,
+                }
+            }
+        };
+        self.ask_kvdb(Command::Volume(command));
+    }
+
+    pub(super) fn wish_confirmation(&mut self, volume: usize) {
+        if let Some(volume) = self.volume_numbered(volume)
+            && let Some(attachment) = self.kvdb.catalog().volumes[&volume].unconfirmed_attachment()
+        {
+            let command = VolumeCommand::ConfirmHandOver { volume, attachment };
+            self.ask_kvdb(Command::Volume(command));
+        }
+    }
+
+    pub(super) fn follow_owners(&mut self, before: &Catalog, after: &Catalog) {
+        if let Err(what) = self.checkers.owners.committed(before, after) {
+            self.fail("one-owner", what);
+        }
     }
 
     pub(super) fn wish_publication(&mut self, volume: usize, node: usize) {

@@ -95,6 +95,13 @@ impl Simulation {
                 node,
                 shared,
             } => self.wish_attachment(volume, node, shared),
+            Wish::ClaimVolume {
+                volume,
+                node,
+                shared,
+                claim,
+            } => self.wish_claim(volume, node, shared, claim),
+            Wish::ConfirmHandOver { volume } => self.wish_confirmation(volume),
             Wish::PublishVolume { volume, node } => self.wish_publication(volume, node),
             Wish::DetachVolume { volume } => self.wish_detachment(volume),
             Wish::AddReplica { volume, node } => {

@@ -230,6 +230,12 @@ mod searching {
             Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => {
                 options.from.max(simulation::scenario::UPKEEP_SEEDS.start)
             }
+            Mutation::TakeoverKeepsShared
+            | Mutation::ReadmitEvicted
+            | Mutation::AdmitEvictedClients
+            | Mutation::AdmitUnconfirmed => {
+                options.from.max(simulation::scenario::OWNER_SEEDS.start)
+            }
             Mutation::KeepLostPrimary
             | Mutation::EvictLostSite
             | Mutation::CountHungDisks

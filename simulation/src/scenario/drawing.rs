@@ -147,6 +147,7 @@ impl Scenario {
             }
             if seed >= UNPINNED_FROM {
                 attachments::add(&mut scenario, &mut Random::new(seed ^ 0x6174_7461));
+                attachments::add_owners(&mut scenario);
             }
         }
         scenario

@@ -223,6 +223,16 @@ fn seeds_with_jobs_schedules_undeletions_and_restores_of_kvdb_break_no_rule() {
 }
 
 #[test]
+fn seeds_with_take_overs_and_hand_overs_break_no_rule() {
+    let scenarios: Vec<(String, Scenario)> = simulation::scenario::OWNER_SEEDS
+        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
+        .filter(|(_, scenario)| scenario.length() < short_or_long(400, usize::MAX))
+        .take(short_or_long(6, 60))
+        .collect();
+    run_all(&scenarios);
+}
+
+#[test]
 fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
     use simulation::scenario::{OUTAGE_SEEDS, UPKEEP_SEEDS, Wish};
     let scenarios: Vec<(String, Scenario)> = UPKEEP_SEEDS

@@ -3,6 +3,8 @@
 use crate::csi::requests::{Direct, MIB, SOON};
 use crate::csi::used::Used;
 use isthmus_csi_interface::v1::*;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
 use tests::csi::{self, Driver};
@@ -100,4 +102,113 @@ fn the_other_node_goes_on_when_the_primarys_site_is_lost() {
     drop(disk);
     at_a.down(&a);
     at_b.down(&b);
+}
+
+#[test]
+fn a_cluster_that_was_failed_over_can_not_publish_beside_the_new_one() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let [old, new] = Node::DATA.map(|node| Driver::start(&cluster, node));
+    let [at_a, at_b] =
+        Node::DATA.map(|node| Used::new(&cluster, node, "disk", csi::shared_block()));
+    at_a.create(&old, 16 * MIB);
+    old.done(
+        old.controller()
+            .controller_publish_volume(at_a.publishing()),
+    );
+    cluster.deactivate(Node::A1);
+    new.done(
+        new.controller()
+            .controller_publish_volume(at_b.publishing()),
+    );
+    cluster.activate(Node::A1);
+    old.done(
+        old.controller()
+            .controller_unpublish_volume(at_a.unpublishing()),
+    );
+    old.refused(
+        Code::FailedPrecondition,
+        old.controller()
+            .controller_publish_volume(at_a.publishing()),
+    );
+
+    // The owner itself may migrate to the old site.
+    new.done(
+        new.controller()
+            .controller_publish_volume(at_a.publishing()),
+    );
+    for used in [&at_a, &at_b] {
+        new.done(
+            new.controller()
+                .controller_unpublish_volume(used.unpublishing()),
+        );
+    }
+    old.done(
+        old.controller()
+            .controller_publish_volume(at_a.publishing()),
+    );
+}
+
+#[test]
+fn the_controllers_of_one_kubernetes_cluster_share_a_volume_and_another_cluster_does_not() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let controller = |name: &str, node: Node, uid: &'static str| {
+        let api = format!("--api=http://{}", cluster.addresses(node).api());
+        let kubernetes = format!("--kubernetes-api={}", answering_once(uid));
+        Driver::start_in(
+            cluster.folder(),
+            name,
+            &["--controller", "--kubernetes-owner", &api, &kubernetes],
+        )
+    };
+    let (first, second) = (
+        controller("first", Node::A1, "1-a"),
+        controller("second", Node::B1, "1-a"),
+    );
+    let other = controller("other", Node::B1, "2-b");
+    let [at_a, at_b] =
+        Node::DATA.map(|node| Used::new(&cluster, node, "disk", csi::shared_block()));
+    at_a.create(&first, 16 * MIB);
+    first.done(
+        first
+            .controller()
+            .controller_publish_volume(at_a.publishing()),
+    );
+    other.refused(
+        Code::FailedPrecondition,
+        other
+            .controller()
+            .controller_publish_volume(at_b.publishing()),
+    );
+    second.done(
+        second
+            .controller()
+            .controller_publish_volume(at_b.publishing()),
+    );
+    assert_eq!(
+        cluster.volume("disk").unwrap().ownership.unwrap().owner,
+        "kubernetes/1-a"
+    );
+}
+
+/// The address of an API server whose namespace `kube-system` has this UID.
+fn answering_once(uid: &'static str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let (stream, _) = listener.accept().unwrap();
+        let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+        let head = Vec::from_iter(lines.take_while(|it| !it.is_empty()));
+        assert!(
+            head[0].starts_with("GET /api/v1/namespaces/kube-system "),
+            "{head:?}"
+        );
+        let body = format!(r#"{{"metadata":{{"uid":"{uid}"}}}}"#);
+        write!(
+            &stream,
+            "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .unwrap();
+    });
+    url
 }

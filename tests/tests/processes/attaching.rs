@@ -1,6 +1,7 @@
 //! `isthmusd attach`: a volume as a block device. NBD over TLS and the unit are tested in `installing`.
 
 pub mod machine;
+mod owners;
 
 use crate::processes::rounds::{DEMO, SOON};
 use machine::{Machine, Writer};
@@ -338,10 +339,11 @@ fn id(cluster: &Cluster, volume: &str) -> String {
 
 /// The process of the volume's only attachment.
 fn process_of(cluster: &Cluster, volume: &str) -> Pid {
-    let file = format!(
-        "/run/isthmus-attach/{volume}@{}/_status.json",
-        id(cluster, volume)
-    );
+    process_with(volume, &id(cluster, volume))
+}
+
+fn process_with(volume: &str, id: &str) -> Pid {
+    let file = format!("/run/isthmus-attach/{volume}@{id}/_status.json");
     let status: serde_json::Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
     Pid::from_raw(status["process"].as_i64().unwrap().try_into().unwrap()).unwrap()
 }

@@ -4,54 +4,80 @@
 //! a catalog that holds it, and by the same catalog it has already closed the connections of those that ended before.
 
 use super::Outcome;
+use super::ownership::Entry;
 use crate::answer::{Answer, Refusal};
 use crate::level::Level;
-use crate::record::{Attachment, AttachmentId, AttachmentState, Catalog, VolumeRecord};
+use crate::record::{Attachment, AttachmentId, AttachmentState, Catalog, Owner, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::BTreeSet;
 
 impl Catalog {
+    /// An attachment that begins with the command that is being applied.
+    pub(super) fn new_attachment(&self, shared: bool, read_only: bool, at_ms: u64) -> Attachment {
+        Attachment {
+            id: AttachmentId {
+                revision: self.revision + 1,
+                since_ms: at_ms,
+            },
+            shared,
+            read_only,
+        }
+    }
+
     pub(super) fn attach(
         &mut self,
         id: VolumeId,
-        node: NodeId,
+        (node, entry): (NodeId, Entry<'_>),
         new: Attachment,
         replaces: &BTreeSet<AttachmentId>,
     ) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
-        if !self.nodes.contains_key(&node) {
-            return Err(Refusal::UnknownNode(node));
-        }
-        if let Some(published) = volume.published {
-            return Err(Refusal::Published {
-                volume: volume.name.clone(),
-                node: self.node_name(published.node),
-            });
-        }
+        self.check_node(node)?;
+        self.check_unpublished(volume)?;
         let ends = |holder: NodeId, old: &Attachment| holder == node || replaces.contains(&old.id);
         self.check_unattached(volume, |holder, old| {
             !(ends(holder, old) || old.shared && new.shared)
         })?;
-        let mut what = format!(
+        let is_displaced = |holder| ends(holder, &volume.attachments[&holder]);
+        let ownership = self.next_ownership(volume, node, entry, is_displaced)?;
+        let what = self.describe_attachment(volume, node, is_displaced);
+        let volume = self.volume_mut(id)?;
+        volume.ownership = ownership;
+        volume.attachments.retain(|holder, old| !ends(*holder, old));
+        volume.attachments.insert(node, new);
+        self.end_unused_choice(id)?;
+        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    /// For the audit trail.
+    pub(super) fn describe_attachment(
+        &self,
+        volume: &VolumeRecord,
+        node: NodeId,
+        is_displaced: impl Fn(NodeId) -> bool,
+    ) -> String {
+        let what = format!(
             "attached volume {} at {}",
             volume.name,
             self.node_name(node)
         );
-        let displaced = self.holders(volume, |holder, old| holder != node && ends(holder, old));
-        if !displaced.is_empty() {
-            what.push_str(&format!(", taking it from {}", displaced.join(", ")));
+        let displaced = volume
+            .holders()
+            .filter(|it| *it != node && is_displaced(*it));
+        match Vec::from_iter(displaced.map(|it| self.node_name(it))).join(", ") {
+            names if names.is_empty() => what,
+            names => format!("{what}, taking it from {names}"),
         }
-        let attachments = &mut self.volume_mut(id)?.attachments;
-        attachments.retain(|holder, old| !ends(*holder, old));
-        attachments.insert(node, new);
-        self.end_unused_choice(id)?;
-        Ok(Outcome::Audited(Answer::Done, what))
+    }
+
+    pub(super) fn check_node(&self, node: NodeId) -> Result<(), Refusal> {
+        (self.nodes.get(&node).map(drop)).ok_or(Refusal::UnknownNode(node))
     }
 
     pub(super) fn share(
         &mut self,
         id: VolumeId,
-        node: NodeId,
+        (node, owner): (NodeId, &Owner),
         read_only: bool,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
@@ -73,27 +99,23 @@ impl Catalog {
             }
             Some(_) if fenced.is_empty() => return Ok(Outcome::Unchanged(Answer::Done)),
             Some(old) => *old,
-            None => Attachment {
-                id: AttachmentId {
-                    revision: self.revision + 1,
-                    since_ms: at_ms,
-                },
-                shared: true,
-                read_only,
-            },
+            None => self.new_attachment(true, read_only, at_ms),
         };
-        self.attach(id, node, attachment, &fenced)
+        self.attach(id, (node, Entry::Publish(owner)), attachment, &fenced)
     }
 
     pub(super) fn detach(&mut self, id: VolumeId, ended: AttachmentId) -> Result<Outcome, Refusal> {
         let volume = self.volume(id)?;
-        let Some(holder) = self.holders(volume, |_, it| it.id == ended).pop() else {
+        let Some((&holder, _)) = volume.attachments.iter().find(|(_, it)| it.id == ended) else {
             return Ok(Outcome::Unchanged(Answer::Done));
         };
-        let what = format!("detached volume {} at {holder}", volume.name);
-        self.volume_mut(id)?
-            .attachments
-            .retain(|_, it| it.id != ended);
+        let what = format!(
+            "detached volume {} at {}",
+            volume.name,
+            self.node_name(holder)
+        );
+        self.volume_mut(id)?.attachments.remove(&holder);
+        self.pass_on(id, holder)?;
         Ok(Outcome::Audited(Answer::Done, what))
     }
 

@@ -2,6 +2,7 @@
 
 use super::Outcome;
 use super::domains::Manner;
+use super::ownership::Entry;
 use crate::answer::{Answer, Refusal};
 use crate::command::{
     Cause, ClusterCommand, DomainCommand, NodeCommand, ReplicaCommand, ScheduleCommand,
@@ -9,7 +10,7 @@ use crate::command::{
 };
 use crate::level::Level;
 use crate::placement::Placement;
-use crate::record::{Attachment, AttachmentId, Catalog, Origin};
+use crate::record::{Catalog, Origin, Owner};
 
 impl Catalog {
     pub(super) fn on_cluster(
@@ -130,6 +131,9 @@ impl Catalog {
         | VolumeCommand::ChangePolicy { volume, .. }
         | VolumeCommand::Publish { volume, .. }
         | VolumeCommand::Share { volume, .. }
+        | VolumeCommand::PublishFor { volume, .. }
+        | VolumeCommand::TakeOver { volume, .. }
+        | VolumeCommand::HandOver { volume, .. }
         | VolumeCommand::Attach { volume, .. }
         | VolumeCommand::Relocate { volume, .. }
         | VolumeCommand::Discard { volume, .. }
@@ -142,6 +146,9 @@ impl Catalog {
         if let VolumeCommand::Expand { volume, .. }
         | VolumeCommand::Publish { volume, .. }
         | VolumeCommand::Share { volume, .. }
+        | VolumeCommand::PublishFor { volume, .. }
+        | VolumeCommand::TakeOver { volume, .. }
+        | VolumeCommand::HandOver { volume, .. }
         | VolumeCommand::Attach { volume, .. } = command
         {
             self.check_not_standby(*volume)?;
@@ -176,7 +183,7 @@ impl Catalog {
                 volume,
                 node,
                 read_only,
-            } => self.publish(*volume, *node, *read_only, at_ms),
+            } => self.publish(*volume, (*node, &Owner::Machine(*node)), *read_only, at_ms),
             VolumeCommand::Unpublish { volume, node, idle } => {
                 self.unpublish(*volume, *node, *idle)
             }
@@ -184,7 +191,23 @@ impl Catalog {
                 volume,
                 node,
                 read_only,
-            } => self.share(*volume, *node, *read_only, at_ms),
+            } => self.share(*volume, (*node, &Owner::Machine(*node)), *read_only, at_ms),
+            VolumeCommand::PublishFor {
+                owner: Owner::Kubernetes(id),
+                ..
+            } if id.len() > Owner::ID_BYTES_MAX => {
+                Err(Refusal::Invalid("the owner's id is too long".to_owned()))
+            }
+            VolumeCommand::PublishFor {
+                volume,
+                node,
+                shared,
+                read_only,
+                owner,
+            } => match shared {
+                true => self.share(*volume, (*node, owner), *read_only, at_ms),
+                false => self.publish(*volume, (*node, owner), *read_only, at_ms),
+            },
             VolumeCommand::Attach {
                 volume,
                 node,
@@ -192,16 +215,30 @@ impl Catalog {
                 read_only,
                 replaces,
             } => {
-                let id = AttachmentId {
-                    revision: self.revision + 1,
-                    since_ms: at_ms,
-                };
-                let attachment = Attachment {
-                    id,
-                    shared: *shared,
-                    read_only: *read_only,
-                };
-                self.attach(*volume, *node, attachment, replaces)
+                let new = self.new_attachment(*shared, *read_only, at_ms);
+                self.attach(*volume, (*node, Entry::Attach), new, replaces)
+            }
+            VolumeCommand::TakeOver {
+                volume,
+                node,
+                shared,
+                read_only,
+                keeps,
+            } => {
+                let new = self.new_attachment(*shared, *read_only, at_ms);
+                self.take_over(*volume, *node, new, *keeps)
+            }
+            VolumeCommand::HandOver {
+                volume,
+                node,
+                shared,
+                read_only,
+            } => {
+                let new = self.new_attachment(*shared, *read_only, at_ms);
+                self.hand_over(*volume, *node, new)
+            }
+            VolumeCommand::ConfirmHandOver { volume, attachment } => {
+                self.confirm_hand_over(*volume, *attachment)
             }
             VolumeCommand::Detach { volume, attachment } => self.detach(*volume, *attachment),
             VolumeCommand::Relocate { volume, to } => self.choose_primary(*volume, *to, at_ms),

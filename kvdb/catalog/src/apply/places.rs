@@ -4,10 +4,11 @@
 //! These say where clients are let in, and that an orchestrator may use a volume elsewhere only when the rest is proven.
 
 use super::Outcome;
+use super::ownership::Entry;
 use crate::answer::{Answer, Refusal};
 use crate::level::Level;
 use crate::record::{
-    Catalog, DomainRole, DomainState, Handover, Publication, Relocation, VolumeRecord,
+    Catalog, DomainRole, DomainState, Handover, Owner, Publication, Relocation, VolumeRecord,
 };
 use isthmus_engine::{NodeId, ReplicaId, VolumeId};
 
@@ -15,7 +16,7 @@ impl Catalog {
     pub(super) fn publish(
         &mut self,
         id: VolumeId,
-        node: NodeId,
+        (node, owner): (NodeId, &Owner),
         read_only: bool,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
@@ -27,6 +28,7 @@ impl Catalog {
         } else {
             self.check_holder(volume, node)?;
         }
+        self.check_publisher(volume, node, owner)?;
         match volume.published {
             Some(now) if now.node == node && now.read_only == read_only => {
                 return Ok(Outcome::Unchanged(Answer::Done));
@@ -45,6 +47,7 @@ impl Catalog {
             }
             Some(_) | None => {}
         }
+        let ownership = self.next_ownership(volume, node, Entry::Publish(owner), |_| true)?;
         let what = format!(
             "published volume {} to {}",
             volume.name,
@@ -58,6 +61,7 @@ impl Catalog {
         let revision = (self.level >= Level::FOURTH).then_some(self.revision + 1);
         let volume = self.volume_mut(id)?;
         (volume.published, volume.published_revision) = (Some(publication), revision);
+        volume.ownership = ownership;
         // Clients that are forwarded reach the primary wherever it is.
         if !forwards
             && self

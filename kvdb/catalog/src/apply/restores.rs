@@ -85,7 +85,7 @@ impl Catalog {
             self.check_unattached(volume, |_, _| true)?;
             self.check_unpublished(volume)?;
         }
-        for node in (volume.attachments.keys().copied()).chain(volume.published.map(|it| it.node)) {
+        for node in volume.holders() {
             what.push_str(&format!("; taken from {}", self.node_name(node)));
         }
         Ok(())

@@ -10,9 +10,7 @@ impl Catalog {
     /// The domain of all machines that have the volume attached or published, if its primary serves from another one.
     #[must_use]
     pub fn distant_clients(&self, volume: &VolumeRecord) -> Option<DomainId> {
-        let published = volume.published.map(|it| it.node);
-        let machines = volume.attachments.keys().copied().chain(published);
-        let mut domains = machines.map(|node| self.domain_of(node));
+        let mut domains = volume.holders().map(|node| self.domain_of(node));
         let home = domains.next()??;
         let is_distant = volume.opened && self.primary_domain(volume)? != home;
         (is_distant && domains.all(|other| other == Some(home))).then_some(home)

@@ -82,6 +82,7 @@ struct FourthLevel {
     published_revisions: BTreeMap<VolumeId, u64>,
     unprotected_totals: BTreeMap<VolumeId, (u64, u64)>,
     unprotected: Vec<crate::UnprotectedInterval>,
+    ownerships: BTreeMap<VolumeId, crate::Ownership>,
 }
 
 impl FourthLevel {
@@ -95,6 +96,9 @@ impl FourthLevel {
                 (it.unprotected_total != (0, 0)).then_some(it.unprotected_total)
             }),
             unprotected: catalog.unprotected.iter().cloned().collect(),
+            ownerships: column(volumes, |it| {
+                (it.ownership != crate::Ownership::default()).then(|| it.ownership.clone())
+            }),
         }
     }
 }
@@ -252,6 +256,7 @@ impl Additions {
             volume.suspended_for = self.fourth.suspensions.remove(id);
             volume.is_loss_acknowledged = self.fourth.acknowledged_losses.contains_key(id);
             volume.published_revision = self.fourth.published_revisions.remove(id);
+            volume.ownership = self.fourth.ownerships.remove(id).unwrap_or_default();
             volume.unprotected_total = self
                 .fourth
                 .unprotected_totals

@@ -322,6 +322,14 @@ forms! {
     }
     level 4 {
         Conclude(answer: Box<crate::Answer>) = [Cluster(C::Conclude { answer })];
+        TakeOver(volume: VolumeId, node: NodeId, shared: bool, read_only: bool, keeps: Option<AttachmentId>)
+            = [Volume(V::TakeOver { volume, node, shared, read_only, keeps })];
+        HandOver(volume: VolumeId, node: NodeId, shared: bool, read_only: bool)
+            = [Volume(V::HandOver { volume, node, shared, read_only })];
+        ConfirmHandOver(volume: VolumeId, attachment: AttachmentId)
+            = [Volume(V::ConfirmHandOver { volume, attachment })];
+        PublishFor(volume: VolumeId, node: NodeId, shared: bool, read_only: bool, owner: crate::Owner)
+            = [Volume(V::PublishFor { volume, node, shared, read_only, owner })];
     }
 }
 

@@ -1,6 +1,6 @@
 //! Commands about a volume: what it is, and where it is used.
 
-use crate::record::{AttachmentId, Durability, OnPeerLoss, VolumePolicy};
+use crate::record::{AttachmentId, Durability, OnPeerLoss, Owner, VolumePolicy};
 use isthmus_engine::{DomainId, Epoch, NodeId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,6 +98,50 @@ pub enum VolumeCommand {
         node: NodeId,
         /// Whether it only reads.
         read_only: bool,
+    },
+    /// As `Publish` or `Share`, in the name of an orchestrator. Needs level 4.
+    PublishFor {
+        /// Which volume.
+        volume: VolumeId,
+        /// Where.
+        node: NodeId,
+        /// Whether it is a shared attachment.
+        shared: bool,
+        /// Whether it only reads there.
+        read_only: bool,
+        /// The orchestrator.
+        owner: Owner,
+    },
+    /// As `Attach`, but it evicts every other holder, and keeps it out. Needs level 4.
+    TakeOver {
+        /// Which volume.
+        volume: VolumeId,
+        /// Whose machine.
+        node: NodeId,
+        /// Whether it admits other shared attachments.
+        shared: bool,
+        /// Whether it only reads.
+        read_only: bool,
+        /// The node's attachment, if that is to go on instead of a new one.
+        keeps: Option<AttachmentId>,
+    },
+    /// As `Attach`, but beside one exclusive attachment, and also for a machine that was evicted. Needs level 4.
+    HandOver {
+        /// Which volume.
+        volume: VolumeId,
+        /// Whose machine.
+        node: NodeId,
+        /// Whether it is shared, as the present attachments must be then.
+        shared: bool,
+        /// Whether it only reads.
+        read_only: bool,
+    },
+    /// The first holder of a hand-over will resend no acknowledged write. Needs level 4.
+    ConfirmHandOver {
+        /// Which volume.
+        volume: VolumeId,
+        /// The second holder's attachment.
+        attachment: AttachmentId,
     },
     /// Ends an attachment: no primary serves it once it has heard of this. Ended already: fine. Needs level 2.
     Detach {

@@ -74,7 +74,7 @@ pub struct VolumeRecord {
     pub stranded: Option<Holdings>,
     /// The replica that an operator last named as right where replicas differ, and the revision before that word.
     pub ruling: Option<(ReplicaId, u64)>,
-    /// The nodes whose machines have it as a block device. Several only if all are shared; none while it is published.
+    /// The nodes whose machines have it as a block device. Several only if all are shared, or two in a hand-over; none while it is published.
     pub attachments: BTreeMap<NodeId, Attachment>,
     /// The nodes whose replicas are being replaced, each with the node that takes over. Both hold a replica; one pair in a domain at most,
     /// or a chain if a target was lost.
@@ -107,6 +107,8 @@ pub struct VolumeRecord {
     pub published_revision: Option<u64>,
     /// The number of its ended intervals at one site, and their total length in ms.
     pub unprotected_total: (u64, u64),
+    /// Who owns it, and who is kept out.
+    pub ownership: super::Ownership,
 }
 
 impl VolumeRecord {

@@ -31,7 +31,7 @@ impl Machine {
         }
     }
 
-    fn attempt(&self, command: &str) -> Output {
+    pub fn attempt(&self, command: &str) -> Output {
         let mut words: Vec<&str> = command.split(' ').collect();
         words.extend([&self.volume, "--config", self.config.to_str().unwrap()]);
         tool::attempt(isthmusd().to_str().unwrap(), &words)

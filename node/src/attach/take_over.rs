@@ -1,0 +1,93 @@
+//! Checks that this machine can use a volume, before `attach --force` evicts its holders (I23).
+//!
+//! The cluster checks that the volume can be served. This checks the rest: the kernel, the way to the primary, and the key.
+
+use super::home::Home;
+use super::patience::{Setback, persist};
+use super::process;
+use anyhow::{Context, anyhow};
+use isthmus_api::{DomainState, Node, ServiceState, Volume};
+use isthmus_attach::luks::{self, Key};
+use isthmus_attach::route::{Forwarding, Place, Route};
+use isthmus_attach::{device, nbd};
+use parking_lot::Mutex;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long one read may take.
+const READ_WITHIN: Duration = Duration::from_secs(5);
+
+/// What the new attachment will need.
+pub struct Needs<'a> {
+    pub home: &'a Home,
+    pub places: &'a [Place],
+    pub key: Option<&'a Key>,
+    /// Whether an empty volume would get a LUKS header.
+    pub may_format: bool,
+}
+
+/// Opens the volume as a reader beside its holders, waiting up to `limit`.
+pub fn check(
+    volume: &Volume,
+    nodes: &[Node],
+    needs: &Needs<'_>,
+    limit: Duration,
+) -> anyhow::Result<()> {
+    let checked = device::check_support().map_err(anyhow::Error::from);
+    let checked = checked.and_then(|()| match takes_readers(volume, nodes) {
+        true => read(volume, needs, limit),
+        false => Ok(()),
+    });
+    checked.with_context(|| format!("volume {} was not taken over", volume.name))
+}
+
+/// A published volume opens only at its node. An abandoned attachment would yield to the reader, after ten seconds.
+fn takes_readers(volume: &Volume, nodes: &[Node]) -> bool {
+    let is_inactive = |name: &str| {
+        nodes
+            .iter()
+            .any(|it| it.name == name && it.domain_state == DomainState::Inactive)
+    };
+    let is_abandoned = volume.service == ServiceState::Idle
+        && volume
+            .attachments
+            .iter()
+            .any(|it| !it.shared && is_inactive(&it.node));
+    volume.published.is_empty() && !is_abandoned
+}
+
+fn read(volume: &Volume, needs: &Needs<'_>, limit: Duration) -> anyhow::Result<()> {
+    let tls = needs.home.configured.as_ref().map(|it| it.tls.clone());
+    // Every node forwards a reader without being asked.
+    let places = needs.places.iter().map(|it| Place {
+        forwarding: Forwarding::Never,
+        ..it.clone()
+    });
+    let places = Arc::new(Mutex::new(places.collect()));
+    let mut route = Route::new(
+        format!("{}?shared", volume.name),
+        tls,
+        places,
+        Box::new(drop),
+    );
+    let (mut link, export) = persist(limit, || {
+        let (mut link, export) = process::open(&mut route)?;
+        let read = (link.socket().set_read_timeout(Some(READ_WITHIN)))
+            .and_then(|()| nbd::read(&mut link, 0, &mut [0; 4096]));
+        match read {
+            Err(error) if error.kind() == ErrorKind::TimedOut => Err(Setback::NotYet(format!(
+                "it does not answer reads: see domain-ctl explain volume {}",
+                volume.name
+            ))),
+            // A bad block does not stop an attachment.
+            Ok(()) | Err(_) => Ok((link, export)),
+        }
+    })?;
+    let unlocks = needs.key.map_or(Ok(()), |key| {
+        let read = |offset, into: &mut [u8]| nbd::read(&mut link, offset, into);
+        luks::check_key(key, export.bytes, needs.may_format, read)
+    });
+    nbd::leave(&mut link);
+    unlocks.map_err(|error| anyhow!("it can't be unlocked: {error:#}"))
+}
