@@ -15,6 +15,7 @@ pub mod dead_disks;
 mod deletions;
 mod diskless;
 mod domains;
+mod entry;
 mod evacuation;
 mod events;
 mod export;

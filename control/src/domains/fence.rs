@@ -199,6 +199,9 @@ impl Fence {
             ));
         }
         let is_forwarded = |volume: &VolumeRecord| {
+            if catalog.level >= isthmus_catalog::Level::FOURTH {
+                return true;
+            }
             let mut nodes = catalog.nodes.iter();
             // What such a node says of itself does not count: what it sent before may be on its way.
             let is_shared = |id| volume.attachments.get(id).is_some_and(|it| it.shared);

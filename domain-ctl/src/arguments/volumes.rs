@@ -294,7 +294,7 @@ pub enum Set {
 /// What to move.
 #[derive(Debug, Subcommand)]
 pub enum Move {
-    /// A volume's primary; its clients are disconnected and reconnect at the target
+    /// A volume's primary; its clients are disconnected, and can reconnect at any node
     #[command(after_help = "Example:\n  domain-ctl relocate volume vm1 --to site-b --wait")]
     Volume {
         /// The volume's name

@@ -1,10 +1,11 @@
 //! The data path of a data node: the host's loop, its way to kvdb and to peers, and the NBD exports.
 //!
 //! Modules in reading order: `inputs` (everything that reaches the host), `host_loop` (its loop), `outputs` (what it
-//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `taking` (forwarded clients), `throttles` (I/O limits), `cache` (whether held writes survived a restart), `freezes` and `report` (what it says about itself).
+//! wants done outside), `questions` and `proposals` (kvdb), `exports` and `images` (NBD), `entry` (serving or forwarding), `taking` (forwarded clients), `rivals` (second writers), `throttles` (I/O limits), `cache` (whether held writes survived a restart), `freezes` and `report` (what it says about itself).
 
 mod attachments;
 mod cache;
+mod entry;
 mod exports;
 mod freezes;
 mod host_loop;
@@ -14,6 +15,7 @@ mod outputs;
 mod proposals;
 mod questions;
 mod report;
+mod rivals;
 mod taking;
 mod throttles;
 
@@ -249,14 +251,7 @@ impl Replicas {
         };
         let taker = server.as_ref().map(|server| {
             let (kvdb, inputs) = (kvdb.clone(), inputs.clone());
-            Taker::new(
-                life.node,
-                kvdb,
-                inputs,
-                server.adopter(),
-                outlet.clone(),
-                images,
-            )
+            Taker::new(kvdb, inputs, server.adopter(), outlet.clone(), images)
         });
         Ok(Replicas {
             inputs,

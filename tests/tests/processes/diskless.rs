@@ -47,6 +47,11 @@ fn cluster_with_stores() -> Cluster {
     cluster
 }
 
+fn relocate(cluster: &Cluster, load: &Load, to: Node) {
+    cluster.done(&["relocate", "volume", DEMO, "--to", to.domain(), "--wait"]);
+    load.until_more(100, SOON);
+}
+
 /// A load of clients that come to a diskless node, and come again.
 #[track_caller]
 fn load_at_worker(cluster: &Cluster, worker: usize, history: &Shared, seed: u64) -> Load {
@@ -116,13 +121,14 @@ fn who_comes_to_another_diskless_node_is_refused_unless_it_shares_the_volume() {
     let mut alone = verify::open(&cluster.worker_nbd(AT_A), DEMO, SOON);
     until_refused(&cluster, AT_B, "open it as demo?shared");
     let mut shares = verify::open(&cluster.worker_nbd(AT_B), &shared, SOON);
-    // Beside the first one: at its own node, and at the primary.
-    let beside = [cluster.worker_nbd(AT_A), cluster.nbd(Node::A1)];
-    let beside = beside.map(|endpoint| verify::open(&endpoint, DEMO, SOON));
+    // Beside the first one: at its own node, but not at the primary.
+    let beside = verify::open(&cluster.worker_nbd(AT_A), DEMO, SOON);
+    let said = Session::open(&cluster.nbd(Node::A1), DEMO).unwrap_err();
+    assert!(said.to_string().contains("demo?shared"), "{said}");
     for session in [&mut alone, &mut shares] {
         session.write(0, &[7; 4096]).expect("both are served");
     }
-    for session in beside.into_iter().chain([shares, alone]) {
+    for session in [beside, shares, alone] {
         session.close();
     }
     // Once the others have left, it is alone.
@@ -211,8 +217,8 @@ fn a_diskless_node_that_is_killed_holds_nobody_up() {
 fn clients_of_a_diskless_node_follow_a_failover_and_those_of_an_inactive_site_are_refused() {
     let mut cluster = cluster();
     let history = history(3);
-    let first = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
     let load = load_at_worker(&cluster, AT_B, &history, 4);
+    relocate(&cluster, &load, Node::A1);
     assert_eq!(
         primary(&cluster).as_deref(),
         Some("a1"),
@@ -220,11 +226,11 @@ fn clients_of_a_diskless_node_follow_a_failover_and_those_of_an_inactive_site_ar
     );
     let shared = format!("{DEMO}?shared");
     let mut refused = verify::open(&cluster.worker_nbd(AT_A), &shared, SOON);
-    first.close();
+    let reconnections = load.reconnections();
     cluster.kill(Node::A1);
     cluster.deactivate(Node::A1);
     load.until_more(200, SOON);
-    assert!(load.reconnections() > 0);
+    assert!(load.reconnections() > reconnections);
     assert_eq!(primary(&cluster).as_deref(), Some("b1"));
     // The domain of the other one serves nothing, though it runs and reaches the primary.
     let mut sector = [0; 512];
@@ -253,8 +259,9 @@ fn a_site_is_deactivated_while_its_node_without_a_replica_has_clients_at_the_oth
 
 fn deactivate_under_forwarded_load(cluster: &Cluster) {
     let history = history(4);
-    let kept = verify::open(&cluster.nbd(Node::B1), DEMO, SOON);
     let load = load_at_worker(cluster, AT_A, &history, 5);
+    relocate(cluster, &load, Node::B1);
+    let kept = verify::open(&cluster.nbd(Node::B1), &format!("{DEMO}?shared"), SOON);
     assert_eq!(primary(cluster).as_deref(), Some("b1"));
     cluster.deactivate(Node::A1);
     // It is proven that nothing of the domain is served: the primary at the other site takes none of its requests.
@@ -270,7 +277,7 @@ fn deactivate_under_forwarded_load(cluster: &Cluster) {
 }
 
 #[test]
-fn a_node_that_gets_a_replica_under_load_forwards_no_more() {
+fn a_node_that_gets_a_replica_under_load_keeps_its_clients() {
     let cluster = cluster_with_stores();
     let history = history(7);
     let load = load_at_worker(&cluster, AT_A, &history, 8);
@@ -278,8 +285,7 @@ fn a_node_that_gets_a_replica_under_load_forwards_no_more() {
     cluster.done(&["add", "replica", "volume", DEMO, "--node", &name]);
     cluster.until_in_sync(SOON);
     load.until_more(100, SOON);
-    assert!(load.reconnections() > 0, "it was sent away once");
-    assert_eq!(primary(&cluster), Some(name), "its clients are its own");
+    assert_eq!(load.reconnections(), 0);
     assert_eq!(load.finish().refused, 0);
     check_at_worker(&cluster, AT_B, &history);
 }
@@ -290,8 +296,7 @@ fn a_volume_moves_under_the_load_of_a_diskless_node() {
     let history = history(5);
     let load = load_at_worker(&cluster, AT_A, &history, 6);
     for to in [Node::B1, Node::A1] {
-        cluster.done(&["relocate", "volume", DEMO, "--to", to.domain(), "--wait"]);
-        load.until_more(100, SOON);
+        relocate(&cluster, &load, to);
         assert_eq!(primary(&cluster).as_deref(), Some(to.name()));
         wait_until("the move is over", SOON, || {
             let volume = cluster.volume(DEMO)?;

@@ -1,4 +1,4 @@
-//! The volumes of which a node holds no replica as its exports.
+//! The volumes that other nodes serve, as exports of this one.
 
 mod images;
 
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::export_name::entries;
 use crate::export_name::info;
@@ -28,6 +28,8 @@ use crate::export_name::{self, Found, Manner, check_gate, snapshot_of};
 
 /// How often a client is forwarded anew because the two nodes did not know of the same epoch, or the other one went away meanwhile.
 const TRIES_MAX: usize = 40;
+/// No new try begins after so long: one can take seconds if a machine is lost.
+const TRYING_MAX: Duration = Duration::from_secs(3);
 /// How long news of the catalog are waited for before the next of these tries.
 const NEWS_WITHIN: Duration = Duration::from_millis(50);
 /// How long a place may take to answer: longer than a promotion may take there.
@@ -154,6 +156,19 @@ impl ForwardedExports {
         Err(not_there.unwrap_or_else(nobody))
     }
 
+    /// Returns when the primary of `record` has left the in-sync set. Its machine may be gone, and never answer.
+    async fn primary_is_dropped(&self, volume: VolumeId, record: &VolumeRecord) {
+        let is_dropped = |catalog: &Arc<Catalog>| {
+            let now = catalog
+                .volumes
+                .get(&volume)
+                .filter(|it| it.epoch != record.epoch);
+            (now.zip(record.primary)).is_some_and(|(now, primary)| !now.in_sync.contains(&primary))
+        };
+        // The sender is a field of `self`, so it lasts.
+        let _ = self.catalogs.subscribe().wait_for(is_dropped).await;
+    }
+
     async fn ask(
         &self,
         place: NodeId,
@@ -261,7 +276,7 @@ impl Exports for ForwardedExports {
                 return self.open_image(name, client).await;
             }
             let mut news = self.catalogs.subscribe();
-            let mut tries = 0;
+            let (mut tries, begun) = (0, Instant::now());
             let mut comer = self.comer(client)?;
             loop {
                 let catalog = news.borrow_and_update().clone();
@@ -272,7 +287,14 @@ impl Exports for ForwardedExports {
                 } = find(&catalog, self.me, name)?;
                 comer.manner = manner;
                 tries += 1;
-                let (reason, last) = match self.forward(&catalog, (volume, record), &comer).await {
+                let forwarded = tokio::select! {
+                    forwarded = self.forward(&catalog, (volume, record), &comer) => forwarded,
+                    () = self.primary_is_dropped(volume, record) => {
+                        Err(NotThere::OtherEpoch("the volume's primary has just been lost".to_owned()))
+                    }
+                };
+                let is_over = tries >= TRIES_MAX || begun.elapsed() >= TRYING_MAX;
+                let (reason, last) = match forwarded {
                     Ok((place, info, tunnel)) => {
                         // The domain may have been deactivated before the client had its place, from which it is told.
                         find(&self.newest(), self.me, name)?;
@@ -285,10 +307,8 @@ impl Exports for ForwardedExports {
                         return Ok(export);
                     }
                     Err(NotThere::Told(reason)) => (reason, true),
-                    Err(NotThere::OtherEpoch(why)) => (why, tries >= TRIES_MAX),
-                    Err(NotThere::Unreached(why)) => {
-                        (unreached(&catalog, record, &why), tries >= TRIES_MAX)
-                    }
+                    Err(NotThere::OtherEpoch(why)) => (why, is_over),
+                    Err(NotThere::Unreached(why)) => (unreached(&catalog, record, &why), is_over),
                 };
                 if last {
                     return Err(Refusal {

@@ -25,7 +25,7 @@ impl HostLoop {
     /// The error for a refused client. If an abandoned attachment is in its way, asks kvdb to end that.
     pub(super) fn deny(&mut self, volume: VolumeId, denial: Denial) -> AttachError {
         let Some(attachment) = denial.yields else {
-            return AttachError::Client(ClientError::NotServed(denial.reason));
+            return AttachError::Denied(ClientError::NotServed(denial.reason));
         };
         let command = Command::Volume(VolumeCommand::Detach { volume, attachment });
         self.proposals.push(Topic::Attachment(volume), command);

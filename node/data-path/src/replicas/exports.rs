@@ -1,7 +1,8 @@
 //! Volumes as NBD exports: the export's name is the volume's.
 
+use super::entry;
 use super::images::Images;
-use super::inputs::{AttachError, Attached, Client, Inputs, Served, Ticket};
+use super::inputs::{AttachError, Attached, Client, Inputs, Ticket};
 use crate::export_name;
 use crate::export_name::Manner;
 use crate::export_name::entries;
@@ -9,7 +10,7 @@ use crate::export_name::info;
 use crate::export_name::snapshot_of;
 use crate::forwarding::ForwardedExports;
 use isthmus_catalog::Catalog;
-use isthmus_engine::{BLOCK_BYTES, NodeId, VolumeId};
+use isthmus_engine::{BLOCK_BYTES, Epoch, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_host::writers::{Access, Applicant};
 use isthmus_kvdb::Kvdb;
@@ -28,15 +29,6 @@ pub struct NodeExports {
     inputs: Inputs,
     forwarded: Arc<ForwardedExports>,
     images: Images,
-}
-
-/// A volume that was asked for by name.
-struct Found {
-    volume: VolumeId,
-    info: ExportInfo,
-    /// Whether this node holds a replica.
-    is_held: bool,
-    manner: Manner,
 }
 
 impl NodeExports {
@@ -64,43 +56,94 @@ impl NodeExports {
         })
     }
 
-    fn find(&self, name: &str) -> Result<Found, Refusal> {
-        let catalog = self.catalog();
+    /// Opens the replica here, or forwards the client, in the order that [`entry`] gives.
+    async fn open_volume(
+        &self,
+        name: &str,
+        client: &Connection,
+    ) -> Result<Arc<dyn Export>, Refusal> {
+        let (catalog, me) = (self.catalog(), self.node);
         let found = export_name::find(&catalog, name)?;
-        Ok(Found {
-            volume: found.volume,
-            info: info(found.record),
-            is_held: found.record.replicas.contains(&self.node),
-            manner: found.manner,
+        let (volume, info, manner) = (found.volume, info(found.record), found.manner);
+        if !found.record.replicas.contains(&me) {
+            return self.forwarded.open(name, client.clone()).await;
+        }
+        let may_forward = entry::may_forward(&catalog, manner, export_name::wants_forwarding(name));
+        let mut forwarding_error = None;
+        if may_forward && entry::forwards_first(found.record, me) {
+            match self.forwarded.open(name, client.clone()).await {
+                // The primary may be gone, and this replica may take over.
+                Err(refusal) => forwarding_error = Some(refusal),
+                export => return export,
+            }
+        }
+        let error = match self.open_here(volume, info, manner, client).await? {
+            Ok(export) => return Ok(export),
+            Err(error) => error,
+        };
+        let catalog = self.catalog();
+        let record = catalog.volumes.get(&volume);
+        if !record.is_some_and(|it| entry::forwards_after(it, me, may_forward, &error)) {
+            let way = self.way_to_primary(volume, &client.machine());
+            return Err(policy(format!("{error}{}", way.unwrap_or_default())));
+        }
+        let forwarded = match forwarding_error {
+            Some(refusal) => Err(refusal),
+            None => self.forwarded.open(name, client.clone()).await,
+        };
+        forwarded.map_err(|refusal| match error {
+            AttachError::Unusable(_) => Refusal {
+                message: format!("{error}; forwarding failed too: {}", refusal.message),
+                ..refusal
+            },
+            _ => refusal,
         })
     }
 
-    /// Whether to forward a client that the replica here has refused. The client of a published volume can connect nowhere else, so it
-    /// is forwarded during a resync too.
-    fn forwards_after(&self, volume: VolumeId, error: &AttachError) -> bool {
-        let catalog = self.catalog();
-        catalog.volumes.get(&volume).is_some_and(|record| {
-            let mut members = record.in_sync.iter();
-            match error {
-                AttachError::Unusable(_) => members.any(|it| it.node != self.node),
-                _ => {
-                    record.published.is_some_and(|it| it.node == self.node)
-                        && members.all(|it| it.node != self.node)
-                }
+    /// The inner error is the replica's refusal, after which another node may serve the client.
+    async fn open_here(
+        &self,
+        volume: VolumeId,
+        info: ExportInfo,
+        manner: Manner,
+        client: &Connection,
+    ) -> Result<Result<Arc<dyn Export>, AttachError>, Refusal> {
+        let applicant = Applicant {
+            came_to: self.node,
+            address: export_name::address_of(&client.machine()),
+            manner,
+        };
+        let opening = Client::new(client.clone(), applicant);
+        let served = match self.inputs.attach(volume, opening, None).await {
+            Some(Ok(served)) => served,
+            Some(Err(error)) => return Ok(Err(error)),
+            None => {
+                return Err(Refusal {
+                    kind: RefusalKind::Shutdown,
+                    message: "this node is stopping".into(),
+                });
             }
-        })
+        };
+        served.succeeds.await;
+        served.rivals.check().await.map_err(policy)?;
+        // It may have grown while the client waited, and kvdb's news come to the host by other ways, too.
+        let info = ExportInfo {
+            bytes: served.bytes,
+            read_only: served.access == Access::Read,
+            ..info
+        };
+        Ok(Ok(Arc::new(VolumeExport {
+            info,
+            attached: served.attached,
+            fenced: None,
+        })))
     }
 
-    /// Whether another node is the volume's primary, or will have to be.
-    fn is_served_elsewhere(&self, volume: VolumeId) -> bool {
+    /// The volume's epoch and the target of its move.
+    fn configuration(&self, name: &str) -> Option<(Epoch, Option<NodeId>)> {
         let catalog = self.catalog();
-        catalog.volumes.get(&volume).is_some_and(|record| {
-            let goal = record.relocation.map(|it| it.to);
-            match goal.or(record.primary.map(|it| it.node)) {
-                Some(node) => node != self.node,
-                None => record.in_sync.iter().all(|it| it.node != self.node),
-            }
-        })
+        let (_, record) = catalog.volumes.named(export_name::volume_of(name))?;
+        Some((record.epoch, record.relocation.map(|it| it.to)))
     }
 
     /// What to add to a refusal, if another node is the volume's primary: where a client on `machine` reaches that one without TLS.
@@ -131,7 +174,7 @@ impl Exports for NodeExports {
             if snapshot_of(name).is_some() {
                 return self.images.find(name).await.map(|(_, image)| image.info);
             }
-            self.find(name).map(|found| found.info)
+            export_name::find(&self.catalog(), name).map(|found| info(found.record))
         })
     }
 
@@ -148,77 +191,22 @@ impl Exports for NodeExports {
                 }
                 return self.images.open(&catalog, image, self.node, client).await;
             }
-            let Found {
-                volume,
-                info,
-                is_held,
-                manner,
-            } = self.find(name)?;
-            if !is_held {
-                let forwarded = self.forwarded.open(name, client.clone()).await;
-                // A client can reconnect before this node has heard of its new replica.
-                if !self.find(name).is_ok_and(|now| now.is_held) {
-                    return forwarded;
+            // QEMU waits a second after a refusal, so one that a change of the primary has overtaken is not passed on.
+            let before = self.configuration(name);
+            match self.open_volume(name, &client).await {
+                Err(_) if self.configuration(name) != before => {
+                    self.open_volume(name, &client).await
                 }
-            }
-            // If that fails, the primary may be gone, and this replica may take over.
-            if export_name::wants_forwarding(name)
-                && self.is_served_elsewhere(volume)
-                && let Ok(export) = self.forwarded.open(name, client.clone()).await
-            {
-                return Ok(export);
-            }
-            let machine = client.machine();
-            let opening = Client {
-                connection: client.clone(),
-                applicant: Applicant {
-                    came_to: self.node,
-                    address: export_name::address_of(&machine),
-                    manner,
-                },
-            };
-            match self.inputs.attach(volume, opening, None).await {
-                Some(Ok(Served {
-                    access,
-                    bytes,
-                    attached,
-                    succeeds,
-                    ..
-                })) => {
-                    succeeds.await;
-                    // It may have grown while the client waited, and kvdb's news come to the host by other ways, too.
-                    let info = ExportInfo {
-                        bytes,
-                        read_only: access == Access::Read,
-                        ..info
-                    };
-                    let export: Arc<dyn Export> = Arc::new(VolumeExport {
-                        info,
-                        attached,
-                        fenced: None,
-                    });
-                    Ok(export)
-                }
-                Some(Err(error)) if self.forwards_after(volume, &error) => {
-                    let forwarded = self.forwarded.open(name, client).await;
-                    forwarded.map_err(|refusal| Refusal {
-                        message: format!("{error}; forwarding failed too: {}", refusal.message),
-                        ..refusal
-                    })
-                }
-                Some(Err(error)) => Err(Refusal {
-                    kind: RefusalKind::Policy,
-                    message: format!(
-                        "{error}{}",
-                        self.way_to_primary(volume, &machine).unwrap_or_default()
-                    ),
-                }),
-                None => Err(Refusal {
-                    kind: RefusalKind::Shutdown,
-                    message: "this node is stopping".into(),
-                }),
+                opened => opened,
             }
         })
+    }
+}
+
+fn policy(message: String) -> Refusal {
+    Refusal {
+        kind: RefusalKind::Policy,
+        message,
     }
 }
 

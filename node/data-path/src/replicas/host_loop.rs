@@ -306,11 +306,11 @@ impl HostLoop {
             Input::Catalog(catalog) if catalog.revision < self.catalog.revision => {}
             Input::Catalog(catalog) => {
                 let concerned = catalog.difference(&self.catalog);
-                let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
+                self.catalog = Arc::clone(&catalog);
                 self.host.on_catalog(now, catalog, outputs);
                 self.evict_writers(now, &concerned);
                 self.throttles.on_catalog(&self.catalog, &concerned);
-                self.send_away_who_is_not_let_in(concerned, &before);
+                self.send_away_who_is_not_let_in(concerned);
             }
             Input::Answer { topic, done } => {
                 self.proposals.on_answer();

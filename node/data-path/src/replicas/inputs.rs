@@ -1,6 +1,7 @@
 //! Everything that reaches the host's loop.
 
 use super::proposals::Topic;
+use super::rivals::Rivals;
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
@@ -13,6 +14,7 @@ use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
 use isthmus_transport::{Lane, SessionId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -110,6 +112,18 @@ pub enum Input {
 pub struct Client {
     pub connection: Connection,
     pub applicant: Applicant,
+    /// Set once it is known to have no [`Rivals`].
+    pub is_admitted: Arc<AtomicBool>,
+}
+
+impl Client {
+    pub fn new(connection: Connection, applicant: Applicant) -> Client {
+        Client {
+            connection,
+            applicant,
+            is_admitted: Arc::default(),
+        }
+    }
 }
 
 /// What comes of a client that opens a volume.
@@ -127,8 +141,8 @@ pub struct Served {
     pub attached: Attached,
     /// Done once the client may be answered anything: none of the others, if they died, then comes after it.
     pub succeeds: BoxFuture<'static, ()>,
-    /// The others that are attached, and the node to which each came.
-    pub others: Vec<(NodeId, Connection)>,
+    /// The other clients, if this one must not write beside those of another node.
+    pub rivals: Rivals,
 }
 
 /// A client that is attached, for as long as this is kept: dropped, wherever that happens on its way to the client's connection, it detaches
@@ -185,6 +199,9 @@ pub enum AttachError {
     /// The replica here is missing, unable or stopped. Another one may serve.
     #[error("{0}")]
     Unusable(ClientError),
+    /// The volume's owner keeps this client out, at every node.
+    #[error("{0}")]
+    Denied(ClientError),
     /// kvdb has been asked to end an abandoned attachment: try again in a moment.
     #[error("{0}")]
     Yielding(String),

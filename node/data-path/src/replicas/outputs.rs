@@ -3,14 +3,15 @@
 use super::host_loop::HostLoop;
 use super::inputs::{AttachError, Attached, Client, Served, Ticket, answer};
 use super::proposals::Topic;
+use super::rivals::Rivals;
 use crate::clock;
 use crate::clock::now_ms;
 use crate::counters;
-use isthmus_catalog::{Catalog, Concerned};
+use isthmus_catalog::Concerned;
 use isthmus_engine::{Epoch, NodeId, VolumeId};
 use isthmus_host::writers::Access;
 use isthmus_host::{ClientError, Lane, Outcome, OutgoingFrame};
-use isthmus_nbd::{Connection, succeed};
+use isthmus_nbd::succeed;
 
 /// With so many bytes of resyncs on their way to a peer, no more is read for it. What is read already fits into the transport's queue as well.
 const CROWDED_BYTES: usize = 16 << 20;
@@ -102,8 +103,7 @@ impl HostLoop {
     }
 
     /// Closes the connections of deleted volumes, and of clients that other nodes forward and may forward no more (I8).
-    /// A node that has just got a replica serves its clients itself, except those of a publication, which can't go elsewhere meanwhile.
-    pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned, before: &Catalog) {
+    pub(super) fn send_away_who_is_not_let_in(&self, concerned: Concerned) {
         let volumes = match concerned {
             Concerned::Volumes(volumes) => volumes,
             Concerned::All => self.clients.keys().copied().collect(),
@@ -111,15 +111,9 @@ impl HostLoop {
         for volume in &volumes {
             for client in self.clients_of(*volume) {
                 let came_to = client.applicant.came_to;
-                let holds = |catalog: &Catalog| {
-                    (catalog.volumes.get(volume)).is_some_and(|it| it.replicas.contains(&came_to))
-                };
-                let is_published = self.catalog.published(*volume).is_some();
                 if self.catalog.is_deleted(*volume) {
                     client.connection.close(DELETED);
-                } else if !self.is_welcome(*volume, came_to)
-                    || (holds(&self.catalog) && !holds(before) && !is_published)
-                {
+                } else if !self.is_welcome(*volume, came_to) {
                     client.connection.close(self.unwelcome(came_to));
                 }
             }
@@ -231,11 +225,12 @@ impl HostLoop {
                 let number = client.connection.number();
                 // The catalog that forbids it may have come in the same round, behind the request to be let in.
                 let admitted = self.admit(volume, &client);
-                let others: Vec<(NodeId, Connection)> = self
+                let (me, others) = (self.host.me().node, self.clients_of(volume));
+                let rivals = Rivals::of(&self.catalog, me, volume, &client, others);
+                let doubted = self
                     .clients_of(volume)
-                    .map(|other| (other.applicant.came_to, other.connection.clone()))
+                    .map(|it| it.connection.clone())
                     .collect();
-                let doubted = others.iter().map(|(_, other)| other.clone()).collect();
                 let succeeds = Box::pin(succeed(client.connection.clone(), doubted));
                 let throttle = self.throttles.of(&self.catalog, volume);
                 // Whoever of the two ends has it last detaches the client.
@@ -255,7 +250,7 @@ impl HostLoop {
                         }),
                         attached,
                         succeeds,
-                        others,
+                        rivals,
                     }),
                 };
                 // The client may have gone.

@@ -24,10 +24,6 @@ use tokio::time::timeout;
 /// How long the peer may take for each thing that it has to say before its client's requests.
 const SAID_WITHIN: Duration = Duration::from_secs(10);
 
-/// How long one that comes waits to hear whether a client that came to another node lives. While I/O is frozen replies don't tell; that one's node does, once it has waited
-/// for them ([`isthmus_nbd::Limits::drain`], 5 s).
-const TOLD_WITHIN: Duration = Duration::from_secs(8);
-
 /// Takes clients that other nodes forward.
 pub struct Taker {
     way: Way,
@@ -37,7 +33,6 @@ pub struct Taker {
 /// The way to whom a client has to do with.
 #[derive(Clone)]
 struct Way {
-    me: NodeId,
     kvdb: Kvdb,
     inputs: Inputs,
     outlet: Outlet,
@@ -48,9 +43,8 @@ struct Way {
 type Refused = (RefusedKind, String);
 
 impl Taker {
-    /// Takes them at `me` for the host behind `inputs` and the server of `adopter`, and asks after them by `outlet`.
+    /// Takes them for the host behind `inputs` and the server of `adopter`, and asks after them by `outlet`.
     pub fn new(
-        me: NodeId,
         kvdb: Kvdb,
         inputs: Inputs,
         adopter: Adopter,
@@ -58,7 +52,6 @@ impl Taker {
         images: Images,
     ) -> Taker {
         let way = Way {
-            me,
             kvdb,
             inputs,
             outlet,
@@ -191,10 +184,7 @@ async fn attach(
     (applicant, forwarded_in): (Applicant, Epoch),
     client: Connection,
 ) -> Result<(Arc<dyn Export>, Epoch), Refused> {
-    let opening = Client {
-        connection: client.clone(),
-        applicant,
-    };
+    let opening = Client::new(client.clone(), applicant);
     let served = match way.inputs.attach(volume, opening, Some(forwarded_in)).await {
         Some(Ok(served)) => served,
         Some(Err(error)) => {
@@ -202,9 +192,14 @@ async fn attach(
                 AttachError::OtherEpoch { .. } | AttachError::Unusable(ClientError::NoReplica) => {
                     RefusedKind::OtherEpoch
                 }
-                AttachError::Client(_) | AttachError::Unusable(_) | AttachError::Yielding(_) => {
-                    RefusedKind::Told
+                // The forwarding node tries again, at the move's target.
+                AttachError::Client(_) if way.kvdb.catalog().relocation(volume).is_some() => {
+                    RefusedKind::OtherEpoch
                 }
+                AttachError::Client(_)
+                | AttachError::Unusable(_)
+                | AttachError::Denied(_)
+                | AttachError::Yielding(_) => RefusedKind::Told,
             };
             return Err((kind, error.to_string()));
         }
@@ -216,21 +211,15 @@ async fn attach(
         access,
         attached,
         succeeds,
-        others,
+        rivals,
     } = served;
     succeeds.await;
     let catalog = way.kvdb.catalog();
     let record = catalog.volumes.get(&volume);
-    if applicant.manner == Manner::Alone
-        && let Some(node) = rival(&client, [way.me, applicant.came_to], &others).await
-    {
-        let name = record.map_or_else(|| volume.to_string(), |record| record.name.clone());
-        let node = catalog.node_name(node);
-        let reason = format!(
-            "volume {name} is in use by a client connected to {node}. Two uncoordinated clients would corrupt it, so disconnect that one first. If both are designed to share a disk, open it as {name}?shared"
-        );
-        return Err((RefusedKind::Told, reason));
-    }
+    rivals
+        .check()
+        .await
+        .map_err(|reason| (RefusedKind::Told, reason))?;
     let known = record.map(info);
     let info = ExportInfo {
         bytes,
@@ -239,25 +228,6 @@ async fn attach(
     };
     let export = VolumeExport::forwarded(info, attached, client);
     Ok((Arc::new(export), epoch))
-}
-
-/// The node of a living client that came to neither of these nodes: beside it, one that believes to be alone is not let in. Whose machine has a client already may
-/// have more.
-async fn rival(
-    client: &Connection,
-    not_further: [NodeId; 2],
-    others: &[(NodeId, Connection)],
-) -> Option<NodeId> {
-    let machine = client.machine();
-    if others.iter().any(|(_, other)| other.machine() == machine) {
-        return None;
-    }
-    for (node, other) in others {
-        if !not_further.contains(node) && other.lives(TOLD_WITHIN).await {
-            return Some(*node);
-        }
-    }
-    None
 }
 
 /// A volume that kvdb does not know here: it has just been deleted, or the host heard of it by another way.
