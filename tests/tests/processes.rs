@@ -26,6 +26,7 @@ mod installing;
 mod intake;
 mod jobs;
 mod kubectl;
+mod libvirt;
 mod limits;
 mod machines;
 mod members;

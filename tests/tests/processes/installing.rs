@@ -82,7 +82,7 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
     }
 }
 
-fn build_packages(folder: &Path) {
+pub fn build_packages(folder: &Path) {
     let (script, program) = (workspace().join("deploy/package/build"), isthmusd());
     let binaries = program.parent().unwrap().to_str().unwrap();
     tool::run(
