@@ -204,7 +204,7 @@ fn claim(
             key,
             may_format: !wanted.shared && !wanted.read_only,
         };
-        take_over::check(&before, &nodes, &needs, left(end))?;
+        take_over::check(admin, name, &needs, left(end))?;
     }
     let asked = AttachVolume {
         replaces: lost(wanted, admin, &node, &before, &nodes),

@@ -2,6 +2,7 @@
 //!
 //! The cluster checks that the volume can be served. This checks the rest: the kernel, the way to the primary, and the key.
 
+use super::admin::Admin;
 use super::home::Home;
 use super::patience::{Setback, persist};
 use super::process;
@@ -28,18 +29,10 @@ pub struct Needs<'a> {
 }
 
 /// Opens the volume as a reader beside its holders, waiting up to `limit`.
-pub fn check(
-    volume: &Volume,
-    nodes: &[Node],
-    needs: &Needs<'_>,
-    limit: Duration,
-) -> anyhow::Result<()> {
+pub fn check(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> anyhow::Result<()> {
     let checked = device::check_support().map_err(anyhow::Error::from);
-    let checked = checked.and_then(|()| match takes_readers(volume, nodes) {
-        true => read(volume, needs, limit),
-        false => Ok(()),
-    });
-    checked.with_context(|| format!("volume {} was not taken over", volume.name))
+    let checked = checked.and_then(|()| read(admin, name, needs, limit));
+    checked.with_context(|| format!("volume {name} was not taken over"))
 }
 
 /// A published volume opens only at its node. An abandoned attachment would yield to the reader, after ten seconds.
@@ -57,7 +50,7 @@ fn takes_readers(volume: &Volume, nodes: &[Node]) -> bool {
     volume.published.is_empty() && !is_abandoned
 }
 
-fn read(volume: &Volume, needs: &Needs<'_>, limit: Duration) -> anyhow::Result<()> {
+fn read(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> anyhow::Result<()> {
     let tls = needs.home.configured.as_ref().map(|it| it.tls.clone());
     // Every node forwards a reader without being asked.
     let places = needs.places.iter().map(|it| Place {
@@ -65,25 +58,26 @@ fn read(volume: &Volume, needs: &Needs<'_>, limit: Duration) -> anyhow::Result<(
         ..it.clone()
     });
     let places = Arc::new(Mutex::new(places.collect()));
-    let mut route = Route::new(
-        format!("{}?shared", volume.name),
-        tls,
-        places,
-        Box::new(drop),
-    );
-    let (mut link, export) = persist(limit, || {
+    let mut route = Route::new(format!("{name}?shared"), tls, places, Box::new(drop));
+    let opened = persist(limit, || {
+        // The holder's site may be deactivated during the wait.
+        if !takes_readers(&admin.volume(name)?, &admin.nodes()?) {
+            return Ok(None);
+        }
         let (mut link, export) = process::open(&mut route)?;
         let read = (link.socket().set_read_timeout(Some(READ_WITHIN)))
             .and_then(|()| nbd::read(&mut link, 0, &mut [0; 4096]));
         match read {
             Err(error) if error.kind() == ErrorKind::TimedOut => Err(Setback::NotYet(format!(
-                "it does not answer reads: see domain-ctl explain volume {}",
-                volume.name
+                "it does not answer reads: see domain-ctl explain volume {name}"
             ))),
             // A bad block does not stop an attachment.
-            Ok(()) | Err(_) => Ok((link, export)),
+            Ok(()) | Err(_) => Ok(Some((link, export))),
         }
     })?;
+    let Some((mut link, export)) = opened else {
+        return Ok(());
+    };
     let unlocks = needs.key.map_or(Ok(()), |key| {
         let read = |offset, into: &mut [u8]| nbd::read(&mut link, offset, into);
         luks::check_key(key, export.bytes, needs.may_format, read)
