@@ -34,6 +34,7 @@ mod moves;
 mod nbds;
 mod open_files;
 mod operating;
+mod pacemaker;
 mod parts;
 mod paths;
 mod quickstart;
