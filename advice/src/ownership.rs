@@ -63,15 +63,23 @@ pub fn attachment(
     }
     // While another holder stays, the catalog decides.
     let is_free = others().all(|it| replaces.contains(&it.id)) && record.published.is_none();
-    let expects_others = shared && record.attachments.values().all(|it| it.shared);
+    let is_evicted = record.ownership.evicted.contains(&Owner::Machine(node));
+    let expects_others = shared
+        && (wanted.hand_over || !is_evicted)
+        && record.attachments.values().all(|it| it.shared);
     if is_free
         && !wanted.force
         && !expects_others
         && let Some(error) = in_use(facts, volume, record)
     {
-        return Err(Rejection::conflict(error.next(
-            "disconnect them first; if all are designed to share a disk, attach it with --shared",
-        )));
+        let flags = if is_evicted {
+            "--shared --hand-over"
+        } else {
+            "--shared"
+        };
+        return Err(Rejection::conflict(error.next(format!(
+            "disconnect them first; if all are designed to share a disk, attach it with {flags}"
+        ))));
     }
     Ok(if wanted.force && has_owners {
         VolumeCommand::TakeOver {

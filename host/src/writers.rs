@@ -106,6 +106,7 @@ struct Permit {
     /// The attachment that waited for a confirmation then.
     unconfirmed: Option<AttachmentId>,
     has_submitted: bool,
+    has_written: bool,
 }
 
 /// The connections that one node serves, by volume and connection number.
@@ -191,6 +192,7 @@ impl Writers {
             under: record.map(tenure).unwrap_or_default(),
             unconfirmed: record.and_then(VolumeRecord::unconfirmed_attachment),
             has_submitted: false,
+            has_written: false,
         };
         self.permits.insert((volume, connection), permit);
         self.note_idleness(now, catalog, volume);
@@ -210,20 +212,26 @@ impl Writers {
         let Some(permit) = self.permits.get_mut(&key) else {
             return Submission::Refused;
         };
+        permit.has_written |= !matches!(
+            request,
+            ClientRequest::Read { .. } | ClientRequest::Status { .. } | ClientRequest::Flush
+        );
         assert!(
-            permit.access == Access::Write
-                || matches!(
-                    request,
-                    ClientRequest::Read { .. }
-                        | ClientRequest::Status { .. }
-                        | ClientRequest::Flush
-                ),
+            permit.access == Access::Write || !permit.has_written,
             "a read-only connection submits a change (I16): {permit:?}"
         );
         match std::mem::replace(&mut permit.has_submitted, true) {
             true => Submission::Next,
             false => Submission::First,
         }
+    }
+
+    /// Whether a connection counts as a writer. NBD has no read-only open, so a `?shared` one counts only once it has written.
+    #[must_use]
+    pub fn is_writer(&self, key: (VolumeId, u64)) -> bool {
+        self.permits.get(&key).is_some_and(|it| {
+            it.access == Access::Write && (it.has_written || it.applicant.manner != Manner::Shared)
+        })
     }
 
     /// Applies a new catalog. Returns the connections that it no longer allows.
@@ -388,7 +396,7 @@ pub fn access(
     if let Manner::Attachment(id) = applicant.manner {
         return match catalog.attachment(record, id) {
             AttachmentState::Valid(_) if record.is_some_and(|it| is_unconfirmed(it, id)) => Err(
-                "the machine that has the volume has not confirmed the hand-over. If it is lost, attach with --force; if version 0.3 attached its device, attach that anew".to_owned(),
+                "the machine that has the volume has not confirmed the hand-over. Check that its isthmusd runs, and that version 0.3 did not attach its device. Only if that machine is lost, attach with --force".to_owned(),
             ),
             AttachmentState::Valid(it) if it.read_only => Ok(Access::Read),
             AttachmentState::Valid(_) => Ok(Access::Write),

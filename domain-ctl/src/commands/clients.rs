@@ -5,6 +5,7 @@ use crate::commands::NOTHING_FOUND;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
 use isthmus_api::{NbdClient, VolumeQuery, endpoints};
+use std::collections::BTreeSet;
 
 const HEADERS: [&str; 7] = [
     "VOLUME", "NODE", "VIA", "ADDRESS", "HOLDER", "SHARED", "SINCE",
@@ -28,6 +29,27 @@ pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// Names the volumes whose clients are connected to one of these nodes, which are about to stop.
+pub fn warn_of_entry<'a>(client: &Client, nodes: impl Iterator<Item = &'a str>) {
+    // The command has succeeded, with or without this warning.
+    let Ok(list) = client.call(&endpoints::list_clients(&VolumeQuery::default())) else {
+        return;
+    };
+    for node in nodes {
+        let entering = list
+            .items
+            .iter()
+            .filter(|it| it.via.as_ref().unwrap_or(&it.node) == node);
+        let volumes = Vec::from_iter(BTreeSet::from_iter(entering.map(|it| it.volume.as_str())));
+        if !volumes.is_empty() {
+            output::complain(&format!(
+                "warning: clients of {} still connect through {node}. One that knows no other address, such as QEMU, has no disk while {node} is stopped: see domain-ctl get clients",
+                volumes.join(", ")
+            ));
+        }
+    }
 }
 
 fn row(client: &NbdClient) -> Vec<String> {

@@ -86,6 +86,7 @@ fn machine(client: &Client, name: &str, flags: &EvacuateFlags) -> Result<(), Fai
     if let Some(left) = plan_all()?.iter().find(|it| !it.moves.is_empty()) {
         return Err(Failure::Refused(ApiError::new(unfinished(left))));
     }
+    super::clients::warn_of_entry(client, plans.iter().map(|it| it.node.as_str()));
     output::print(&plans, |_| {
         format!(
             "Machine {name} holds no replicas. To retire it, stop it and run for each node: domain-ctl remove node NAME\n"
@@ -143,6 +144,7 @@ fn node(client: &Client, name: &str, flags: &EvacuateFlags) -> Result<(), Failur
     if let Some(blocked) = end.moves.iter().find(|it| is_blocked(it)) {
         return Err(held_up(unfinished(&end), &end, blocked));
     }
+    super::clients::warn_of_entry(client, std::iter::once(name));
     output::print(&end, |end| match &end.job {
         Some(id) if !end.moves.iter().all(is_done) => jobs::going_on(id) + "\n",
         _ => format!(

@@ -61,6 +61,7 @@ pub fn run(client: &Client, what: Maintain) -> Result<(), Failure> {
             error.because(obstacles.join("; ")).next(next),
         ));
     }
+    super::clients::warn_of_entry(client, list.items.iter().map(|it| it.node.as_str()));
     output::print(&list, |list| {
         let lines = String::from_iter(list.items.iter().map(line));
         format!("{lines}You can stop {name} now. Afterwards, run the command with --end.\n")

@@ -92,6 +92,10 @@ fn qemu_keeps_its_disk_when_the_primary_moves_and_a_second_writer_stays_out() {
     is_refused_at_b1(&cluster);
     let reader = verify::open(&cluster.nbd(B1), &format!("{DEMO}?shared"), SOON);
     is_refused_at_b1(&cluster);
+    // The reader does not keep the guest from connecting again.
+    drop(guest);
+    let mut guest = Guest::start(&cluster);
+    guest.run("write -P 0 0 64k", "wrote 65536");
     reader.close();
 
     for site in ["site-b", "site-a", "site-b"] {
@@ -111,6 +115,10 @@ fn qemu_keeps_its_disk_when_the_primary_moves_and_a_second_writer_stays_out() {
     );
     crate::processes::evacuation::add_store(&mut cluster);
     guest.works_during(&cluster, &["evacuate", "node", "a1"]);
+    let said = cluster
+        .domain_ctl(&["maintenance", "node", "a1"])
+        .complaints;
+    assert!(said.contains("demo still connect through a1"), "{said}");
     drop(guest);
 
     wait_until("the last move is over", SOON, || {

@@ -184,13 +184,18 @@ impl Catalog {
         Ok(next)
     }
 
-    /// A machine that detaches leaves the volume to the holders that stay.
+    /// A machine that detaches leaves the volume to the holders that stay. One in an inactive site may have yielded to an NBD client.
     pub(super) fn pass_on(&mut self, id: VolumeId, leaving: NodeId) -> Result<(), Refusal> {
+        let is_lost = !self.in_active_domain(leaving);
         let volume = self.volume_mut(id)?;
-        if volume.ownership.owner == Some(Owner::Machine(leaving))
-            && let Some(next) = volume.attachments.keys().next()
-        {
-            volume.ownership.owner = Some(Owner::Machine(*next));
+        if volume.ownership.owner == Some(Owner::Machine(leaving)) {
+            match volume.attachments.keys().next() {
+                Some(next) => volume.ownership.owner = Some(Owner::Machine(*next)),
+                None => volume
+                    .ownership
+                    .evicted
+                    .extend(is_lost.then_some(Owner::Machine(leaving))),
+            }
         }
         Ok(())
     }

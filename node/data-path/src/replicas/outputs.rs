@@ -225,8 +225,13 @@ impl HostLoop {
                 let number = client.connection.number();
                 // The catalog that forbids it may have come in the same round, behind the request to be let in.
                 let admitted = self.admit(volume, &client);
-                let (me, others) = (self.host.me().node, self.clients_of(volume));
-                let rivals = Rivals::of(&self.catalog, me, volume, &client, others);
+                let is_writer =
+                    |it: &&Client| self.writers.is_writer((volume, it.connection.number()));
+                let (me, writers) = (
+                    self.host.me().node,
+                    self.clients_of(volume).filter(is_writer),
+                );
+                let rivals = Rivals::of(&self.catalog, me, volume, &client, writers);
                 let doubted = self
                     .clients_of(volume)
                     .map(|it| it.connection.clone())

@@ -1,4 +1,4 @@
-//! Refuses an unshared writer while a living client uses the volume through another node (decision 31).
+//! Refuses an unshared writer while a living client writes the volume through another node (decision 31).
 
 use super::inputs::Client;
 use crate::export_name::Manner;
@@ -22,7 +22,7 @@ pub struct Rivals {
 }
 
 impl Rivals {
-    /// Those among the `others` at the primary `me`.
+    /// Those among the other writers at the primary `me`.
     pub fn of<'a>(
         catalog: &Catalog,
         me: NodeId,

@@ -54,6 +54,18 @@ fn a_shared_take_over_evicts_devices_and_nbd_clients_and_keeps_them_out() {
 }
 
 #[test]
+fn a_lost_machine_does_not_share_the_volume_with_the_nbd_client_that_replaced_it() {
+    let (cluster, volume) = cluster("yielded");
+    post_attach(&cluster, &volume, r#"{"node":"a1"}"#);
+    cluster.deactivate(A1);
+    cluster.done(&["detach", "volume", &volume, "--node", "a1", "--force"]);
+    let client = verify::open(&cluster.nbd(B1), &volume, SOON);
+    let said = post_attach(&cluster, &volume, r#"{"node":"a1","shared":true}"#);
+    assert!(said.contains("--shared --hand-over"), "{said}");
+    client.close();
+}
+
+#[test]
 fn a_take_over_that_would_fail_evicts_nobody() {
     let (mut cluster, volume) = cluster("checked");
     let [a1, b1] = ["a1", "b1"].map(|node| Machine::new(&cluster, node, &volume));
