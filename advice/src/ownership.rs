@@ -120,7 +120,11 @@ pub fn publication(
         .as_ref()
         .map(|it| parse_owner(catalog, it))
         .transpose()?;
-    if let Some(record) = catalog.volumes.get(&volume) {
+    if let Some(record) = catalog
+        .volumes
+        .get(&volume)
+        .filter(|_| catalog.in_active_domain(node))
+    {
         catalog.check_publisher(
             record,
             node,

@@ -33,6 +33,9 @@ pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
 
 /// Names the volumes whose clients are connected to one of these nodes, which are about to stop.
 pub fn warn_of_entry<'a>(client: &Client, nodes: impl Iterator<Item = &'a str>) {
+    if !output::is_for_people() {
+        return;
+    }
     // The command has succeeded, with or without this warning.
     let Ok(list) = client.call(&endpoints::list_clients(&VolumeQuery::default())) else {
         return;

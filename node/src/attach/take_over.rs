@@ -35,19 +35,15 @@ pub fn check(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> a
     checked.with_context(|| format!("volume {name} was not taken over"))
 }
 
-/// A published volume opens only at its node. An abandoned attachment would yield to the reader, after ten seconds.
-fn takes_readers(volume: &Volume, nodes: &[Node]) -> bool {
+/// Such an attachment would yield to the reader, after ten seconds.
+fn is_abandoned(volume: &Volume, nodes: &[Node]) -> bool {
     let is_inactive = |name: &str| {
         nodes
             .iter()
             .any(|it| it.name == name && it.domain_state == DomainState::Inactive)
     };
-    let is_abandoned = volume.service == ServiceState::Idle
-        && volume
-            .attachments
-            .iter()
-            .any(|it| !it.shared && is_inactive(&it.node));
-    volume.published.is_empty() && !is_abandoned
+    volume.service == ServiceState::Idle
+        && (volume.attachments.iter()).any(|it| !it.shared && is_inactive(&it.node))
 }
 
 fn read(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> anyhow::Result<()> {
@@ -61,10 +57,15 @@ fn read(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> anyhow
     let mut route = Route::new(format!("{name}?shared"), tls, places, Box::new(drop));
     let opened = persist(limit, || {
         // The holder's site may be deactivated during the wait.
-        if !takes_readers(&admin.volume(name)?, &admin.nodes()?) {
+        let volume = admin.volume(name)?;
+        if is_abandoned(&volume, &admin.nodes()?) {
             return Ok(None);
         }
-        let (mut link, export) = process::open(&mut route)?;
+        let (mut link, export) = match process::open(&mut route) {
+            // A published volume opens only at its node, which may be down or out of reach.
+            Err(_) if !volume.published.is_empty() => return Ok(None),
+            opened => opened?,
+        };
         let read = (link.socket().set_read_timeout(Some(READ_WITHIN)))
             .and_then(|()| nbd::read(&mut link, 0, &mut [0; 4096]));
         match read {

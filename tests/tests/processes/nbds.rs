@@ -308,7 +308,7 @@ impl Served {
             "domain-ctl create certificate {name} --volume suspended -d {name}"
         ));
         // So that a1 is the primary, wherever the other one connects.
-        let first = self.opened(self.a1, &name, "suspended");
+        let first = self.opened(self.a1, &name, "suspended?shared");
         let mut dies = self.opened(at, &name, "suspended");
         dies.send(0, &[0xaa; BLOCK_BYTES]);
         dies.receive();

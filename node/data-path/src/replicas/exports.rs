@@ -83,20 +83,25 @@ impl NodeExports {
         };
         let catalog = self.catalog();
         let record = catalog.volumes.get(&volume);
+        let way = || {
+            self.way_to_primary(volume, &client.machine())
+                .unwrap_or_default()
+        };
         if !record.is_some_and(|it| entry::forwards_after(it, me, may_forward, &error)) {
-            let way = self.way_to_primary(volume, &client.machine());
-            return Err(policy(format!("{error}{}", way.unwrap_or_default())));
+            return Err(policy(format!("{error}{}", way())));
         }
         let forwarded = match forwarding_error {
             Some(refusal) => Err(refusal),
             None => self.forwarded.open(name, client.clone()).await,
         };
-        forwarded.map_err(|refusal| match error {
-            AttachError::Unusable(_) => Refusal {
-                message: format!("{error}; forwarding failed too: {}", refusal.message),
-                ..refusal
-            },
-            _ => refusal,
+        forwarded.map_err(|refusal| {
+            let message = match error {
+                AttachError::Unusable(_) => {
+                    format!("{error}; forwarding failed too: {}", refusal.message)
+                }
+                _ => refusal.message + &way(),
+            };
+            Refusal { message, ..refusal }
         })
     }
 

@@ -69,10 +69,16 @@ fn a_lost_machine_does_not_share_the_volume_with_the_nbd_client_that_replaced_it
 fn a_take_over_that_would_fail_evicts_nobody() {
     let (mut cluster, volume) = cluster("checked");
     let [a1, b1] = ["a1", "b1"].map(|node| Machine::new(&cluster, node, &volume));
-    let old = a1.done("attach");
-    write(&old, 1).unwrap();
     let key = cluster.folder().join("key");
     fs::write(&key, "secret").unwrap();
+    cluster.done(&["publish", "volume", &volume, "--node", "a1"]);
+    b1.refused(&format!(
+        "attach --force --read-only --key-file {}",
+        key.display()
+    ));
+    assert_eq!(cluster.volume(&volume).unwrap().published.len(), 1);
+    let old = a1.done("attach --force");
+    write(&old, 1).unwrap();
     let said = b1.refused(&format!("attach --force --key-file {}", key.display()));
     assert!(
         said.contains("was not taken over: it can't be unlocked"),

@@ -27,7 +27,7 @@ fn clients(cluster: &Cluster) -> Option<u32> {
 }
 
 /// One client dies while I/O is frozen, another one comes and writes the same blocks: these stay as it wrote them.
-fn check(cluster: &Cluster, (first, second): (&Endpoint, &Endpoint)) {
+fn check(cluster: &Cluster, (first, second): (&Endpoint, &Endpoint), option: &str) {
     let mut dies = verify::open(first, VOLUME, SOON);
     dies.write(0, &[0xaa; BLOCK_BYTES]).expect("it is served");
     cluster.signal(Node::B1, Signal::STOP);
@@ -45,7 +45,7 @@ fn check(cluster: &Cluster, (first, second): (&Endpoint, &Endpoint)) {
     }
     drop(dies);
 
-    let mut succeeds = verify::open(second, VOLUME, SOON);
+    let mut succeeds = verify::open(second, &format!("{VOLUME}{option}"), SOON);
     let written = vec![0xbb; WRITES * BLOCK_BYTES];
     succeeds
         .send(WRITE, 0, 1, 0, written.len() as u32, &written)
@@ -66,14 +66,15 @@ fn check(cluster: &Cluster, (first, second): (&Endpoint, &Endpoint)) {
 fn row_25_nothing_of_a_dead_client_comes_after_its_successors_first_answer() {
     let cluster = Cluster::start(&options());
     let at_primary = cluster.nbd(Node::A1);
-    check(&cluster, (&at_primary, &at_primary));
+    check(&cluster, (&at_primary, &at_primary), "");
 }
 
 #[test]
 fn row_25_the_same_through_nodes_that_forward() {
     let cluster = Cluster::start(&options().with_workers(&[Node::A1, Node::A1]));
     let [one, other] = [0, 1].map(|worker| cluster.worker_nbd(worker));
-    check(&cluster, (&one, &one));
-    check(&cluster, (&one, &cluster.nbd(Node::A1)));
-    check(&cluster, (&cluster.nbd(Node::A1), &other));
+    check(&cluster, (&one, &one), "");
+    check(&cluster, (&one, &cluster.nbd(Node::A1)), "");
+    // Until I/O goes on, the primary can't tell that its own client is dead, and refuses an unshared one through another node.
+    check(&cluster, (&cluster.nbd(Node::A1), &other), "?shared");
 }
