@@ -131,17 +131,19 @@ fn a_hand_over_waits_for_the_first_holders_flush_and_interrupts_neither_holder()
             .contains("already being handed over")
     );
 
-    // The first device reconnects before its own flush is due, and must not resend.
-    write_unflushed(&first, 3);
-    kill_process(process, Signal::STOP).unwrap();
-    let written = write(&second, 4);
-    let moved = cluster.domain_ctl(&["relocate", "volume", &volume, "--to", "site-b", "--wait"]);
-    kill_process(process, Signal::CONT).unwrap();
-    assert!(
-        written.is_ok() && moved.code == Some(0),
-        "{written:?}, {moved:?}"
-    );
-    assert_eq!((read(&first), read(&second)), (4, 4));
+    // The first device reconnects before its own flush is due, and must not resend. After each connection it reads the catalog again.
+    for site in ["site-b", "site-a", "site-b"] {
+        write_unflushed(&first);
+        kill_process(process, Signal::STOP).unwrap();
+        let written = write(&second, 4);
+        let moved = cluster.domain_ctl(&["relocate", "volume", &volume, "--to", site, "--wait"]);
+        kill_process(process, Signal::CONT).unwrap();
+        assert!(
+            written.is_ok() && moved.code == Some(0),
+            "{written:?}, {moved:?}"
+        );
+        assert_eq!((read(&first), read(&second)), (4, 4));
+    }
 
     a1.done("detach");
     write(&second, 5).unwrap();
@@ -187,15 +189,17 @@ fn post_attach(cluster: &Cluster, volume: &str, body: &str) -> String {
     )
 }
 
-fn write_unflushed(device: &str, byte: u8) {
-    let write = format!("write -P {byte} 0 4k");
+/// Writes zeroes, and sends no flush.
+fn write_unflushed(device: &str) {
+    let output = format!("of={device}");
     tool::run(
-        "qemu-io",
+        "dd",
         &[
-            "--image-opts",
-            &format!("driver=host_device,filename={device},cache.direct=on,cache.no-flush=on"),
-            "-c",
-            &write,
+            "if=/dev/zero",
+            &output,
+            "oflag=direct",
+            "bs=4096",
+            "count=1",
         ],
     );
 }
