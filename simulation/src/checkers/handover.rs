@@ -4,8 +4,9 @@
 //! can't see this, because by then every disk works again.
 
 use crate::schedule::SECOND;
+use isthmus_catalog::Catalog;
 use isthmus_engine::{NodeId, VolumeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Time for the host and then kvdb to notice the hang, for an election, a promotion and a shrink, and for a client to try each node.
@@ -15,12 +16,17 @@ const UNSERVED_MAX: u64 = 40 * SECOND;
 #[derive(Debug, Default)]
 pub struct Handover {
     hangs: Vec<(NodeId, Range<u64>)>,
+    /// The volumes whose only in-sync replica was on a disk when that began to hang. They have to wait for it.
+    last_copies: BTreeSet<VolumeId>,
     served: BTreeMap<VolumeId, u64>,
 }
 
 impl Handover {
     /// The node's disk hangs during this time.
-    pub fn hangs(&mut self, node: NodeId, during: Range<u64>) {
+    pub fn hangs(&mut self, node: NodeId, during: Range<u64>, catalog: &Catalog) {
+        let volumes = catalog.volumes.iter();
+        let alone = volumes.filter(|(_, it)| it.in_sync.iter().map(|it| it.node).eq([node]));
+        self.last_copies.extend(alone.map(|(id, _)| *id));
         self.hangs.push((node, during));
     }
 
@@ -44,7 +50,10 @@ impl Handover {
             return Ok(());
         };
         let since = self.served_at(volume).max(during.start);
-        match during.contains(&now) && now - since > UNSERVED_MAX {
+        match during.contains(&now)
+            && !self.last_copies.contains(&volume)
+            && now - since > UNSERVED_MAX
+        {
             true => Err(format!(
                 "{volume} has answered nothing for {} s while only the disk of {node} hangs",
                 (now - since) / SECOND

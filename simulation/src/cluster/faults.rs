@@ -157,9 +157,11 @@ impl Simulation {
                     let now = self.schedule.now();
                     self.nodes[node].disk_mut().sicken(temper(now));
                     if matches!(ailment, Ailment::Hangs { .. }) {
-                        self.checkers
-                            .handover
-                            .hangs(id_of(node), now..now + duration);
+                        self.checkers.handover.hangs(
+                            id_of(node),
+                            now..now + duration,
+                            self.kvdb.catalog(),
+                        );
                     }
                 }
                 self.sicken_members_disk(node, temper);

@@ -223,6 +223,12 @@ fn seeds_with_jobs_schedules_undeletions_and_restores_of_kvdb_break_no_rule() {
 }
 
 #[test]
+fn a_volume_may_wait_for_a_hung_disk_that_already_had_its_last_in_sync_replica() {
+    let seed = 1_808_707_441_990;
+    run_all(&[(format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm))]);
+}
+
+#[test]
 fn seeds_with_take_overs_and_hand_overs_break_no_rule() {
     let scenarios: Vec<(String, Scenario)> = simulation::scenario::OWNER_SEEDS
         .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
