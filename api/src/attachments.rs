@@ -52,7 +52,7 @@ pub struct ConfirmHandOver {
     pub id: String,
 }
 
-/// Who owns a volume that is attached or published.
+/// The owner of a volume that is attached or published.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Ownership {
     /// `machine/NAME`, `kubernetes/ID`, or `site/NAME` for an orchestrator that is known only by its site.

@@ -191,7 +191,7 @@ pub struct Volume {
     /// The machines that have it as a block device.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attachments: Vec<Attachment>,
-    /// Who owns it; omitted while it has no holder, or one from below level 4.
+    /// Its owner; omitted while it has no holder, or one from below level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<crate::Ownership>,
     /// Where its primary is being moved; null while it is not.

@@ -172,7 +172,7 @@ impl Device {
 /// Whether this machine can make a block device at all.
 ///
 /// # Errors
-/// What it lacks.
+/// The machine has neither the kernel's NBD client, nor FUSE and loop devices.
 pub fn check_support() -> io::Result<()> {
     let Err(no_nbd) = kernel::find() else {
         return Ok(());

@@ -44,7 +44,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Who owns the volumes that it publishes: its Kubernetes cluster, or else the orchestrator at its site.
+    /// The owner of the volumes that it publishes: its Kubernetes cluster, or else the orchestrator at its site.
     pub fn owner(&self) -> Result<String, Status> {
         if let Some(owner) = self.owner.get() {
             return Ok(owner.clone());

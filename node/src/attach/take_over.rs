@@ -19,7 +19,7 @@ use std::time::Duration;
 /// How long one read may take.
 const READ_WITHIN: Duration = Duration::from_secs(5);
 
-/// What the new attachment will need.
+/// The requirements of the new attachment.
 pub struct Needs<'a> {
     pub home: &'a Home,
     pub places: &'a [Place],

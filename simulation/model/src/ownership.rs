@@ -1,4 +1,4 @@
-//! Who may write a volume (I16): take-overs and hand-overs between two machines, by the rules of decision 85.
+//! The writers of a volume (I16): take-overs and hand-overs between two machines, by the rules of decision 85.
 //!
 //! The volume has one block and the durability `flush`. kvdb is one value, and the primary acts on a copy that may be old. A change of
 //! the primary is a lost connection. A write is one step, because programs that share a disk wait for each other's writes.

@@ -1,4 +1,4 @@
-//! Who owns a volume that is in use, and whom a take-over keeps out (decision 85).
+//! The owner of a volume that is in use, and the owners that a take-over keeps out (decision 85).
 
 use super::attachment::AttachmentId;
 use isthmus_engine::{DomainId, NodeId};

@@ -107,7 +107,7 @@ pub struct VolumeRecord {
     pub published_revision: Option<u64>,
     /// The number of its ended intervals at one site, and their total length in ms.
     pub unprotected_total: (u64, u64),
-    /// Who owns it, and who is kept out.
+    /// Its owner, and the evicted owners.
     pub ownership: super::Ownership,
 }
 
