@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 const GIB: u64 = 1 << 30;
 
 /// One site with a node for each letter, which names its machine. `w` is a witness.
-fn site(machines: &str) -> Catalog {
+pub fn site(machines: &str) -> Catalog {
     let mut catalog = Catalog {
         cluster_id: 1,
         next_volume: 1,
@@ -43,7 +43,7 @@ fn site(machines: &str) -> Catalog {
     catalog
 }
 
-fn accepts(catalog: &mut Catalog, command: Command) -> bool {
+pub fn accepts(catalog: &mut Catalog, command: Command) -> bool {
     let id = RequestId {
         client: 1,
         number: catalog.revision,
@@ -63,7 +63,7 @@ fn accepts(catalog: &mut Catalog, command: Command) -> bool {
 }
 
 /// Returns the new volume's nodes.
-fn create(catalog: &mut Catalog, bytes: u64, placement: &Placement) -> Option<Vec<u32>> {
+pub fn create(catalog: &mut Catalog, bytes: u64, placement: &Placement) -> Option<Vec<u32>> {
     let id = VolumeId(catalog.next_volume);
     let command = VolumeCommand::CreatePlaced {
         name: format!("v{}", id.0),

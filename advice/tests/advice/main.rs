@@ -4,6 +4,7 @@
 
 mod capacity;
 mod far_copies;
+mod hand_overs;
 mod machines;
 mod released;
 mod schedules;

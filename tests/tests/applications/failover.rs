@@ -139,6 +139,13 @@ fn changes_at_the_destination_come_back(sites: &Sites) {
 
 fn a_dead_source_is_fenced_and_stops_its_pods_when_it_returns(sites: &mut Sites) {
     sites.source.crash();
+    // A shared attachment keeps the destination's pod from its volume, until the operator ends it.
+    let source = sites.storage.access(Node::A1);
+    until(|| {
+        (source.ask("unpublish", "disk") && source.share("disk"))
+            .then_some(())
+            .ok_or("the disk is not shared".to_owned())
+    });
     sites.storage.kill(Node::A1);
     sites.destination.restart_operator(&HASTY);
     went_without_source(&sites.fail_over());

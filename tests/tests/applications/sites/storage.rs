@@ -240,10 +240,20 @@ impl Access {
 
     /// `publish` or `unpublish` at this site's node, as the CSI driver does it. Whether that worked.
     pub fn ask(&self, verb: &str, volume: &str) -> bool {
-        let (path, body) = (
-            format!("/v1/volumes/{volume}/{verb}"),
-            json!({"node": self.node.name()}),
-        );
+        self.post(verb, volume, &json!({"node": self.node.name()}))
+    }
+
+    /// Publishes a `ReadWriteMany` volume at this site's node.
+    pub fn share(&self, volume: &str) -> bool {
+        self.post(
+            "publish",
+            volume,
+            &json!({"node": self.node.name(), "shared": true}),
+        )
+    }
+
+    fn post(&self, verb: &str, volume: &str, body: &serde_json::Value) -> bool {
+        let path = format!("/v1/volumes/{volume}/{verb}");
         self.client
             .change(
                 Route::AwakeFirst,
