@@ -7,7 +7,7 @@ use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
 use crate::names;
 use crate::refusals::{needed, no_such_volume, status};
-use isthmus_api::{Node, ReplicaState};
+use isthmus_api::{Node, ReplicaState, Volume};
 use isthmus_csi_interface::v1::{
     ControllerPublishVolumeRequest, ControllerPublishVolumeResponse,
     ControllerUnpublishVolumeRequest, ControllerUnpublishVolumeResponse,
@@ -99,6 +99,9 @@ pub fn unpublish(
     let Some(volume) = optional(driver.cluster.volume_confirmed(id))? else {
         return Ok(done);
     };
+    if belongs_to_another(driver, &volume, request.node_id.is_empty())? {
+        return Ok(done);
+    }
     let is_meant = |node: &str| request.node_id.is_empty() || request.node_id == node;
     for publication in
         describe::publications(&volume).filter(|it| is_meant(it.machine) || is_meant(it.node))
@@ -110,6 +113,27 @@ pub fn unpublish(
         }
     }
     Ok(done)
+}
+
+/// Whether none of the volume's holders can be this driver's.
+fn belongs_to_another(
+    driver: &Driver,
+    volume: &Volume,
+    from_all_nodes: bool,
+) -> Result<bool, Status> {
+    let Some(ownership) = &volume.ownership else {
+        return Ok(false);
+    };
+    let is_owned_by = |kind| ownership.owner.starts_with(kind);
+    let is_cluster = driver.kubernetes.is_some();
+    if is_cluster && is_owned_by("kubernetes/") {
+        return Ok(driver.owner()? != ownership.owner);
+    }
+    // A controller that is known only by its site may have moved since it published the volume to the node that it names.
+    let may_have_moved = !is_cluster && is_owned_by("site/") && !from_all_nodes;
+    Ok(!may_have_moved
+        && !ownership.evicted.is_empty()
+        && ownership.evicted.contains(&driver.owner()?))
 }
 
 /// The cluster may not have seen yet that the node's client has gone: it is asked again for a moment.

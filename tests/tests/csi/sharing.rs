@@ -131,6 +131,13 @@ fn a_cluster_that_was_failed_over_can_not_publish_beside_the_new_one() {
             .controller_publish_volume(at_a.publishing()),
     );
 
+    let from_all_nodes = ControllerUnpublishVolumeRequest {
+        node_id: String::new(),
+        ..at_a.unpublishing()
+    };
+    old.done(old.controller().controller_unpublish_volume(from_all_nodes));
+    assert_eq!(cluster.volume("disk").unwrap().attachments.len(), 1);
+
     // The owner itself may migrate to the old site.
     new.done(
         new.controller()
@@ -181,6 +188,18 @@ fn the_controllers_of_one_kubernetes_cluster_share_a_volume_and_another_cluster_
     );
     second.done(
         second
+            .controller()
+            .controller_publish_volume(at_b.publishing()),
+    );
+    other.done(
+        other
+            .controller()
+            .controller_unpublish_volume(at_b.unpublishing()),
+    );
+    assert_eq!(cluster.volume("disk").unwrap().attachments.len(), 2);
+    other.refused(
+        Code::FailedPrecondition,
+        other
             .controller()
             .controller_publish_volume(at_b.publishing()),
     );

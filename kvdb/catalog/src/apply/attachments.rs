@@ -86,6 +86,7 @@ impl Catalog {
             self.check_holds(volume, node)?;
         }
         self.check_active(node)?;
+        self.check_publisher(volume, node, owner)?;
         // A virtual machine that was failed over must not write again when its old site returns.
         let fenced = (volume.attachments.iter())
             .filter(|(holder, it)| it.shared && !self.in_active_domain(**holder));

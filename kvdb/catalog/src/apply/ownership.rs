@@ -201,7 +201,7 @@ impl Catalog {
     }
 
     /// Whether `owner` may try to move the volume's publication to `node`. Only the holder's own orchestrator can tell that a node has
-    /// no pod any more, unless that node is fenced.
+    /// no pod any more, unless that node is fenced. If `node` holds the volume already, only its owner may repeat the publication.
     ///
     /// # Errors
     /// The publication belongs to another owner.
@@ -211,9 +211,10 @@ impl Catalog {
         node: NodeId,
         owner: &Owner,
     ) -> Result<(), Refusal> {
-        let is_in_use = volume.published.is_some_and(|it| {
-            it.node != node && self.in_active_domain(it.node) && !self.is_declared_off(it.node)
-        });
+        let is_in_use = volume.holders().any(|it| it == node)
+            || volume
+                .published
+                .is_some_and(|it| self.in_active_domain(it.node) && !self.is_declared_off(it.node));
         match is_in_use && self.keeps_out(&volume.ownership, owner, node) {
             true => Err(self.owned_by_another(volume, owner)),
             false => Ok(()),
@@ -256,7 +257,9 @@ impl Catalog {
             Owner::Machine(_) if volume.published.is_none() => {
                 "to join it, attach with --hand-over; to take it back, attach with --force"
             }
-            _ => "stop the application there first; if that site is lost, deactivate it",
+            _ => {
+                "stop the application there first; if that site is lost, deactivate it; if that owner is gone, free the volume with domain-ctl unpublish volume or detach volume"
+            }
         };
         Refusal::Conflict(format!(
             "volume {name} {how} {owner}, and is in use at {at}; {next}"

@@ -183,6 +183,18 @@ fn two_kubernetes_clusters_never_share_a_volume() {
 }
 
 #[test]
+fn only_the_owner_repeats_a_publication() {
+    for shared in [false, true] {
+        let mut cluster = cluster();
+        cluster.done(publish(1, shared, &kubernetes("one")));
+        cluster.refused(publish(1, shared, &kubernetes("other")));
+        cluster.done(publish(1, shared, &kubernetes("one")));
+        cluster.done(take_over(1, true, None));
+        cluster.refused(publish(1, true, &kubernetes("one")));
+    }
+}
+
+#[test]
 fn a_hand_over_admits_one_more_machine_and_ends_when_either_leaves() {
     for (leaves, stays) in [(1, 2), (2, 1)] {
         let mut cluster = cluster();
