@@ -28,6 +28,7 @@ use crate::replica::{Inflow, Replica, Streaming};
 use crate::status::VolumeStatus;
 use crate::turns::Turns;
 use crate::wire::Malformed;
+use crate::writers::Arrival;
 use crate::writers::Submission;
 use bytes::Bytes;
 use chores::Chores;
@@ -271,7 +272,7 @@ impl<D: Disk, R> Host<D, R> {
 
     /// A client opens a volume here; answered with `Outcome::Attached` or why not.
     pub fn attach(&mut self, now: Time, volume: VolumeId, reply: R, outputs: &mut Outputs<R>) {
-        self.attach_forwarded(now, volume, self.me.node, reply, outputs);
+        self.attach_forwarded(now, volume, Arrival::at(self.me.node), reply, outputs);
     }
 
     /// The same for a client that came to another node, which has no store and forwards it.
@@ -279,15 +280,15 @@ impl<D: Disk, R> Host<D, R> {
         &mut self,
         now: Time,
         volume: VolumeId,
-        came_to: NodeId,
+        arrival: Arrival,
         reply: R,
         outputs: &mut Outputs<R>,
     ) {
         self.schedule.wake(volume);
         match self.replicas.get_mut(&volume) {
-            Some(replica) => replica.attach(context!(self, now, outputs), came_to, reply),
+            Some(replica) => replica.attach(context!(self, now, outputs), arrival, reply),
             None if self.chores.is_to_make(volume) => {
-                self.chores.keep_client(volume, came_to, reply)
+                self.chores.keep_client(volume, arrival, reply)
             }
             None => {
                 let error = self

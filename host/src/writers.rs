@@ -35,6 +35,8 @@ pub enum Manner {
     Shared,
     /// As this attachment, and only while that lasts.
     Attachment(AttachmentId),
+    /// It only reads, through any node, and ends no attachment. A take-over checks the volume this way (I23).
+    Inspect,
 }
 
 /// A client that opens a volume.
@@ -46,6 +48,35 @@ pub struct Applicant {
     pub address: IpAddr,
     /// How it uses the volume.
     pub manner: Manner,
+}
+
+/// The part of an [`Applicant`] that decides whether a replica serves it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Arrival {
+    /// The node that it connected to.
+    pub came_to: NodeId,
+    /// See [`Manner::Inspect`].
+    pub inspects: bool,
+}
+
+impl Arrival {
+    /// An ordinary client of that node.
+    #[must_use]
+    pub fn at(came_to: NodeId) -> Arrival {
+        Arrival {
+            came_to,
+            inspects: false,
+        }
+    }
+
+    /// Whether `primary` may serve it.
+    #[must_use]
+    pub fn is_let_in(self, catalog: &Catalog, volume: VolumeId, primary: NodeId) -> bool {
+        match self.inspects {
+            true => catalog.is_way_in(volume, primary, self.came_to),
+            false => catalog.lets_in(volume, primary, self.came_to),
+        }
+    }
 }
 
 /// What a connection may do.
@@ -146,7 +177,8 @@ impl Writers {
             return Ok(Access::Write);
         }
         if let Some((id, since)) = self.idle.get(&volume)
-            && let Some(record) = record.filter(|_| !is_device)
+            && let Some(record) =
+                record.filter(|_| !is_device && applicant.manner != Manner::Inspect)
             && let Some((holder, _)) = exclusive(record)
             && catalog.in_active_domain(applicant.came_to)
         {
@@ -316,6 +348,7 @@ impl Writers {
                         AttachmentState::Valid(_)
                     )
                 }
+                Manner::Inspect => false,
                 Manner::Alone | Manner::Shared => {
                     (record.holders()).any(|it| permit.applicant.runs_on(catalog, it))
                 }
@@ -353,6 +386,15 @@ impl Permit {
 }
 
 impl Applicant {
+    /// The client as a replica sees it.
+    #[must_use]
+    pub fn arrival(&self) -> Arrival {
+        Arrival {
+            came_to: self.came_to,
+            inspects: self.manner == Manner::Inspect,
+        }
+    }
+
     /// A publication's device may come through any node of its site, and then counts as a client of its own node.
     #[must_use]
     pub fn as_published(self, catalog: &Catalog, volume: VolumeId) -> Applicant {
@@ -393,6 +435,9 @@ pub fn access(
     record: Option<&VolumeRecord>,
     applicant: &Applicant,
 ) -> Result<Access, String> {
+    if applicant.manner == Manner::Inspect {
+        return Ok(Access::Read);
+    }
     if let Manner::Attachment(id) = applicant.manner {
         return match catalog.attachment(record, id) {
             AttachmentState::Valid(_) if record.is_some_and(|it| is_unconfirmed(it, id)) => Err(

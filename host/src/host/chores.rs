@@ -10,6 +10,7 @@ use crate::event::Event;
 use crate::output::{Lane, Outputs};
 use crate::paths::folder;
 use crate::replica::{Recovering, ReplicaError, Stored};
+use crate::writers::Arrival;
 use bytes::Bytes;
 use isthmus_engine::{Damage, NodeId, Time, VolumeId};
 use isthmus_journal::Disk;
@@ -34,7 +35,7 @@ pub(super) struct Chores<R> {
 struct Kept<R> {
     frames: VecDeque<(NodeId, Lane, Bytes)>,
     /// One for each connection.
-    clients: Vec<(NodeId, R)>,
+    clients: Vec<(Arrival, R)>,
 }
 
 enum Finished {
@@ -62,8 +63,8 @@ impl<R> Chores<R> {
         self.to_make.contains(&volume)
     }
 
-    pub fn keep_client(&mut self, volume: VolumeId, came_to: NodeId, reply: R) {
-        self.kept(volume).clients.push((came_to, reply));
+    pub fn keep_client(&mut self, volume: VolumeId, arrival: Arrival, reply: R) {
+        self.kept(volume).clients.push((arrival, reply));
     }
 
     pub fn keep_frame(&mut self, volume: VolumeId, from: NodeId, lane: Lane, frame: &Bytes) {
@@ -235,8 +236,8 @@ impl<D: Disk, R> Host<D, R> {
                 tracing::warn!(%peer, %volume, %error, "ignoring an invalid frame");
             }
         }
-        for (came_to, reply) in kept.clients {
-            self.attach_forwarded(now, volume, came_to, reply, outputs);
+        for (arrival, reply) in kept.clients {
+            self.attach_forwarded(now, volume, arrival, reply, outputs);
         }
     }
 }

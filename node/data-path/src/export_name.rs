@@ -1,17 +1,19 @@
 //! What an export's name says: which volume, and how its client uses it. It is `VOLUME`, `VOLUME?shared` where the client knows that others use the
-//! volume at the same time, or `VOLUME?attachment=ID` for the device of `isthmusd attach`. No volume's name has a `?` or an `@`:
-//! `VOLUME@SNAPSHOT` is a snapshot.
+//! volume at the same time, or `VOLUME?attachment=ID` for the device of `isthmusd attach`, or `VOLUME?inspect` for its check before a take-over.
+//! No volume's name has a `?` or an `@`: `VOLUME@SNAPSHOT` is a snapshot.
 
-use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, DomainState, VolumeRecord};
+use isthmus_catalog::{AttachmentId, AttachmentState, Catalog, DomainState, Level, VolumeRecord};
 use isthmus_engine::BLOCK_BYTES;
 use isthmus_engine::{NodeId, VolumeId};
 pub use isthmus_host::writers::Manner;
 use isthmus_nbd::ExportEntry;
 use isthmus_nbd::ExportInfo;
-use isthmus_nbd::{Refusal, RefusalKind};
+use isthmus_nbd::{Connection, Refusal, RefusalKind};
+use isthmus_transport::forwarding::Intent;
 use std::net::{IpAddr, Ipv4Addr};
 
 pub const SHARED: &str = "shared";
+const INSPECT: &str = "inspect";
 const ATTACHMENT: &str = "attachment=";
 /// After an attachment's id: its client reaches only this node, which forwards it while another node is the primary.
 const FORWARD: &str = "&forward";
@@ -50,6 +52,18 @@ pub struct Found<'a> {
     pub manner: Manner,
 }
 
+impl Found<'_> {
+    /// The intent of a client that is opening it now.
+    pub fn intent(&self, catalog: &Catalog, client: &Connection) -> Option<Intent> {
+        let resumes = || catalog.level >= Level::FOURTH && client.resumes(&self.record.name);
+        match self.manner {
+            Manner::Alone => resumes().then_some(Intent::Resume),
+            Manner::Inspect => Some(Intent::Inspect),
+            Manner::Shared | Manner::Attachment(_) => None,
+        }
+    }
+}
+
 /// What this name stands for.
 ///
 /// # Errors
@@ -86,7 +100,10 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
             ),
         });
     };
-    if let Some(unknown) = manner.filter(|manner| *manner != SHARED && attachment.is_none()) {
+    let inspects = manner == Some(INSPECT) && catalog.level >= Level::FOURTH;
+    if let Some(unknown) =
+        manner.filter(|manner| *manner != SHARED && !inspects && attachment.is_none())
+    {
         return Err(Refusal {
             kind: RefusalKind::Unknown,
             message: format!(
@@ -99,6 +116,7 @@ pub fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<Found<'a>, Refusal> 
         record,
         manner: match (attachment, manner) {
             (Some(id), _) => Manner::Attachment(id),
+            (None, Some(_)) if inspects => Manner::Inspect,
             (None, Some(_)) => Manner::Shared,
             (None, None) => Manner::Alone,
         },
@@ -126,6 +144,17 @@ pub fn check_gate(catalog: &Catalog, me: NodeId) -> Result<(), String> {
         )),
         None => Err("this node has not joined the cluster yet".to_owned()),
     }
+}
+
+/// Whether a client that was disconnected from this export needs a stand-in: only its connection keeps other writers out.
+pub fn wants_stand_in(catalog: &Catalog, me: NodeId, name: &str) -> bool {
+    catalog.level >= Level::FOURTH
+        && catalog.in_active_domain(me)
+        && find(catalog, name).is_ok_and(|it| {
+            it.manner == Manner::Alone
+                && it.record.holders().next().is_none()
+                && !it.record.is_closed()
+        })
 }
 
 /// The volumes as they are listed.

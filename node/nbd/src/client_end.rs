@@ -44,6 +44,13 @@ pub struct Seen {
 }
 
 impl Seen {
+    /// Proves neither that the client lives nor that it is gone.
+    pub const UNKNOWN: Seen = Seen {
+        acknowledged: 0,
+        silent: Duration::MAX,
+        unanswered: 0,
+    };
+
     /// Whether its machine has answered nothing for so long, though it was asked.
     pub(crate) fn is_silent_for(&self, limit: Duration) -> bool {
         self.unanswered >= UNANSWERED_MAX && self.silent >= limit

@@ -1,5 +1,6 @@
 //! A client's connection as its owner sees it, and why it ends.
 
+use crate::attendance::Attendance;
 use crate::life::{End, Life};
 use parking_lot::Mutex;
 use std::fmt;
@@ -20,6 +21,7 @@ struct Shared {
     life: Life,
     closed: watch::Sender<Option<Close>>,
     server_stops: watch::Receiver<bool>,
+    attendance: Attendance,
 }
 
 /// How a connection is closed by its owner.
@@ -53,22 +55,46 @@ pub(crate) enum TransmissionEnd {
 impl Connection {
     /// A connection to a client on `machine`, whose end is known by `end`.
     pub(crate) fn new(
-        number: u64,
         peer: String,
         machine: String,
         end: End,
         server_stops: watch::Receiver<bool>,
+        attendance: Attendance,
     ) -> Connection {
         Connection {
             shared: Arc::new(Shared {
-                number,
+                number: attendance.next_number(),
                 peer,
                 machine: Mutex::new(machine),
                 life: Life::new(end),
                 closed: watch::Sender::new(None),
                 server_stops,
+                attendance,
             }),
         }
+    }
+
+    /// An open handle for the same client, under a new number.
+    pub(crate) fn renewed(&self, end: End) -> Connection {
+        let Shared {
+            peer,
+            server_stops,
+            attendance,
+            ..
+        } = &*self.shared;
+        Connection::new(
+            peer.clone(),
+            self.machine(),
+            end,
+            server_stops.clone(),
+            attendance.clone(),
+        )
+    }
+
+    /// Whether this is the stand-in of a client that had the export open, or that client reconnecting.
+    #[must_use]
+    pub fn resumes(&self, export: &str) -> bool {
+        self.shared.attendance.expects(export, &self.machine())
     }
 
     /// The connection's number: unique in its server.
@@ -130,7 +156,11 @@ impl Connection {
     /// Whether the owner has closed this connection, or the server stops.
     #[must_use]
     pub fn is_closing(&self) -> bool {
-        self.shared.closed.borrow().is_some() || *self.shared.server_stops.borrow()
+        self.shared.closed.borrow().is_some() || self.is_server_stopping()
+    }
+
+    pub(crate) fn is_server_stopping(&self) -> bool {
+        *self.shared.server_stops.borrow()
     }
 
     /// Waits until the owner closes this connection, the server stops, or the client is lost; gives how a transmission ends then.

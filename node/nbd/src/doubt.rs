@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 /// Whom nothing is heard of for so long, though it was asked, is taken for dead once another client comes: that one waits for it no longer than this. A few
 /// lost packets take less.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// Pauses between looks for an acknowledgement: the kernel wakes nobody for one.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
@@ -152,6 +152,7 @@ async fn is_reached(client: &Connection, since: Instant) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::attendance::Attendance;
     use crate::future::BoxFuture;
     use crate::life::End;
     use parking_lot::Mutex;
@@ -178,7 +179,13 @@ mod tests {
     fn connection(machine: &str, end: &Arc<Said>) -> Connection {
         let end = End::Known(Arc::clone(end) as Arc<dyn ClientEnd>);
         let (peer, machine) = ("a test".to_owned(), machine.to_owned());
-        Connection::new(1, peer, machine, end, watch::channel(false).1)
+        Connection::new(
+            peer,
+            machine,
+            end,
+            watch::channel(false).1,
+            Attendance::default(),
+        )
     }
 
     fn said(acknowledged: u64, silent: Duration, unanswered: u8) -> Arc<Said> {

@@ -31,6 +31,12 @@ pub trait Exports: Send + Sync + 'static {
         name: &'a str,
         client: Connection,
     ) -> BoxFuture<'a, Result<Arc<dyn Export>, Refusal>>;
+
+    /// Whether the server keeps this export open for a client that it has disconnected, until that client reconnects or leaves.
+    /// Polled while it does.
+    fn wants_stand_in(&self, _name: &str) -> bool {
+        false
+    }
 }
 
 /// An open export, as one connection sees it. It is dropped when that connection is over (the detach);

@@ -97,12 +97,17 @@ impl<R: AsyncRead + Unpin> Inbound<R> {
     }
 
     /// Passes all that comes to `there`, until the stream's end.
-    pub(crate) async fn pass_on<W: AsyncWrite + Unpin>(&mut self, there: &mut W) -> io::Result<()> {
+    pub(crate) async fn pass_on<W: AsyncWrite + Unpin>(
+        &mut self,
+        there: &mut W,
+        on_input: impl Fn(),
+    ) -> io::Result<()> {
         self.fill_bytes = BUFFER_BYTES;
         loop {
             if self.start == self.end && self.fill().await? == 0 {
                 return Ok(());
             }
+            on_input();
             there.write_all(&self.buffer[self.start..self.end]).await?;
             self.start = self.end;
             there.flush().await?;

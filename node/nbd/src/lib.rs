@@ -19,7 +19,7 @@
 //!
 //! Reading order: [`export`] (the seam), [`reply`], then `wire` (numbers), `options` and `request` (pure parsers),
 //! `limits`, `room`, `budget`, `window` and [`throttle`] (what clients may take), `client_end`, `life` and `connection` (what is known of one),
-//! `doubt` (whether it still lives), `handshake`, `writer`, `transmission`, `passing` (for what is served elsewhere), `serving`
+//! `doubt` (whether it still lives), `handshake`, `writer`, `transmission`, `passing` (for what is served elsewhere), `stand_in`, `serving`
 //! (these in turn), `attendance`, `no_room`, [`server`]. For TLS: [`gate`] (the seam), `stranger`, `sealed`, and the server's [`Entrance`].
 
 mod attendance;
@@ -43,6 +43,7 @@ mod room;
 mod sealed;
 pub mod server;
 mod serving;
+mod stand_in;
 mod stranger;
 pub mod throttle;
 mod transmission;
@@ -63,3 +64,4 @@ pub use reply::{Errno, Extent, Reply};
 pub use request::PAYLOAD_DISCARDED_BYTES_MAX;
 pub use room::Room;
 pub use server::{Address, Adopted, Adopter, Entrance, Limits, Server};
+pub use stand_in::RECONNECT_WITHIN;

@@ -3,7 +3,7 @@
 use crate::client_end::{ClientEnd, Seen};
 use crate::window::Window;
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -34,6 +34,8 @@ pub(crate) struct Life {
     doubted: AtomicU64,
     /// What had begun when its bytes began to be passed on to another server.
     passed_from: AtomicU64,
+    /// Whether nothing was sent to the client since [`Life::owes_reply`].
+    awaits_reply: AtomicBool,
     /// What is in flight, once there may be something.
     window: OnceLock<Arc<Window>>,
 }
@@ -46,6 +48,7 @@ impl Life {
             taken: AtomicU64::new(0),
             doubted: AtomicU64::new(0),
             passed_from: AtomicU64::new(0),
+            awaits_reply: AtomicBool::new(false),
             window: OnceLock::new(),
         }
     }
@@ -81,8 +84,19 @@ impl Life {
         }
     }
 
+    /// A request has come, or will never be answered.
+    pub(crate) fn owes_reply(&self) {
+        self.awaits_reply.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the client is known to read its socket, and so notices a disconnect at once.
+    pub(crate) fn awaits_reply(&self) -> bool {
+        self.awaits_reply.load(Ordering::Relaxed)
+    }
+
     /// So many bytes are about to be sent.
     pub(crate) fn begins(&self, bytes: usize) {
+        self.awaits_reply.store(false, Ordering::Relaxed);
         self.begun.fetch_add(bytes as u64, Ordering::AcqRel);
     }
 

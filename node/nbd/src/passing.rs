@@ -32,7 +32,9 @@ where
     let there = async {
         to_there.write_all(&first).await?;
         to_there.flush().await?;
-        inbound.pass_on(&mut to_there).await
+        inbound
+            .pass_on(&mut to_there, || connection.life().owes_reply())
+            .await
     };
     let end = tokio::select! {
         // First what was answered: a close that comes with it costs no reply.
@@ -53,6 +55,7 @@ where
         back.await
     };
     if timeout(limits.drain, rest).await.is_err() {
+        connection.life().owes_reply();
         tracing::debug!(
             ?connection,
             "NBD replies still missing when the connection closed"

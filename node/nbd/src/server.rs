@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
@@ -110,7 +110,6 @@ struct Shared {
     common: Common,
     room: Arc<dyn Room>,
     connections: Arc<AtomicUsize>,
-    numbers: Arc<AtomicU64>,
     stops: watch::Receiver<bool>,
 }
 
@@ -133,12 +132,18 @@ impl Server {
     {
         let (_server, stops) = watch::channel(false);
         let peer = "a stream".to_owned();
-        let connection = Connection::new(0, peer.clone(), peer, End::Here, stops);
         let common = Common {
             limits,
             budget: Budget::new(Arc::new(Unlimited)),
             attendance: Attendance::default(),
         };
+        let connection = Connection::new(
+            peer.clone(),
+            peer,
+            End::Here,
+            stops,
+            common.attendance.clone(),
+        );
         serving::serve(read, write, exports, common, connection, None).await;
     }
 
@@ -188,7 +193,6 @@ impl Server {
             },
             room,
             connections: connections.clone(),
-            numbers: Arc::default(),
             stops: stopped,
         };
         let mut listening: Vec<JoinHandle<()>> = listeners
@@ -416,8 +420,8 @@ impl Shared {
     }
 
     fn connection(&self, peer: String, machine: String, end: End) -> Connection {
-        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-        Connection::new(number, peer, machine, end, self.stops.clone())
+        let attendance = self.common.attendance.clone();
+        Connection::new(peer, machine, end, self.stops.clone(), attendance)
     }
 }
 

@@ -9,6 +9,7 @@ use crate::inbound::Inbound;
 use crate::limits::Limits;
 use crate::passing;
 use crate::request::Rules;
+use crate::stand_in;
 use crate::transmission;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -99,7 +100,7 @@ pub(crate) async fn serve<R, W>(
                 &mut inbound,
                 write,
                 &export,
-                rules,
+                &rules,
                 &limits,
                 budget,
                 &connection,
@@ -107,8 +108,12 @@ pub(crate) async fn serve<R, W>(
             .await
         }
     };
-    drop(entry);
     detach(export);
+    if matches!(end, TransmissionEnd::Closed(_)) {
+        entry.expect(name.clone(), connection.machine());
+        stand_in::run(&mut inbound, &*exports, (&name, &rules), &connection).await;
+    }
+    drop(entry);
     tracing::debug!(?connection, %name, %end, "NBD client detached");
     end_socket(&mut inbound, &end, &connection).await;
 }
@@ -147,7 +152,7 @@ pub(crate) async fn adopt<S: Stream + 'static>(
         &mut inbound,
         write,
         &export,
-        rules,
+        &rules,
         &limits,
         budget,
         &connection,

@@ -38,7 +38,7 @@ pub(crate) async fn run<R, W>(
     inbound: &mut Inbound<R>,
     write: W,
     export: &Arc<dyn Export>,
-    rules: Rules,
+    rules: &Rules,
     limits: &Limits,
     budget: Arc<Budget>,
     connection: &Connection,
@@ -67,7 +67,7 @@ where
         export: &**export,
         throttle: export.throttle(),
         answers,
-        rules: &rules,
+        rules,
         window: &window,
         limits,
         connection,
@@ -82,6 +82,7 @@ where
     if !matches!(end, TransmissionEnd::Socket(_) | TransmissionEnd::Dead(_))
         && timeout(limits.drain, &mut writer.0).await.is_err()
     {
+        connection.life().owes_reply();
         tracing::debug!(
             ?connection,
             "NBD replies still missing when the connection closed"
@@ -126,6 +127,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
                 "a request has the wrong magic number",
             )));
         };
+        self.connection.life().owes_reply();
         match header.check(self.rules) {
             Verdict::Disconnect => Ok(Some(TransmissionEnd::Disconnected)),
             Verdict::Accepted(accepted) => self.take(&header, accepted).await,

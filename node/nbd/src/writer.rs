@@ -28,12 +28,14 @@ pub(crate) async fn run<W: AsyncWrite + Unpin>(
 ) {
     let mut ready = Vec::with_capacity(ANSWERS_GATHERED_MAX);
     let mut gathered = Gathered::default();
+    let mut has_dropped = false;
     while answers.recv_many(&mut ready, ANSWERS_GATHERED_MAX).await > 0 {
         let requests = ready.len();
         let bytes = ready.iter().map(|answer| answer.window_bytes).sum();
         let closing = ready.iter().any(Answer::is_shutdown) && connection.is_closing();
         for answer in ready.drain(..) {
             if closing && answer.is_shutdown() {
+                has_dropped = true;
                 continue;
             }
             gathered.push(answer, structured);
@@ -50,6 +52,9 @@ pub(crate) async fn run<W: AsyncWrite + Unpin>(
         }
         connection.life().has_taken(sent);
         window.release(requests, bytes);
+    }
+    if has_dropped {
+        connection.life().owes_reply();
     }
     // Fails when the client is gone: then it needs no good-bye.
     let _ = write.shutdown().await;
@@ -242,6 +247,7 @@ impl Gathered {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::attendance::Attendance;
     use crate::life::End;
     use tokio::io::AsyncReadExt;
     use tokio::sync::{mpsc, watch};
@@ -287,11 +293,11 @@ mod tests {
             }
             drop(answers);
             let connection = Connection::new(
-                1,
                 "test".to_owned(),
                 String::new(),
                 End::Here,
                 watch::channel(false).1,
+                Attendance::default(),
             );
             let writer = tokio::spawn(run(server, answered, window, structured, connection));
             let mut received = Vec::new();

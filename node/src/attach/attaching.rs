@@ -197,7 +197,8 @@ fn claim(
         let places = reach(&home, &volume, &nodes)?;
         Ok((volume, nodes, places))
     })?;
-    if wanted.force {
+    let replaces = lost(wanted, admin, &node, &before, &nodes);
+    if wanted.force || !replaces.is_empty() {
         let needs = Needs {
             home: &home,
             places: &places,
@@ -207,7 +208,7 @@ fn claim(
         take_over::check(admin, name, &needs, left(end))?;
     }
     let asked = AttachVolume {
-        replaces: lost(wanted, admin, &node, &before, &nodes),
+        replaces,
         ..request(wanted, &node)
     };
     // Only this node's own last connection, from before a reboot, is worth a long wait. At boot, so is anything.

@@ -1,4 +1,4 @@
-//! Checks that this machine can use a volume, before `attach --force` evicts its holders (I23).
+//! Checks that this machine can use a volume, before `attach` evicts its holders (I23).
 //!
 //! The cluster checks that the volume can be served. This checks the rest: the kernel, the way to the primary, and the key.
 
@@ -8,6 +8,7 @@ use super::patience::{Setback, persist};
 use super::process;
 use anyhow::{Context, anyhow};
 use isthmus_api::{DomainState, Node, ServiceState, Volume};
+use isthmus_attach::link::Link;
 use isthmus_attach::luks::{self, Key};
 use isthmus_attach::route::{Forwarding, Place, Route};
 use isthmus_attach::{device, nbd};
@@ -35,6 +36,20 @@ pub fn check(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> a
     checked.with_context(|| format!("volume {name} was not taken over"))
 }
 
+/// None if the volume can't be read beforehand.
+fn open_below_level_4(
+    admin: &Admin,
+    name: &str,
+    route: &mut Route,
+) -> Result<Option<(Link, nbd::Export)>, Setback> {
+    let volume = admin.volume(name)?;
+    // The cluster refuses to take a published volume over, and says why.
+    if !volume.published.is_empty() || is_abandoned(&volume, &admin.nodes()?) {
+        return Ok(None);
+    }
+    process::open(route).map(Some)
+}
+
 /// Such an attachment would yield to the reader, after ten seconds.
 fn is_abandoned(volume: &Volume, nodes: &[Node]) -> bool {
     let is_inactive = |name: &str| {
@@ -54,17 +69,22 @@ fn read(admin: &Admin, name: &str, needs: &Needs<'_>, limit: Duration) -> anyhow
         ..it.clone()
     });
     let places = Arc::new(Mutex::new(places.collect()));
-    let mut route = Route::new(format!("{name}?shared"), tls, places, Box::new(drop));
+    let route = |manner| {
+        Route::new(
+            format!("{name}?{manner}"),
+            tls.clone(),
+            Arc::clone(&places),
+            Box::new(drop),
+        )
+    };
+    let (mut inspecting, mut sharing) = (route("inspect"), route("shared"));
     let opened = persist(limit, || {
-        // The holder's site may be deactivated during the wait.
-        let volume = admin.volume(name)?;
-        if is_abandoned(&volume, &admin.nodes()?) {
+        let opened = match process::open(&mut inspecting) {
+            Err(Setback::Final(_)) => open_below_level_4(admin, name, &mut sharing)?,
+            opened => Some(opened?),
+        };
+        let Some((mut link, export)) = opened else {
             return Ok(None);
-        }
-        let (mut link, export) = match process::open(&mut route) {
-            // A published volume opens only at its node, which may be down or out of reach.
-            Err(_) if !volume.published.is_empty() => return Ok(None),
-            opened => opened?,
         };
         let read = (link.socket().set_read_timeout(Some(READ_WITHIN)))
             .and_then(|()| nbd::read(&mut link, 0, &mut [0; 4096]));

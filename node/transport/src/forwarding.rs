@@ -5,6 +5,7 @@
 //! ```text
 //!   client's node ── Client (not where one of them is of the first version) ──► primary
 //!   client's node ── Holds (only for an attachment, which needs level 2) ──► primary
+//!   client's node ── Intent (optional, needs level 4) ──► primary
 //!   client's node ── Attach, or Image (which needs level 2, and goes to any replica) ──► primary
 //!   client's node ◄── Attached, or Refused (and the end) ── primary
 //!   client's node ── Begin ──► primary
@@ -56,6 +57,8 @@ pub enum Message {
         /// When, in ms since 1970.
         since_ms: u64,
     },
+    /// A special way to open the volume.
+    Intent(Intent),
     /// A client wants to open a volume.
     Attach {
         /// Which.
@@ -95,6 +98,22 @@ pub enum Message {
     },
 }
 
+/// A special way to open a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intent {
+    /// The client had the volume open until its server disconnected it. It goes before new clients.
+    Resume,
+    /// Only if the volume has other clients: otherwise the replica on the client's node should serve it.
+    Join,
+    /// The client only reads, and has no effect on the volume's holders.
+    Inspect,
+}
+
+impl Intent {
+    /// In the order of their numbers on the wire.
+    const ALL: [Intent; 3] = [Intent::Resume, Intent::Join, Intent::Inspect];
+}
+
 /// What kind of refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusedKind {
@@ -104,13 +123,16 @@ pub enum RefusedKind {
     OtherEpoch,
     /// The node is stopping.
     Stopping,
+    /// The answer to [`Intent::Join`] if the volume has no clients.
+    Idle,
 }
 
 impl RefusedKind {
-    const ALL: [RefusedKind; 3] = [
+    const ALL: [RefusedKind; 4] = [
         RefusedKind::Told,
         RefusedKind::OtherEpoch,
         RefusedKind::Stopping,
+        RefusedKind::Idle,
     ];
 }
 
@@ -124,6 +146,7 @@ impl Message {
             Message::Client { .. } => 5,
             Message::Holds { .. } => 6,
             Message::Image { .. } => 7,
+            Message::Intent(_) => 8,
         }
     }
 
@@ -140,6 +163,7 @@ impl Message {
                 bytes.extend(volume.0.to_le_bytes());
                 bytes.extend(snapshot.0.to_le_bytes());
             }
+            Message::Intent(intent) => bytes.push(*intent as u8),
             Message::Holds { revision, since_ms } => {
                 bytes.extend(revision.to_le_bytes());
                 bytes.extend(since_ms.to_le_bytes());
@@ -239,6 +263,9 @@ impl Message {
                 volume: VolumeId(u64_at(content, 0)),
                 snapshot: SnapshotId(u64_at(content, 8)),
             }),
+            (8, 1) => (Intent::ALL.get(usize::from(content[0])).copied())
+                .map(Message::Intent)
+                .ok_or(Violation::Header),
             _ => Err(Violation::Header),
         }
     }
@@ -324,6 +351,7 @@ mod tests {
             kind,
             reason: "é".repeat(9),
         }));
+        samples.extend(Intent::ALL.map(Message::Intent));
         samples.push(Message::Image {
             volume: VolumeId(3),
             snapshot: SnapshotId(9),

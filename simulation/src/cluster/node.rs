@@ -12,6 +12,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, Finding};
 use isthmus_engine::{DomainId, Epoch, Incarnation, NodeId, Seq, Standing, Time, VolumeId};
+use isthmus_host::writers::Arrival;
 use isthmus_host::{
     CacheEvidence, ClientRequest, Host, Identity, ImageRequest, Lane, Outcome, Outputs, ScrubPace,
 };
@@ -523,7 +524,7 @@ impl Simulation {
                 volume,
                 came_to,
                 number,
-            } => host.attach_forwarded(time, volume, came_to, number, &mut outputs),
+            } => host.attach_forwarded(time, volume, Arrival::at(came_to), number, &mut outputs),
             Input::AskImage {
                 image,
                 number,

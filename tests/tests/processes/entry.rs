@@ -1,13 +1,16 @@
 //! Every node is a way in, also one that holds a secondary.
 
+use crate::processes::evacuation::{add_store, holders};
 use crate::processes::rounds::{DEMO, SOON};
+use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Stdio};
+use std::thread;
 use std::time::{Duration, Instant};
 use tests::Node::{A1, B1};
 use tests::cluster::{Cluster, Options};
 use tests::nbd::Session;
-use tests::patience::wait_until;
+use tests::patience::{wait_until, within};
 use tests::{tool, verify};
 
 /// QEMU's NBD client, which knows one address.
@@ -54,7 +57,7 @@ impl Guest {
     /// Steps while the command runs, and prints the longest step.
     fn works_during(&mut self, cluster: &Cluster, command: &[&str]) {
         let mut longest = Duration::ZERO;
-        std::thread::scope(|scope| {
+        thread::scope(|scope| {
             let running = scope.spawn(|| cluster.done(command));
             while !running.is_finished() {
                 let begun = Instant::now();
@@ -75,18 +78,37 @@ impl Drop for Guest {
     }
 }
 
+#[track_caller]
+fn is_refused_at_b1(cluster: &Cluster) {
+    let said = Session::open(&cluster.nbd(B1), DEMO)
+        .unwrap_err()
+        .to_string();
+    assert!(
+        said.contains("in use by a client connected to a1"),
+        "{said}"
+    );
+}
+
+fn relocate(cluster: &Cluster, site: &str) {
+    cluster.done(&["relocate", "volume", DEMO, "--to", site, "--wait"]);
+}
+
+/// Runs `work` while a second writer tries to get in at b1, and fails if it does.
+fn with_intruder(cluster: &Cluster, work: impl FnOnce() + Send) {
+    thread::scope(|scope| {
+        let working = scope.spawn(work);
+        while !working.is_finished() {
+            assert!(
+                Session::open(&cluster.nbd(B1), DEMO).is_err(),
+                "a second writer got in"
+            );
+        }
+    });
+}
+
 #[test]
 fn qemu_keeps_its_disk_when_the_primary_moves_and_a_second_writer_stays_out() {
     let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
-    let is_refused_at_b1 = |cluster: &Cluster| {
-        let said = Session::open(&cluster.nbd(B1), DEMO)
-            .unwrap_err()
-            .to_string();
-        assert!(
-            said.contains("in use by a client connected to a1"),
-            "{said}"
-        );
-    };
     let mut guest = Guest::start(&cluster);
     guest.step();
     is_refused_at_b1(&cluster);
@@ -105,7 +127,7 @@ fn qemu_keeps_its_disk_when_the_primary_moves_and_a_second_writer_stays_out() {
         );
     }
     // Two intruders at once must not vouch for each other.
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         scope.spawn(|| is_refused_at_b1(&cluster));
         is_refused_at_b1(&cluster);
     });
@@ -113,7 +135,7 @@ fn qemu_keeps_its_disk_when_the_primary_moves_and_a_second_writer_stays_out() {
         &cluster,
         &["relocate", "volume", DEMO, "--to", "site-a", "--wait"],
     );
-    crate::processes::evacuation::add_store(&mut cluster);
+    add_store(&mut cluster);
     guest.works_during(&cluster, &["evacuate", "node", "a1"]);
     let said = cluster
         .domain_ctl(&["maintenance", "node", "a1"])
@@ -127,4 +149,113 @@ fn qemu_keeps_its_disk_when_the_primary_moves_and_a_second_writer_stays_out() {
     let session = verify::open(&cluster.nbd(B1), DEMO, SOON);
     assert_eq!(cluster.volume(DEMO).unwrap().primary.unwrap(), "b1");
     session.close();
+}
+
+#[test]
+fn an_idle_guest_keeps_its_volume_although_it_has_not_reconnected() {
+    let cluster = Cluster::start(&Options::with_volume(16 << 20));
+    let mut guest = Guest::start(&cluster);
+    guest.step();
+    cluster.done(&["create", "snapshot", "old", "--volume", DEMO]);
+    guest.step();
+    for site in ["site-b", "site-a", "site-b"] {
+        relocate(&cluster, site);
+        is_refused_at_b1(&cluster);
+    }
+    let said = cluster.refused(&["restore", "volume", DEMO, "--snapshot", "old"]);
+    assert!(said.contains("client"), "{said}");
+    guest.step();
+    assert_eq!(cluster.volume(DEMO).unwrap().primary.unwrap(), "b1");
+
+    // It ends without ever reconnecting.
+    relocate(&cluster, "site-a");
+    drop(guest);
+    Session::open(&cluster.nbd(B1), DEMO).unwrap().close();
+}
+
+#[test]
+fn a_writer_that_waits_at_the_target_of_a_move_does_not_get_ahead_of_the_guest() {
+    let cluster = Cluster::start(&Options::with_volume(16 << 20));
+    let mut guest = Guest::start(&cluster);
+    guest.step();
+    with_intruder(&cluster, || {
+        for site in ["site-b", "site-a", "site-b"] {
+            guest.works_during(
+                &cluster,
+                &["relocate", "volume", DEMO, "--to", site, "--wait"],
+            );
+        }
+    });
+}
+
+#[test]
+fn a_writer_that_keeps_replacing_its_connection_keeps_others_out() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let mut session = verify::open(&cluster.nbd(A1), DEMO, SOON);
+    with_intruder(&cluster, || {
+        within(Duration::from_secs(5), || {
+            let next = Session::open(&cluster.nbd(A1), DEMO).unwrap();
+            std::mem::replace(&mut session, next).close();
+            None::<()>
+        });
+    });
+}
+
+#[test]
+fn a_client_that_has_noticed_a_move_may_connect_elsewhere_without_closing_its_socket() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let mut old = verify::open(&cluster.nbd(A1), DEMO, SOON);
+    relocate(&cluster, "site-b");
+    old.write(0, &[1; 512]).unwrap_err();
+    verify::open(&cluster.nbd(B1), DEMO, SOON).close();
+}
+
+#[test]
+fn qemu_keeps_its_disk_when_a_rebalance_takes_the_replica_from_its_node() {
+    let bytes = 16 << 20;
+    let mut cluster = Cluster::start(&Options::with_volume(bytes).and_volume("other", bytes, &[]));
+    let mut guest = Guest::start(&cluster);
+    let other = verify::open(&cluster.nbd(A1), "other", SOON);
+    guest.step();
+    add_store(&mut cluster);
+    guest.works_during(&cluster, &["rebalance"]);
+    assert_eq!(holders(&cluster, DEMO), ["b1", "store-1"]);
+    other.close();
+}
+
+#[test]
+fn opening_an_idle_volume_moves_its_primary_even_if_the_release_is_slow() {
+    let patient = Options::with_volume(1 << 20).as_in_production();
+    let cluster = Cluster::start(&patient);
+    let last = verify::open(&cluster.nbd(B1), DEMO, SOON);
+    cluster.signal(B1, Signal::STOP);
+    drop(last);
+    let session = thread::scope(|scope| {
+        let opening = scope.spawn(|| verify::open(&cluster.nbd(A1), DEMO, SOON));
+        // Longer than a1 waits before it asks b1, and shorter than their session lasts.
+        within(Duration::from_millis(1300), || {
+            opening.is_finished().then_some(())
+        });
+        cluster.signal(B1, Signal::CONT);
+        opening.join().unwrap()
+    });
+    assert_eq!(cluster.volume(DEMO).unwrap().primary.unwrap(), "a1");
+    session.close();
+}
+
+#[test]
+fn a_client_on_its_way_to_a_silent_primary_is_forwarded_to_the_successor() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20).with_workers(&[B1]));
+    let _client = verify::open(&cluster.nbd(A1), DEMO, SOON);
+    cluster.signal(A1, Signal::STOP);
+    thread::scope(|scope| {
+        let opening = scope.spawn(|| Session::open(&cluster.worker_nbd(0), DEMO));
+        cluster.deactivate(A1);
+        opening
+            .join()
+            .unwrap()
+            .unwrap()
+            .write(0, &[1; 512])
+            .unwrap();
+    });
 }

@@ -3,6 +3,7 @@
 use crate::output::{ClientError, Outcome};
 use crate::replica::{Context, Course, Replica};
 use crate::wire::Copying;
+use crate::writers::Arrival;
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, DomainState};
 use isthmus_engine::{NodeId, Standing, Time};
@@ -22,8 +23,7 @@ const YIELD: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 struct Waiter<R> {
     reply: R,
-    /// The node that it came to: this one, or one without a store that forwards it.
-    came_to: NodeId,
+    arrival: Arrival,
     since: Time,
     next_look: Time,
 }
@@ -73,11 +73,11 @@ impl<R> Attachment<R> {
 }
 
 impl<R> Replica<R> {
-    /// A client that came to `came_to` opens the volume here. Answered with `Attached`, or with why not. What is attached must be detached.
-    pub fn attach(&mut self, context: &mut Context<'_, R>, came_to: NodeId, reply: R) {
+    /// A client opens the volume here. Answered with `Attached`, or with why not. What is attached must be detached.
+    pub fn attach(&mut self, context: &mut Context<'_, R>, arrival: Arrival, reply: R) {
         self.attachment.waiters.push(Waiter {
             reply,
-            came_to,
+            arrival,
             since: context.now,
             next_look: context.now,
         });
@@ -193,7 +193,7 @@ impl<R> Replica<R> {
         else {
             return;
         };
-        let is_let_in = |waiter: &Waiter<R>| self.is_let_in(context.catalog, waiter.came_to);
+        let is_let_in = |waiter: &Waiter<R>| self.is_let_in(context.catalog, waiter.arrival);
         if self.attachment.waiters.iter().any(is_let_in) {
             self.attachment.asked_for_it = Some(context.now);
             let frame = self.copying_frame(primary.node, &Copying::Wanted, Bytes::new());
@@ -212,7 +212,7 @@ impl<R> Replica<R> {
         let mut still = Vec::new();
         for mut waiter in std::mem::take(&mut self.attachment.waiters) {
             if serving
-                && self.is_let_in(context.catalog, waiter.came_to)
+                && self.is_let_in(context.catalog, waiter.arrival)
                 && !self.awaits_gap_check()
             {
                 self.attachment.clients += 1;
@@ -237,14 +237,14 @@ impl<R> Replica<R> {
     }
 
     /// Whether clients may come here, as far as an orchestrator has said where the volume is used.
-    fn is_let_in(&self, catalog: &Catalog, came_to: NodeId) -> bool {
-        catalog.lets_in(self.volume, self.engine.me().node, came_to)
+    fn is_let_in(&self, catalog: &Catalog, arrival: Arrival) -> bool {
+        arrival.is_let_in(catalog, self.volume, self.engine.me().node)
             && (catalog.volumes.get(&self.volume)).is_none_or(|it| !it.is_closed())
     }
 
     /// Why a client can't come, if that is known to last.
     fn refusal(&self, catalog: &Catalog, now: Time, waiter: &Waiter<R>) -> Option<String> {
-        let (came_to, waited) = (waiter.came_to, now.since(waiter.since));
+        let (came_to, waited) = (waiter.arrival.came_to, now.since(waiter.since));
         let Some(record) = catalog.volumes.get(&self.volume) else {
             // Before the first news since the start, or for good: a generation that was forced may not have heard of the volume.
             return (waited >= PROMOTION_PATIENCE).then(|| {
@@ -330,6 +330,7 @@ impl<R> Replica<R> {
         }
         if let Some(published) = catalog.published(self.volume)
             && published.node != came_to
+            && !waiter.arrival.inspects
         {
             return Some(format!(
                 "volume {} is published to {}, and can only be opened there; `domain-ctl unpublish volume {} --node {}` releases it",

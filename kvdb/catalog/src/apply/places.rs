@@ -222,17 +222,21 @@ impl Catalog {
             && domain.is_some_and(|domain| domain.role == DomainRole::Data)
     }
 
-    /// Whether a primary may take requests of clients that came to `node`: the node that the volume is published to, if it is to any. The node
-    /// of a client that was forwarded is in an active data domain (I8). It holds no replica, or could not use it when the client came.
+    /// Whether a primary may take requests of clients that came to `node`: the node that the volume is published to, if it is to any.
     #[must_use]
     pub fn lets_in(&self, volume: VolumeId, primary: NodeId, node: NodeId) -> bool {
-        let published = self.published(volume);
+        self.is_way_in(volume, primary, node)
+            && self.published(volume).is_none_or(|it| it.node == node)
+    }
+
+    /// Whether `node` is the primary, or may forward clients to it: it is in an active data domain (I8).
+    #[must_use]
+    pub fn is_way_in(&self, volume: VolumeId, primary: NodeId, node: NodeId) -> bool {
         let holds = |record: &VolumeRecord| record.replicas.contains(&node);
         let record = self.volumes.get(&volume);
         let is_forwarded =
             record.is_some_and(|record| self.forwards(record, node) || holds(record));
-        let comes_here = node == primary || (is_forwarded && self.in_active_domain(node));
-        comes_here && published.is_none_or(|published| published.node == node)
+        node == primary || (is_forwarded && self.in_active_domain(node))
     }
 
     /// Whether it is proven that the node serves the volume no more, whatever its process believes: its domain is inactive, an operator

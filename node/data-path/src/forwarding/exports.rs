@@ -14,7 +14,7 @@ use isthmus_nbd::{
     Refusal, RefusalKind, Reply, Request,
 };
 use isthmus_transport::Tunnel;
-use isthmus_transport::forwarding::{Message, RefusedKind};
+use isthmus_transport::forwarding::{Intent, Message, RefusedKind};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -53,6 +53,7 @@ struct Comer {
     /// Where it runs.
     machine: String,
     manner: Manner,
+    intent: Option<Intent>,
 }
 
 /// Why a client was not forwarded to a place.
@@ -63,6 +64,8 @@ enum NotThere {
     OtherEpoch(String),
     /// The place is not reached, or is stopping.
     Unreached(String),
+    /// See [`Intent::Join`].
+    Idle(String),
 }
 
 impl ForwardedExports {
@@ -134,6 +137,9 @@ impl ForwardedExports {
         // The primary enforces this. Here it only sets the flag that the client sees.
         info.read_only = access(catalog, Some(record), &applicant) == Ok(Access::Read);
         let mut not_there = None;
+        if first == Some(self.me) && comer.intent == Some(Intent::Join) {
+            return Err(NotThere::Idle("this node is its primary".to_owned()));
+        }
         // A node whose replica is unusable forwards before kvdb has noted that it gave the volume up.
         if first == Some(self.me) {
             return Err(NotThere::OtherEpoch(
@@ -193,6 +199,12 @@ impl ForwardedExports {
             let holds = Message::Holds { revision, since_ms };
             holds.write(&mut tunnel).await.map_err(unreached)?;
         }
+        if let Some(intent) = comer.intent {
+            Message::Intent(intent)
+                .write(&mut tunnel)
+                .await
+                .map_err(unreached)?;
+        }
         asked.write(&mut tunnel).await.map_err(unreached)?;
         let answer = timeout(ANSWER_WITHIN, Message::read(&mut tunnel)).await;
         let answer = answer.map_err(|_| NotThere::Told("timed out".to_owned()))?;
@@ -215,10 +227,12 @@ impl ForwardedExports {
             Message::Refused { kind, reason } => Err(match kind {
                 RefusedKind::Told => NotThere::Told(reason),
                 RefusedKind::OtherEpoch => NotThere::OtherEpoch(reason),
+                RefusedKind::Idle => NotThere::Idle(reason),
                 RefusedKind::Stopping => NotThere::Unreached(reason),
             }),
             Message::Client { .. }
             | Message::Holds { .. }
+            | Message::Intent(_)
             | Message::Attach { .. }
             | Message::Image { .. }
             | Message::Begin { .. } => Err(NotThere::Told("invalid response".to_owned())),
@@ -241,8 +255,8 @@ fn find<'a>(catalog: &'a Catalog, me: NodeId, name: &str) -> Result<Found<'a>, R
     let found = export_name::find(catalog, name)?;
     check_gate(catalog, me).map_err(policy)?;
     let published = catalog.published(found.volume);
-    let is_device = matches!(found.manner, Manner::Attachment(_));
-    if let Some(published) = published.filter(|now| now.node != me && !is_device) {
+    let may_pass = matches!(found.manner, Manner::Attachment(_) | Manner::Inspect);
+    if let Some(published) = published.filter(|now| now.node != me && !may_pass) {
         let (name, node) = (&found.record.name, catalog.node_name(published.node));
         return Err(policy(format!(
             "volume {name} is published to {node}, and can only be opened there; `domain-ctl unpublish volume {name} --node {node}` releases it"
@@ -275,51 +289,15 @@ impl Exports for ForwardedExports {
             if snapshot_of(name).is_some() {
                 return self.open_image(name, client).await;
             }
-            let mut news = self.catalogs.subscribe();
-            let (mut tries, begun) = (0, Instant::now());
-            let mut comer = self.comer(client)?;
-            loop {
-                let catalog = news.borrow_and_update().clone();
-                let Found {
-                    volume,
-                    record,
-                    manner,
-                } = find(&catalog, self.me, name)?;
-                comer.manner = manner;
-                tries += 1;
-                let forwarded = tokio::select! {
-                    forwarded = self.forward(&catalog, (volume, record), &comer) => forwarded,
-                    () = self.primary_is_dropped(volume, record) => {
-                        Err(NotThere::OtherEpoch("the volume's primary has just been lost".to_owned()))
-                    }
-                };
-                let is_over = tries >= TRIES_MAX || begun.elapsed() >= TRYING_MAX;
-                let (reason, last) = match forwarded {
-                    Ok((place, info, tunnel)) => {
-                        // The domain may have been deactivated before the client had its place, from which it is told.
-                        find(&self.newest(), self.me, name)?;
-                        let export: Arc<dyn Export> = Arc::new(ForwardedExport {
-                            info,
-                            primary: catalog.node_name(place),
-                            tunnel: Mutex::new(Some(tunnel)),
-                            _place: comer.place,
-                        });
-                        return Ok(export);
-                    }
-                    Err(NotThere::Told(reason)) => (reason, true),
-                    Err(NotThere::OtherEpoch(why)) => (why, is_over),
-                    Err(NotThere::Unreached(why)) => (unreached(&catalog, record, &why), is_over),
-                };
-                if last {
-                    return Err(Refusal {
-                        kind: RefusalKind::Policy,
-                        message: reason,
-                    });
-                }
-                // An error means that kvdb has stopped: the tries run out.
-                let _ = timeout(NEWS_WITHIN, news.changed()).await;
-            }
+            let catalog = self.newest();
+            let intent = export_name::find(&catalog, name)?.intent(&catalog, &client);
+            let export = self.open_volume(name, client, intent).await?;
+            Ok(export.expect("only a client that joins is told that the volume is idle"))
         })
+    }
+
+    fn wants_stand_in(&self, name: &str) -> bool {
+        export_name::wants_stand_in(&self.newest(), self.me, name)
     }
 }
 
@@ -339,6 +317,62 @@ fn unreached(catalog: &Catalog, record: &VolumeRecord, why: &str) -> String {
 }
 
 impl ForwardedExports {
+    /// Forwards a client to the volume's primary. None if the intent is [`Intent::Join`], and the replica here should serve it.
+    pub async fn open_volume(
+        &self,
+        name: &str,
+        client: Connection,
+        intent: Option<Intent>,
+    ) -> Result<Option<Arc<dyn Export>>, Refusal> {
+        let mut news = self.catalogs.subscribe();
+        let (mut tries, mut begun) = (0, Instant::now());
+        let mut comer = self.comer(client)?;
+        loop {
+            let catalog = news.borrow_and_update().clone();
+            let Found {
+                volume,
+                record,
+                manner,
+            } = find(&catalog, self.me, name)?;
+            (comer.manner, comer.intent) = (manner, intent);
+            tries += 1;
+            let forwarded = tokio::select! {
+                forwarded = self.forward(&catalog, (volume, record), &comer) => forwarded,
+                () = self.primary_is_dropped(volume, record) => {
+                    // Its successor gets the full time.
+                    begun = Instant::now();
+                    Err(NotThere::OtherEpoch("the volume's primary has just been lost".to_owned()))
+                }
+            };
+            let is_over = tries >= TRIES_MAX || begun.elapsed() >= TRYING_MAX;
+            let (reason, last) = match forwarded {
+                Ok((place, info, tunnel)) => {
+                    // The domain may have been deactivated before the client had its place, from which it is told.
+                    find(&self.newest(), self.me, name)?;
+                    let export: Arc<dyn Export> = Arc::new(ForwardedExport {
+                        info,
+                        primary: catalog.node_name(place),
+                        tunnel: Mutex::new(Some(tunnel)),
+                        _place: comer.place,
+                    });
+                    return Ok(Some(export));
+                }
+                Err(NotThere::Idle(_)) if intent == Some(Intent::Join) => return Ok(None),
+                Err(NotThere::Told(reason) | NotThere::Idle(reason)) => (reason, true),
+                Err(NotThere::OtherEpoch(why)) => (why, is_over),
+                Err(NotThere::Unreached(why)) => (unreached(&catalog, record, &why), is_over),
+            };
+            if last {
+                return Err(Refusal {
+                    kind: RefusalKind::Policy,
+                    message: reason,
+                });
+            }
+            // An error means that kvdb has stopped: the tries run out.
+            let _ = timeout(NEWS_WITHIN, news.changed()).await;
+        }
+    }
+
     fn comer(&self, client: Connection) -> Result<Comer, Refusal> {
         let machine = client.machine();
         let place = self.clients.add(client).map_err(|error| Refusal {
@@ -349,6 +383,7 @@ impl ForwardedExports {
             place,
             machine,
             manner: Manner::Alone,
+            intent: None,
         })
     }
 }

@@ -45,12 +45,7 @@ impl ClientEnd for ForwardedEnd {
                     silent: seen.silent.saturating_add(asked.elapsed()),
                     ..seen
                 }),
-                // That proves nothing, neither way.
-                None => Some(Seen {
-                    acknowledged: 0,
-                    silent: Duration::MAX,
-                    unanswered: 0,
-                }),
+                None => Some(Seen::UNKNOWN),
             }
         })
     }

@@ -9,7 +9,7 @@ use crate::export_name::entries;
 use crate::export_name::info;
 use crate::export_name::snapshot_of;
 use crate::forwarding::ForwardedExports;
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, Level};
 use isthmus_engine::{BLOCK_BYTES, Epoch, NodeId, VolumeId};
 use isthmus_host::ClientRequest;
 use isthmus_host::writers::{Access, Applicant};
@@ -19,8 +19,15 @@ use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
     RefusalKind, Reply, Request,
 };
+use isthmus_transport::forwarding::Intent;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How long an idle primary may take to release the volume, as when kvdb is slow. The client is then forwarded to it.
+const RELEASE_WITHIN: Duration = Duration::from_secs(8);
+const RELEASE_PAUSE: Duration = Duration::from_millis(50);
 
 /// The volumes of the cluster as this node offers them: its own by its host, the others by their primaries.
 pub struct NodeExports {
@@ -57,28 +64,33 @@ impl NodeExports {
     }
 
     /// Opens the replica here, or forwards the client, in the order that [`entry`] gives.
+    ///
+    /// With `awaits_release`, returns none while an idle primary has yet to release the volume to the replica here.
     async fn open_volume(
         &self,
         name: &str,
         client: &Connection,
-    ) -> Result<Arc<dyn Export>, Refusal> {
+        intent: Option<Intent>,
+        awaits_release: bool,
+    ) -> Result<Option<Arc<dyn Export>>, Refusal> {
+        let forward = |intent| self.forwarded.open_volume(name, client.clone(), intent);
         let (catalog, me) = (self.catalog(), self.node);
         let found = export_name::find(&catalog, name)?;
         let (volume, info, manner) = (found.volume, info(found.record), found.manner);
         if !found.record.replicas.contains(&me) {
-            return self.forwarded.open(name, client.clone()).await;
+            return forward(intent).await;
         }
         let may_forward = entry::may_forward(&catalog, manner, export_name::wants_forwarding(name));
         let mut forwarding_error = None;
-        if may_forward && entry::forwards_first(found.record, me) {
-            match self.forwarded.open(name, client.clone()).await {
+        if may_forward && entry::forwards_first(found.record, me, intent) {
+            match forward(intent).await {
                 // The primary may be gone, and this replica may take over.
                 Err(refusal) => forwarding_error = Some(refusal),
                 export => return export,
             }
         }
-        let error = match self.open_here(volume, info, manner, client).await? {
-            Ok(export) => return Ok(export),
+        let error = match self.open_here(volume, info, manner, intent, client).await? {
+            Ok(export) => return Ok(Some(export)),
             Err(error) => error,
         };
         let catalog = self.catalog();
@@ -90,9 +102,12 @@ impl NodeExports {
         if !record.is_some_and(|it| entry::forwards_after(it, me, may_forward, &error)) {
             return Err(policy(format!("{error}{}", way())));
         }
+        let joins = awaits_release
+            && catalog.level >= Level::FOURTH
+            && !matches!(error, AttachError::Unusable(_));
         let forwarded = match forwarding_error {
             Some(refusal) => Err(refusal),
-            None => self.forwarded.open(name, client.clone()).await,
+            None => forward(intent.or(joins.then_some(Intent::Join))).await,
         };
         forwarded.map_err(|refusal| {
             let message = match error {
@@ -111,6 +126,7 @@ impl NodeExports {
         volume: VolumeId,
         info: ExportInfo,
         manner: Manner,
+        intent: Option<Intent>,
         client: &Connection,
     ) -> Result<Result<Arc<dyn Export>, AttachError>, Refusal> {
         let applicant = Applicant {
@@ -118,7 +134,7 @@ impl NodeExports {
             address: export_name::address_of(&client.machine()),
             manner,
         };
-        let opening = Client::new(client.clone(), applicant);
+        let opening = Client::new(client.clone(), applicant, intent);
         let served = match self.inputs.attach(volume, opening, None).await {
             Some(Ok(served)) => served,
             Some(Err(error)) => return Ok(Err(error)),
@@ -196,15 +212,28 @@ impl Exports for NodeExports {
                 }
                 return self.images.open(&catalog, image, self.node, client).await;
             }
-            // QEMU waits a second after a refusal, so one that a change of the primary has overtaken is not passed on.
-            let before = self.configuration(name);
-            match self.open_volume(name, &client).await {
-                Err(_) if self.configuration(name) != before => {
-                    self.open_volume(name, &client).await
+            let catalog = self.catalog();
+            let intent = export_name::find(&catalog, name)?.intent(&catalog, &client);
+            let (begun, mut may_retry) = (Instant::now(), true);
+            loop {
+                let before = self.configuration(name);
+                let awaits_release = begun.elapsed() < RELEASE_WITHIN;
+                match self
+                    .open_volume(name, &client, intent, awaits_release)
+                    .await
+                {
+                    Ok(Some(export)) => return Ok(export),
+                    Ok(None) => sleep(RELEASE_PAUSE).await,
+                    // QEMU waits a second after a refusal, so one that a change of the primary has overtaken is not passed on.
+                    Err(_) if may_retry && self.configuration(name) != before => may_retry = false,
+                    Err(refusal) => return Err(refusal),
                 }
-                opened => opened,
             }
         })
+    }
+
+    fn wants_stand_in(&self, name: &str) -> bool {
+        export_name::wants_stand_in(&self.catalog(), self.node, name)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The host's loop: waits for inputs, hands all that are there to the host, lets it run, and does what it wants done.
 
 use super::cache::Cache;
+use super::entry;
 use super::freezes::Freezes;
 use super::inputs::{AttachError, Attachment, Client, Input, Inputs, Ticket};
 use super::outputs::DELETED;
@@ -19,6 +20,7 @@ use isthmus_host::{ClientError, Host, Lane, Outputs};
 use isthmus_journal::Disk;
 use isthmus_kvdb::{Detour, Kvdb};
 use isthmus_transport::SessionId;
+use isthmus_transport::forwarding::Intent;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::pin::pin;
@@ -388,9 +390,13 @@ impl HostLoop {
             }
         }
         client.applicant = client.applicant.as_published(&self.catalog, volume);
+        let is_idle = client.intent == Some(Intent::Join)
+            && self.clients_of(volume).next().is_none()
+            && entry::can_lead(&self.catalog, volume, client.applicant.came_to);
         // Before it can make this replica primary.
         let checked = match self.catalog.is_deleted(volume) {
             true => Err(AttachError::Client(ClientError::NotServed(DELETED.into()))),
+            false if is_idle => Err(AttachError::Idle),
             false => (self.writers)
                 .check(now, &self.catalog, volume, &client.applicant)
                 .map_err(|denial| self.deny(volume, denial)),
@@ -400,14 +406,14 @@ impl HostLoop {
             let _ = answer.send(Err(error));
             return;
         }
-        let came_to = client.applicant.came_to;
+        let arrival = client.applicant.arrival();
         let ticket = Ticket::Attach {
             volume,
             client,
             answer,
         };
         self.host
-            .attach_forwarded(now, volume, came_to, ticket, &mut self.outputs);
+            .attach_forwarded(now, volume, arrival, ticket, &mut self.outputs);
     }
 
     fn take_frame(

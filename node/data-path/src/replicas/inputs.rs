@@ -1,7 +1,7 @@
 //! Everything that reaches the host's loop.
 
 use super::proposals::Topic;
-use super::rivals::Rivals;
+use super::rivals::{Admission, Rivals};
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
@@ -11,10 +11,10 @@ use isthmus_host::writers::{Access, Applicant};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, ScrubStart};
 use isthmus_nbd::throttle::Throttle;
 use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
+use isthmus_transport::forwarding::Intent;
 use isthmus_transport::{Lane, SessionId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -112,16 +112,17 @@ pub enum Input {
 pub struct Client {
     pub connection: Connection,
     pub applicant: Applicant,
-    /// Set once it is known to have no [`Rivals`].
-    pub is_admitted: Arc<AtomicBool>,
+    pub intent: Option<Intent>,
+    pub admission: Admission,
 }
 
 impl Client {
-    pub fn new(connection: Connection, applicant: Applicant) -> Client {
+    pub fn new(connection: Connection, applicant: Applicant, intent: Option<Intent>) -> Client {
         Client {
             connection,
             applicant,
-            is_admitted: Arc::default(),
+            intent,
+            admission: Admission::pending(),
         }
     }
 }
@@ -205,6 +206,9 @@ pub enum AttachError {
     /// kvdb has been asked to end an abandoned attachment: try again in a moment.
     #[error("{0}")]
     Yielding(String),
+    /// See [`Intent::Join`].
+    #[error("the volume has no clients here")]
+    Idle,
     /// Who forwards it knows another epoch than this node: one of the two is behind.
     #[error(
         "the volume's primary or replicas have just changed (its configuration epoch is {ours} here, and {theirs} at the forwarding node)"

@@ -113,17 +113,17 @@ impl HostLoop {
                 let came_to = client.applicant.came_to;
                 if self.catalog.is_deleted(*volume) {
                     client.connection.close(DELETED);
-                } else if !self.is_welcome(*volume, came_to) {
+                } else if !self.is_welcome(*volume, client) {
                     client.connection.close(self.unwelcome(came_to));
                 }
             }
         }
     }
 
-    /// Whether that node may forward clients of the volume here. The host sends this node's own clients away when it steps down.
-    fn is_welcome(&self, volume: VolumeId, came_to: NodeId) -> bool {
-        let me = self.host.me().node;
-        came_to == me || self.catalog.lets_in(volume, me, came_to)
+    /// Whether the client's node may forward it here. The host sends this node's own clients away when it steps down.
+    fn is_welcome(&self, volume: VolumeId, client: &Client) -> bool {
+        let (me, arrival) = (self.host.me().node, client.applicant.arrival());
+        arrival.came_to == me || arrival.is_let_in(&self.catalog, volume, me)
     }
 
     fn unwelcome(&self, came_to: NodeId) -> String {
@@ -197,7 +197,7 @@ impl HostLoop {
     /// Admits a client that the host serves. An attachment resends what its earlier connection left unanswered, so that one is closed.
     fn admit(&mut self, volume: VolumeId, client: &Client) -> Result<Access, AttachError> {
         let came_to = client.applicant.came_to;
-        if !self.is_welcome(volume, came_to) {
+        if !self.is_welcome(volume, client) {
             let reason = self.unwelcome(came_to);
             return Err(AttachError::Client(ClientError::NotServed(reason)));
         }

@@ -13,7 +13,7 @@ use isthmus_host::writers::{Access, Applicant};
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::{Adopted, Adopter, Agreement, Connection, Export, ExportInfo};
 use isthmus_transport::Tunnel;
-use isthmus_transport::forwarding::{Message, RefusedKind};
+use isthmus_transport::forwarding::{Intent, Message, RefusedKind};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -107,6 +107,14 @@ async fn adopted(
         manner = Manner::Attachment(AttachmentId { revision, since_ms });
         message = said(&mut tunnel).await?;
     }
+    let mut intent = None;
+    if let Message::Intent(told) = message {
+        intent = Some(told);
+        if told == Intent::Inspect {
+            manner = Manner::Inspect;
+        }
+        message = said(&mut tunnel).await?;
+    }
     let (volume, epoch, snapshot) = match message {
         Message::Attach { volume, epoch } => (volume, epoch, None),
         Message::Image { volume, snapshot } => (volume, Epoch::ZERO, Some(snapshot)),
@@ -120,7 +128,9 @@ async fn adopted(
     let attaching = async {
         match (no_room, snapshot) {
             (Some(reason), _) => Err((RefusedKind::Told, reason)),
-            (None, None) => attach(way, volume, (applicant, epoch), client).await,
+            (None, None) => {
+                attach(way, volume, epoch, Client::new(client, applicant, intent)).await
+            }
             (None, Some(snapshot)) => {
                 let opened = way.images.open_for(peer, volume, snapshot, client).await;
                 opened
@@ -181,10 +191,10 @@ fn out_of_turn() -> io::Error {
 async fn attach(
     way: Way,
     volume: VolumeId,
-    (applicant, forwarded_in): (Applicant, Epoch),
-    client: Connection,
+    forwarded_in: Epoch,
+    opening: Client,
 ) -> Result<(Arc<dyn Export>, Epoch), Refused> {
-    let opening = Client::new(client.clone(), applicant);
+    let client = opening.connection.clone();
     let served = match way.inputs.attach(volume, opening, Some(forwarded_in)).await {
         Some(Ok(served)) => served,
         Some(Err(error)) => {
@@ -192,6 +202,7 @@ async fn attach(
                 AttachError::OtherEpoch { .. } | AttachError::Unusable(ClientError::NoReplica) => {
                     RefusedKind::OtherEpoch
                 }
+                AttachError::Idle => RefusedKind::Idle,
                 // The forwarding node tries again, at the move's target.
                 AttachError::Client(_) if way.kvdb.catalog().relocation(volume).is_some() => {
                     RefusedKind::OtherEpoch

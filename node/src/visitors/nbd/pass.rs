@@ -87,4 +87,12 @@ impl Exports for Pass {
             Err(refusal)
         })
     }
+
+    fn wants_stand_in(&self, name: &str) -> bool {
+        self.all.wants_stand_in(name)
+            && self
+                .judge
+                .standing(&self.shown, &self.judge.catalog())
+                .is_ok()
+    }
 }

@@ -7,11 +7,16 @@ use crate::processes::dead_disks::hanging;
 use crate::processes::rounds::SOON;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread;
+use std::time::Duration;
 use tests::Node::{A1, B1};
 use tests::cluster::{Cluster, Options};
 use tests::lossy::Faults;
 use tests::nbd::Session;
-use tests::patience::wait_until;
+use tests::patience::{wait_until, within};
 use tests::{tool, verify};
 
 #[test]
@@ -93,6 +98,95 @@ fn a_take_over_that_would_fail_evicts_nobody() {
     assert!(said.contains("can't be served now"), "{said}");
     cluster.start_node(A1);
     write(&old, 2).unwrap();
+}
+
+#[test]
+fn a_wrong_key_evicts_no_holder_that_is_out_of_reach() {
+    let (mut cluster, volume) = cluster("absent");
+    let b1 = Machine::new(&cluster, "b1", &volume);
+    let key = cluster.folder().join("key");
+    fs::write(&key, "secret").unwrap();
+    let is_refused = |command: &str| {
+        let said = b1.refused(&format!(
+            "{command} --read-only --key-file {}",
+            key.display()
+        ));
+        assert!(
+            said.contains("was not taken over: it can't be unlocked"),
+            "{said}"
+        );
+    };
+    cluster.done(&["publish", "volume", &volume, "--node", "worker-1"]);
+    cluster.kill_worker(0);
+    is_refused("attach --force");
+    assert_eq!(cluster.volume(&volume).unwrap().published.len(), 1);
+    let mut inspector = verify::open(&cluster.nbd(A1), &format!("{volume}?inspect"), SOON);
+    assert!(inspector.write(0, &[1; 512]).is_err());
+    post_attach(&cluster, &volume, r#"{"node":"a1","force":true}"#);
+    drop(inspector);
+
+    cluster.kill(A1);
+    cluster.deactivate(A1);
+    for command in ["attach", "attach --force"] {
+        is_refused(command);
+        assert_eq!(cluster.volume(&volume).unwrap().attachments[0].node, "a1");
+    }
+    write(&b1.done("attach --force"), 1).unwrap();
+}
+
+#[test]
+fn a_take_over_outlasts_its_timeout_once_it_has_evicted() {
+    let (mut cluster, volume) = cluster("outlasting");
+    let b1 = Machine::new(&cluster, "b1", &volume);
+    post_attach(&cluster, &volume, r#"{"node":"a1"}"#);
+    let (api, evictions) = relay_that_holds_the_eviction(cluster.addresses(B1).api());
+    thread::scope(|scope| {
+        let attaching =
+            scope.spawn(|| b1.done(&format!("attach --force --timeout 3 --api http://{api}")));
+        let held = evictions.recv_timeout(SOON).unwrap();
+        cluster.kill_worker(0);
+        cluster.kill_at_once(&[A1, B1]);
+        drop(held);
+        let gave_up = within(Duration::from_secs(4), || {
+            attaching.is_finished().then_some(())
+        });
+        assert_eq!(gave_up, None);
+        cluster.start_node(A1);
+        cluster.start_node(B1);
+        write(&attaching.join().unwrap(), 1).unwrap();
+    });
+}
+
+/// A way to this API. An answer that names b1 as the owner waits until the sender that announces it is dropped.
+fn relay_that_holds_the_eviction(api: SocketAddr) -> (SocketAddr, Receiver<Sender<()>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let (announce, evictions) = mpsc::channel();
+    let announce = std::sync::Arc::new(std::sync::Mutex::new(Some(announce)));
+    let relay = move |mut client: TcpStream| -> io::Result<()> {
+        let mut node = TcpStream::connect(api)?;
+        let (mut from, mut to) = (client.try_clone()?, node.try_clone()?);
+        thread::spawn(move || io::copy(&mut from, &mut to));
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok(count @ 1..) = node.read(&mut buffer) {
+            if String::from_utf8_lossy(&buffer[..count]).contains("machine/b1")
+                && let Some(announce) = announce.lock().unwrap().take()
+            {
+                let (held, released) = mpsc::channel();
+                announce.send(held).unwrap();
+                released.recv().unwrap_err();
+            }
+            client.write_all(&buffer[..count])?;
+        }
+        client.shutdown(std::net::Shutdown::Both)
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().map_while(Result::ok) {
+            let relay = relay.clone();
+            thread::spawn(move || relay(client));
+        }
+    });
+    (address, evictions)
 }
 
 #[test]

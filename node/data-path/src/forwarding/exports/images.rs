@@ -46,7 +46,12 @@ impl ForwardedExports {
                         _place: comer.place,
                     }));
                 }
-                Err(NotThere::Told(why) | NotThere::OtherEpoch(why) | NotThere::Unreached(why)) => {
+                Err(
+                    NotThere::Told(why)
+                    | NotThere::OtherEpoch(why)
+                    | NotThere::Unreached(why)
+                    | NotThere::Idle(why),
+                ) => {
                     reasons.push(format!("{node}: {why}"));
                 }
             }
