@@ -2,7 +2,7 @@
 
 use crate::aligned::{ALIGNMENT, AlignedBuffer};
 use bytes::Bytes;
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, fdatasync};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fcntl_setfl, fdatasync};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -109,6 +109,9 @@ impl OpenFile {
     /// Opens an existing file.
     pub(crate) fn open(path: &Path) -> io::Result<OpenFile> {
         let buffered = File::options().read(true).write(true).open(path)?;
+        // Even a cached read would update the access time, which waits for the file system's journal, and so for a hung disk.
+        // Only the file's owner may turn that off.
+        let _ = fcntl_setfl(&buffered, OFlags::NOATIME);
         let metadata = buffered.metadata()?;
         if !metadata.is_file() {
             return Err(io::Error::new(
@@ -466,6 +469,25 @@ mod tests {
         let Some(direct) = file.direct else { return };
         let flags = rustix::fs::fcntl_getfl(direct).unwrap().bits();
         assert_eq!(flags.cast_signed() & libc::O_SYNC, libc::O_DSYNC);
+    }
+
+    #[test]
+    fn a_read_does_not_update_the_access_time() {
+        let named = tempfile::NamedTempFile::new().unwrap();
+        named.as_file().write_all_at(&[1; 512], 0).unwrap();
+        let long_ago = SystemTime::UNIX_EPOCH;
+        named
+            .as_file()
+            .set_times(std::fs::FileTimes::new().set_accessed(long_ago))
+            .unwrap();
+        OpenFile::open(named.path())
+            .unwrap()
+            .read(0, &mut [0; 512])
+            .unwrap();
+        assert_eq!(
+            named.as_file().metadata().unwrap().accessed().unwrap(),
+            long_ago
+        );
     }
 
     #[test]
