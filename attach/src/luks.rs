@@ -76,12 +76,7 @@ pub(crate) fn open(base: Device, name: &str, key: &Key, how: &Unlock<'_>) -> any
         .context("its block size is unknown")?;
     format_if_blank(&path, base.bytes()?, sector_bytes.parse()?, key, how)?;
     let path = path.to_string_lossy();
-    cryptsetup(&["isLuks", "--type=luks2", &path], None).map_err(|error| match error.kind() {
-        io::ErrorKind::Other => anyhow!(
-            "it is not empty, and has no readable LUKS2 header. Nothing was changed. If it is not encrypted, use it without a key; if its header is damaged, restore a snapshot or a copy of the header ({error})"
-        ),
-        _ => error.into(),
-    })?;
+    check_header(&path)?;
     // Outside the keyring, the kernel keeps the key in the mapping, which can then grow without the passphrase.
     let mut words = vec![
         "open",
@@ -124,6 +119,7 @@ pub fn check_key(
             "it has no LUKS header, and gets one only if it is writable, not shared, and at least 32 MiB"
         );
     } else {
+        check_header(&path)?;
         cryptsetup(
             &["open", "--type=luks2", "--test-passphrase", &path],
             Some(key),
@@ -131,6 +127,15 @@ pub fn check_key(
     }
     File::open("/dev/mapper/control").context("this machine's kernel has no device mapper")?;
     Ok(())
+}
+
+fn check_header(path: &str) -> anyhow::Result<()> {
+    cryptsetup(&["isLuks", "--type=luks2", path], None).map(drop).map_err(|error| match error.kind() {
+        io::ErrorKind::Other => anyhow!(
+            "it is not empty, and has no readable LUKS2 header. Nothing was changed. If it is not encrypted, use it without a key; if its header is damaged, restore a snapshot or a copy of the header ({error})"
+        ),
+        _ => error.into(),
+    })
 }
 
 /// Writes a header to a device of so many bytes, if all of them are zero.

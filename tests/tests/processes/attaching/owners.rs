@@ -86,7 +86,7 @@ fn a_take_over_that_would_fail_evicts_nobody() {
     write(&old, 1).unwrap();
     let said = b1.refused(&format!("attach --force --key-file {}", key.display()));
     assert!(
-        said.contains("was not taken over: it can't be unlocked"),
+        said.contains("was not taken over: it can't be unlocked: it is not empty"),
         "{said}"
     );
 
