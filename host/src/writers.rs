@@ -50,13 +50,15 @@ pub struct Applicant {
     pub manner: Manner,
 }
 
-/// The part of an [`Applicant`] that decides whether a replica serves it.
+/// A client that opens a volume, as a replica sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// The node that it connected to.
     pub came_to: NodeId,
     /// See [`Manner::Inspect`].
     pub inspects: bool,
+    /// Whether it completes a move of the primary. A stand-in or an inspection does not, because the real client has yet to come.
+    pub ends_move: bool,
 }
 
 impl Arrival {
@@ -66,6 +68,7 @@ impl Arrival {
         Arrival {
             came_to,
             inspects: false,
+            ends_move: true,
         }
     }
 
@@ -386,15 +389,6 @@ impl Permit {
 }
 
 impl Applicant {
-    /// The client as a replica sees it.
-    #[must_use]
-    pub fn arrival(&self) -> Arrival {
-        Arrival {
-            came_to: self.came_to,
-            inspects: self.manner == Manner::Inspect,
-        }
-    }
-
     /// A publication's device may come through any node of its site, and then counts as a client of its own node.
     #[must_use]
     pub fn as_published(self, catalog: &Catalog, volume: VolumeId) -> Applicant {

@@ -8,7 +8,7 @@ use isthmus_engine::{NodeId, VolumeId};
 pub use isthmus_host::writers::Manner;
 use isthmus_nbd::ExportEntry;
 use isthmus_nbd::ExportInfo;
-use isthmus_nbd::{Connection, Refusal, RefusalKind};
+use isthmus_nbd::{Connection, Refusal, RefusalKind, Tenure};
 use isthmus_transport::forwarding::Intent;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -57,6 +57,7 @@ impl Found<'_> {
     pub fn intent(&self, catalog: &Catalog, client: &Connection) -> Option<Intent> {
         let resumes = || catalog.level >= Level::FOURTH && client.resumes(&self.record.name);
         match self.manner {
+            Manner::Alone if client.is_stand_in() => Some(Intent::StandIn),
             Manner::Alone => resumes().then_some(Intent::Resume),
             Manner::Inspect => Some(Intent::Inspect),
             Manner::Shared | Manner::Attachment(_) => None,
@@ -146,15 +147,26 @@ pub fn check_gate(catalog: &Catalog, me: NodeId) -> Result<(), String> {
     }
 }
 
-/// Whether a client that was disconnected from this export needs a stand-in: only its connection keeps other writers out.
-pub fn wants_stand_in(catalog: &Catalog, me: NodeId, name: &str) -> bool {
-    catalog.level >= Level::FOURTH
-        && catalog.in_active_domain(me)
-        && find(catalog, name).is_ok_and(|it| {
-            it.manner == Manner::Alone
-                && it.record.holders().next().is_none()
-                && !it.record.is_closed()
-        })
+/// The tenure of an export for which only a client's connection keeps other writers out. A deactivation or a take-over ends it.
+pub fn tenure(catalog: &Catalog, me: NodeId, name: &str) -> Option<Tenure> {
+    let Found {
+        volume,
+        record,
+        manner,
+    } = find(catalog, name).ok()?;
+    let site = catalog.domains.get(&catalog.domain_of(me)?)?;
+    let has_tenure = catalog.level >= Level::FOURTH
+        && site.state == DomainState::Active
+        && manner == Manner::Alone
+        && !is_held_exclusively(record)
+        && !record.is_closed();
+    let taken = record.ownership.taken_revision.unwrap_or(0);
+    has_tenure.then_some(Tenure([volume.0, site.since_ms, taken]))
+}
+
+/// Whether the volume is published, or attached without `--shared`.
+pub fn is_held_exclusively(record: &VolumeRecord) -> bool {
+    record.published.is_some() || record.attachments.values().any(|it| !it.shared)
 }
 
 /// The volumes as they are listed.

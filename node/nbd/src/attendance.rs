@@ -73,6 +73,13 @@ impl Attendance {
 pub(crate) struct Entry<'a>(&'a Attendance, u64);
 
 impl Entry<'_> {
+    /// Notes where the connection's stand-in is served.
+    pub(crate) fn set_upstream(&self, upstream: Option<String>) {
+        if let Some(Some(attendee)) = self.0.0.lock().connections.get_mut(&self.1) {
+            attendee.upstream = upstream;
+        }
+    }
+
     /// Notes that the connection has a stand-in from now on.
     pub(crate) fn expect(&self, export: String, machine: String) {
         self.0

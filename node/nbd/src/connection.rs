@@ -91,7 +91,13 @@ impl Connection {
         )
     }
 
-    /// Whether this is the stand-in of a client that had the export open, or that client reconnecting.
+    /// Whether it only keeps the place of a disconnected client, and sends no requests.
+    #[must_use]
+    pub fn is_stand_in(&self) -> bool {
+        self.life().is_half_open()
+    }
+
+    /// Whether a stand-in keeps this export open for a client on this connection's machine.
     #[must_use]
     pub fn resumes(&self, export: &str) -> bool {
         self.shared.attendance.expects(export, &self.machine())

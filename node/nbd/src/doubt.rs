@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 /// Whom nothing is heard of for so long, though it was asked, is taken for dead once another client comes: that one waits for it no longer than this. A few
 /// lost packets take less.
-pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// Pauses between looks for an acknowledgement: the kernel wakes nobody for one.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);

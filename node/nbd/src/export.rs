@@ -32,12 +32,16 @@ pub trait Exports: Send + Sync + 'static {
         client: Connection,
     ) -> BoxFuture<'a, Result<Arc<dyn Export>, Refusal>>;
 
-    /// Whether the server keeps this export open for a client that it has disconnected, until that client reconnects or leaves.
-    /// Polled while it does.
-    fn wants_stand_in(&self, _name: &str) -> bool {
-        false
+    /// With a tenure, the server keeps this export open for a client that it has disconnected, until that client reconnects or leaves.
+    /// It stops once the tenure differs from the one under which the client came.
+    fn tenure(&self, _name: &str) -> Option<Tenure> {
+        None
     }
 }
+
+/// Identifies an export and its clients' right to it. The server only compares these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tenure(pub [u64; 3]);
 
 /// An open export, as one connection sees it. It is dropped when that connection is over (the detach);
 /// requests still unanswered then are answered to nobody.
@@ -154,6 +158,8 @@ pub enum RefusalKind {
     Unknown,
     /// It exists, but is not to be served here and now (NBD_REP_ERR_POLICY).
     Policy,
+    /// Another client has it (NBD_REP_ERR_POLICY).
+    InUse,
     /// The server, or the export, is being shut down (NBD_REP_ERR_SHUTDOWN).
     Shutdown,
 }

@@ -433,7 +433,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
     fn refuse_export(&mut self, number: u32, refusal: &Refusal) {
         let error = match refusal.kind {
             RefusalKind::Unknown => option_reply::ERR_UNKNOWN,
-            RefusalKind::Policy => option_reply::ERR_POLICY,
+            RefusalKind::Policy | RefusalKind::InUse => option_reply::ERR_POLICY,
             RefusalKind::Shutdown => option_reply::ERR_SHUTDOWN,
         };
         self.refuse(number, error, &refusal.message);

@@ -57,7 +57,7 @@ pub use connection::Connection;
 pub use doubt::succeed;
 pub use export::{
     Agreement, BoxFuture, Command, Elsewhere, Export, ExportEntry, ExportInfo, Exports,
-    PAYLOAD_BYTES_MAX, Refusal, RefusalKind, Request, Stream,
+    PAYLOAD_BYTES_MAX, Refusal, RefusalKind, Request, Stream, Tenure,
 };
 pub use gate::{Admitted, Gate, Visitor};
 pub use reply::{Errno, Extent, Reply};

@@ -19,6 +19,8 @@ pub(crate) enum End {
     Here,
     /// Here, by this.
     Known(Arc<dyn ClientEnd>),
+    /// Here, by the socket that a disconnected client has left open.
+    HalfOpen(Arc<dyn ClientEnd>),
     /// Where the client is forwarded; this asks there. Whether it is lost is for that server to find.
     Forwarded(Arc<dyn ClientEnd>),
 }
@@ -130,9 +132,15 @@ impl Life {
         matches!(*self.end.lock(), Some(End::Hidden))
     }
 
+    pub(crate) fn is_half_open(&self) -> bool {
+        matches!(*self.end.lock(), Some(End::HalfOpen(_)))
+    }
+
     fn known(&self) -> Option<Arc<dyn ClientEnd>> {
         match &*self.end.lock() {
-            Some(End::Known(end) | End::Forwarded(end)) => Some(Arc::clone(end)),
+            Some(End::Known(end) | End::HalfOpen(end) | End::Forwarded(end)) => {
+                Some(Arc::clone(end))
+            }
             None | Some(End::Hidden | End::Here) => None,
         }
     }
@@ -170,7 +178,8 @@ impl Life {
     pub(crate) async fn lost(&self) {
         loop {
             sleep(LOOK_EVERY).await;
-            let is_watched_here = matches!(*self.end.lock(), Some(End::Known(_)));
+            let is_watched_here =
+                matches!(*self.end.lock(), Some(End::Known(_) | End::HalfOpen(_)));
             if is_watched_here && self.look().await.is_none_or(|seen| seen.is_lost()) {
                 return;
             }

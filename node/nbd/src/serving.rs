@@ -9,7 +9,7 @@ use crate::inbound::Inbound;
 use crate::limits::Limits;
 use crate::passing;
 use crate::request::Rules;
-use crate::stand_in;
+use crate::stand_in::Place;
 use crate::transmission;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -93,6 +93,7 @@ pub(crate) async fn serve<R, W>(
         since: SystemTime::now(),
     };
     let entry = common.attendance.enter(connection.number(), Some(attendee));
+    let tenure = exports.tenure(&name);
     let end = match export.elsewhere(agreement) {
         Some(elsewhere) => passing::run(&mut inbound, write, elsewhere, &limits, &connection).await,
         None => {
@@ -109,9 +110,14 @@ pub(crate) async fn serve<R, W>(
         }
     };
     detach(export);
-    if matches!(end, TransmissionEnd::Closed(_)) {
-        entry.expect(name.clone(), connection.machine());
-        stand_in::run(&mut inbound, &*exports, (&name, &rules), &connection).await;
+    if let (TransmissionEnd::Closed(_), Some(tenure)) = (&end, tenure) {
+        let place = Place {
+            exports: &*exports,
+            name: &name,
+            tenure,
+            entry: &entry,
+        };
+        place.keep(&mut inbound, &rules, &connection).await;
     }
     drop(entry);
     tracing::debug!(?connection, %name, %end, "NBD client detached");

@@ -107,11 +107,24 @@ pub enum Intent {
     Join,
     /// The client only reads, and has no effect on the volume's holders.
     Inspect,
+    /// As [`Intent::Resume`], but the client has not reconnected yet: its node keeps its place.
+    StandIn,
 }
 
 impl Intent {
     /// In the order of their numbers on the wire.
-    const ALL: [Intent; 3] = [Intent::Resume, Intent::Join, Intent::Inspect];
+    const ALL: [Intent; 4] = [
+        Intent::Resume,
+        Intent::Join,
+        Intent::Inspect,
+        Intent::StandIn,
+    ];
+
+    /// Whether the client had the volume open before.
+    #[must_use]
+    pub fn resumes(self) -> bool {
+        matches!(self, Intent::Resume | Intent::StandIn)
+    }
 }
 
 /// What kind of refusal.
@@ -125,14 +138,17 @@ pub enum RefusedKind {
     Stopping,
     /// The answer to [`Intent::Join`] if the volume has no clients.
     Idle,
+    /// The answer to [`Intent::StandIn`] if another client has the volume.
+    InUse,
 }
 
 impl RefusedKind {
-    const ALL: [RefusedKind; 4] = [
+    const ALL: [RefusedKind; 5] = [
         RefusedKind::Told,
         RefusedKind::OtherEpoch,
         RefusedKind::Stopping,
         RefusedKind::Idle,
+        RefusedKind::InUse,
     ];
 }
 

@@ -1,7 +1,9 @@
 //! Every node is a way in, also one that holds a secondary.
 
+use crate::processes::attaching::machine::Machine;
 use crate::processes::evacuation::{add_store, holders};
 use crate::processes::rounds::{DEMO, SOON};
+use isthmus_api::NbdClientList;
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Stdio};
@@ -93,6 +95,18 @@ fn relocate(cluster: &Cluster, site: &str) {
     cluster.done(&["relocate", "volume", DEMO, "--to", site, "--wait"]);
 }
 
+/// Each client's volume, and the node that serves it.
+fn clients(cluster: &Cluster) -> Vec<String> {
+    let list: NbdClientList = wait_until("the cluster answers", SOON, || {
+        cluster.get(&["get", "clients"])
+    });
+    Vec::from_iter(
+        list.items
+            .iter()
+            .map(|it| format!("{} at {}", it.volume, it.node)),
+    )
+}
+
 /// Runs `work` while a second writer tries to get in at b1, and fails if it does.
 fn with_intruder(cluster: &Cluster, work: impl FnOnce() + Send) {
     thread::scope(|scope| {
@@ -160,8 +174,15 @@ fn an_idle_guest_keeps_its_volume_although_it_has_not_reconnected() {
     guest.step();
     for site in ["site-b", "site-a", "site-b"] {
         relocate(&cluster, site);
+        let has_ended = || cluster.volume(DEMO)?.relocating.is_none().then_some(());
+        assert_eq!(
+            within(Duration::from_millis(600), has_ended),
+            None,
+            "the move waits for a real client"
+        );
         is_refused_at_b1(&cluster);
     }
+    assert_eq!(clients(&cluster), ["demo at b1"]);
     let said = cluster.refused(&["restore", "volume", DEMO, "--snapshot", "old"]);
     assert!(said.contains("client"), "{said}");
     guest.step();
@@ -258,4 +279,50 @@ fn a_client_on_its_way_to_a_silent_primary_is_forwarded_to_the_successor() {
             .write(0, &[1; 512])
             .unwrap();
     });
+}
+
+#[test]
+fn an_idle_client_whose_node_was_away_does_not_take_the_volume_back() {
+    let names = [DEMO, "shared", "reused"];
+    let options = Options::with_volume(1 << 20)
+        .and_volume(names[1], 1 << 20, &[])
+        .and_volume(names[2], 1 << 20, &[]);
+    let cluster = Cluster::start(&options.with_workers(&[B1]));
+    let _idle = names.map(|name| verify::open(&cluster.worker_nbd(0), name, SOON));
+    let worker = cluster
+        .process_ids()
+        .into_iter()
+        .find(|it| it.0 == "worker-1")
+        .unwrap()
+        .1
+        .to_string();
+    tool::run("kill", &["-STOP", &worker]);
+    let mut successors =
+        [DEMO, "shared?shared"].map(|name| verify::open(&cluster.nbd(B1), name, SOON));
+    successors[1].write(0, &[1; 512]).unwrap();
+    cluster.until_done(&["delete", "volume", "reused", "--now"], SOON);
+    cluster.done(&["create", "volume", "reused", "--size", "1MiB"]);
+    tool::run("kill", &["-CONT", &worker]);
+    verify::open(&cluster.worker_nbd(0), "reused?shared", SOON).close();
+    wait_until("only the successors are left", SOON, || {
+        (clients(&cluster).len() == 2).then_some(())
+    });
+    for name in [DEMO, "shared"] {
+        Session::open(&cluster.worker_nbd(0), name).unwrap_err();
+    }
+    Session::open(&cluster.nbd(B1), "reused").unwrap();
+}
+
+#[test]
+fn a_guest_beside_a_shared_holder_keeps_its_disk_when_the_primary_moves() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let mut guest = Guest::start(&cluster);
+    guest.step();
+    let b1 = Machine::new(&cluster, "b1", DEMO);
+    b1.done("attach --shared");
+    relocate(&cluster, "site-b");
+    wait_until("the device has followed", SOON, || {
+        cluster.volume(DEMO)?.relocating.is_none().then_some(())
+    });
+    guest.step();
 }

@@ -62,12 +62,12 @@ fn a_site_is_emptied_of_primaries_and_what_can_not_move_is_named() {
     }
     let said = cluster.done(&["relocate", "clusterdomain", "site-a"]);
     assert!(said.contains(DEMO) && said.contains("other"), "{said}");
+    drop(sessions);
     for volume in [DEMO, "other"] {
         let mut session = tests::verify::open(&cluster.nbd(Node::B1), volume, SOON);
         session.write(0, &[7; 512]).expect("it is served there");
         session.close();
     }
-    drop(sessions);
     cluster.kill(Node::A1);
     let said = cluster.refused(&["relocate", "volume", DEMO, "--to", "site-a"]);
     assert!(said.contains("a1"), "{said}");

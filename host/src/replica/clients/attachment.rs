@@ -216,7 +216,8 @@ impl<R> Replica<R> {
                 && !self.awaits_gap_check()
             {
                 self.attachment.clients += 1;
-                self.attachment.welcomed |= self.attachment.course == Course::Comes;
+                self.attachment.welcomed |=
+                    waiter.arrival.ends_move && self.attachment.course == Course::Comes;
                 context
                     .outputs
                     .replies

@@ -3,7 +3,7 @@
 mod images;
 
 use super::clients::{Clients, Place};
-use super::places::{Places, places};
+use super::places::{Places, has_lost_primary, places};
 use crate::peers::Outlet;
 use isthmus_catalog::{AttachmentId, Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
@@ -11,7 +11,7 @@ use isthmus_host::writers::{Access, Applicant, access};
 use isthmus_kvdb::Detour;
 use isthmus_nbd::{
     Agreement, BoxFuture, Connection, Elsewhere, Errno, Export, ExportEntry, ExportInfo, Exports,
-    Refusal, RefusalKind, Reply, Request,
+    Refusal, RefusalKind, Reply, Request, Tenure,
 };
 use isthmus_transport::Tunnel;
 use isthmus_transport::forwarding::{Intent, Message, RefusedKind};
@@ -66,6 +66,8 @@ enum NotThere {
     Unreached(String),
     /// See [`Intent::Join`].
     Idle(String),
+    /// Another client has the volume.
+    InUse(String),
 }
 
 impl ForwardedExports {
@@ -164,13 +166,7 @@ impl ForwardedExports {
 
     /// Returns when the primary of `record` has left the in-sync set. Its machine may be gone, and never answer.
     async fn primary_is_dropped(&self, volume: VolumeId, record: &VolumeRecord) {
-        let is_dropped = |catalog: &Arc<Catalog>| {
-            let now = catalog
-                .volumes
-                .get(&volume)
-                .filter(|it| it.epoch != record.epoch);
-            (now.zip(record.primary)).is_some_and(|(now, primary)| !now.in_sync.contains(&primary))
-        };
+        let is_dropped = |catalog: &Arc<Catalog>| has_lost_primary(catalog, volume, record);
         // The sender is a field of `self`, so it lasts.
         let _ = self.catalogs.subscribe().wait_for(is_dropped).await;
     }
@@ -227,6 +223,7 @@ impl ForwardedExports {
             Message::Refused { kind, reason } => Err(match kind {
                 RefusedKind::Told => NotThere::Told(reason),
                 RefusedKind::OtherEpoch => NotThere::OtherEpoch(reason),
+                RefusedKind::InUse => NotThere::InUse(reason),
                 RefusedKind::Idle => NotThere::Idle(reason),
                 RefusedKind::Stopping => NotThere::Unreached(reason),
             }),
@@ -296,8 +293,8 @@ impl Exports for ForwardedExports {
         })
     }
 
-    fn wants_stand_in(&self, name: &str) -> bool {
-        export_name::wants_stand_in(&self.newest(), self.me, name)
+    fn tenure(&self, name: &str) -> Option<Tenure> {
+        self.tenure_in(&self.newest(), name)
     }
 }
 
@@ -325,7 +322,7 @@ impl ForwardedExports {
         intent: Option<Intent>,
     ) -> Result<Option<Arc<dyn Export>>, Refusal> {
         let mut news = self.catalogs.subscribe();
-        let (mut tries, mut begun) = (0, Instant::now());
+        let (mut tries, begun) = (0, Instant::now());
         let mut comer = self.comer(client)?;
         loop {
             let catalog = news.borrow_and_update().clone();
@@ -339,8 +336,6 @@ impl ForwardedExports {
             let forwarded = tokio::select! {
                 forwarded = self.forward(&catalog, (volume, record), &comer) => forwarded,
                 () = self.primary_is_dropped(volume, record) => {
-                    // Its successor gets the full time.
-                    begun = Instant::now();
                     Err(NotThere::OtherEpoch("the volume's primary has just been lost".to_owned()))
                 }
             };
@@ -357,6 +352,12 @@ impl ForwardedExports {
                     });
                     return Ok(Some(export));
                 }
+                Err(NotThere::InUse(message)) => {
+                    return Err(Refusal {
+                        kind: RefusalKind::InUse,
+                        message,
+                    });
+                }
                 Err(NotThere::Idle(_)) if intent == Some(Intent::Join) => return Ok(None),
                 Err(NotThere::Told(reason) | NotThere::Idle(reason)) => (reason, true),
                 Err(NotThere::OtherEpoch(why)) => (why, is_over),
@@ -371,6 +372,17 @@ impl ForwardedExports {
             // An error means that kvdb has stopped: the tries run out.
             let _ = timeout(NEWS_WITHIN, news.changed()).await;
         }
+    }
+
+    /// See [`Exports::tenure`]. A node that reaches no other one can't know who gets the volume meanwhile.
+    pub fn tenure_in(&self, catalog: &Catalog, name: &str) -> Option<Tenure> {
+        let tenure = export_name::tenure(catalog, self.me, name)?;
+        let transport = self.outlet.transport()?;
+        (catalog
+            .nodes
+            .keys()
+            .any(|it| transport.connected(*it).is_some()))
+        .then_some(tenure)
     }
 
     fn comer(&self, client: Connection) -> Result<Comer, Refusal> {

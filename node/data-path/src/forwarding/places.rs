@@ -1,6 +1,6 @@
 //! Where a volume may be served: pure.
 
-use isthmus_catalog::Catalog;
+use isthmus_catalog::{Catalog, VolumeRecord};
 use isthmus_engine::{NodeId, ReplicaId, VolumeId};
 use std::collections::BTreeSet;
 
@@ -47,6 +47,15 @@ pub fn places(catalog: &Catalog, volume: VolumeId, me: NodeId) -> Places {
         )
     });
     Places { first, others }
+}
+
+/// Whether the primary of `before` has left the in-sync set since.
+pub fn has_lost_primary(catalog: &Catalog, volume: VolumeId, before: &VolumeRecord) -> bool {
+    let now = catalog
+        .volumes
+        .get(&volume)
+        .filter(|it| it.epoch != before.epoch);
+    (now.zip(before.primary)).is_some_and(|(now, primary)| !now.in_sync.contains(&primary))
 }
 
 #[cfg(test)]
@@ -167,6 +176,32 @@ mod tests {
                 others: Vec::new()
             }
         );
+    }
+
+    #[test]
+    fn a_primary_is_given_up_only_when_it_leaves_the_set() {
+        for (lost, survivor) in [(1, 2), (2, 1)] {
+            let (mut catalog, volume, primary) = (catalog(), DEMO, replica(1));
+            let expected = catalog.volumes[&DEMO].epoch;
+            apply(
+                &mut catalog,
+                Command::Replica(ReplicaCommand::Promote {
+                    volume,
+                    expected,
+                    candidate: primary,
+                }),
+            );
+            let before = catalog.volumes[&DEMO].clone();
+            assert!(!has_lost_primary(&catalog, DEMO, &before));
+            let deactivate = DomainCommand::Deactivate {
+                domain: DomainId(lost),
+                answering: [NodeId(survivor)].into(),
+                accepted_loss: None,
+                name: None,
+            };
+            apply(&mut catalog, Command::Domain(deactivate));
+            assert_eq!(has_lost_primary(&catalog, DEMO, &before), lost == 1);
+        }
     }
 
     #[test]

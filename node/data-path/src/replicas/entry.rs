@@ -21,7 +21,7 @@ pub fn may_forward(catalog: &Catalog, manner: Manner, is_asked: bool) -> bool {
 
 /// Whether the replica here need not be tried first: the volume is in use or on its way elsewhere.
 pub fn forwards_first(record: &VolumeRecord, me: NodeId, intent: Option<Intent>) -> bool {
-    is_served_elsewhere(record, me) && (intent == Some(Intent::Resume) || is_placed(record))
+    is_served_elsewhere(record, me) && (intent.is_some_and(Intent::resumes) || is_placed(record))
 }
 
 /// Whether a client of `node` makes that node the primary if the volume has no other clients.

@@ -17,7 +17,7 @@ use isthmus_kvdb::Kvdb;
 use isthmus_nbd::throttle::Throttle;
 use isthmus_nbd::{
     BoxFuture, Command, Connection, Errno, Export, ExportEntry, ExportInfo, Exports, Refusal,
-    RefusalKind, Reply, Request,
+    RefusalKind, Reply, Request, Tenure,
 };
 use isthmus_transport::forwarding::Intent;
 use std::net::{IpAddr, SocketAddr};
@@ -85,7 +85,9 @@ impl NodeExports {
         if may_forward && entry::forwards_first(found.record, me, intent) {
             match forward(intent).await {
                 // The primary may be gone, and this replica may take over.
-                Err(refusal) => forwarding_error = Some(refusal),
+                Err(refusal) if refusal.kind != RefusalKind::InUse => {
+                    forwarding_error = Some(refusal)
+                }
                 export => return export,
             }
         }
@@ -146,7 +148,10 @@ impl NodeExports {
             }
         };
         served.succeeds.await;
-        served.rivals.check().await.map_err(policy)?;
+        served.rivals.check().await.map_err(|message| Refusal {
+            kind: RefusalKind::InUse,
+            message,
+        })?;
         // It may have grown while the client waited, and kvdb's news come to the host by other ways, too.
         let info = ExportInfo {
             bytes: served.bytes,
@@ -224,6 +229,7 @@ impl Exports for NodeExports {
                 {
                     Ok(Some(export)) => return Ok(export),
                     Ok(None) => sleep(RELEASE_PAUSE).await,
+                    Err(refusal) if refusal.kind == RefusalKind::InUse => return Err(refusal),
                     // QEMU waits a second after a refusal, so one that a change of the primary has overtaken is not passed on.
                     Err(_) if may_retry && self.configuration(name) != before => may_retry = false,
                     Err(refusal) => return Err(refusal),
@@ -232,8 +238,8 @@ impl Exports for NodeExports {
         })
     }
 
-    fn wants_stand_in(&self, name: &str) -> bool {
-        export_name::wants_stand_in(&self.catalog(), self.node, name)
+    fn tenure(&self, name: &str) -> Option<Tenure> {
+        self.forwarded.tenure_in(&self.catalog(), name)
     }
 }
 

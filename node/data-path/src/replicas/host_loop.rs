@@ -406,7 +406,7 @@ impl HostLoop {
             let _ = answer.send(Err(error));
             return;
         }
-        let arrival = client.applicant.arrival();
+        let arrival = client.arrival();
         let ticket = Ticket::Attach {
             volume,
             client,

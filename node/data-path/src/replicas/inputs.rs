@@ -7,7 +7,7 @@ use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
 use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
-use isthmus_host::writers::{Access, Applicant};
+use isthmus_host::writers::{Access, Applicant, Arrival};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, ScrubStart};
 use isthmus_nbd::throttle::Throttle;
 use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
@@ -123,6 +123,14 @@ impl Client {
             applicant,
             intent,
             admission: Admission::pending(),
+        }
+    }
+
+    pub fn arrival(&self) -> Arrival {
+        Arrival {
+            came_to: self.applicant.came_to,
+            inspects: self.intent == Some(Intent::Inspect),
+            ends_move: !matches!(self.intent, Some(Intent::Inspect | Intent::StandIn)),
         }
     }
 }

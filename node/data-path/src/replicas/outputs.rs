@@ -122,7 +122,7 @@ impl HostLoop {
 
     /// Whether the client's node may forward it here. The host sends this node's own clients away when it steps down.
     fn is_welcome(&self, volume: VolumeId, client: &Client) -> bool {
-        let (me, arrival) = (self.host.me().node, client.applicant.arrival());
+        let (me, arrival) = (self.host.me().node, client.arrival());
         arrival.came_to == me || arrival.is_let_in(&self.catalog, volume, me)
     }
 

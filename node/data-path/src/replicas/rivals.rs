@@ -3,7 +3,7 @@
 //! The check takes up to seconds, and the present writer may reconnect meanwhile. Its new connection then joins the newcomer's rivals.
 
 use super::inputs::Client;
-use crate::export_name::Manner;
+use crate::export_name::{Manner, is_held_exclusively};
 use isthmus_catalog::{Catalog, Level};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmus_nbd::{Connection, RECONNECT_WITHIN, succeed};
@@ -48,11 +48,10 @@ impl Rivals {
         let (entry, machine) = (newcomer.applicant.came_to, newcomer.connection.machine());
         let record = catalog.volumes.get(&volume);
         // Only an exclusive holder's machine gets this far.
-        let is_held = record.is_some_and(|it| {
-            it.published.is_some() || it.attachments.values().any(|it| !it.shared)
-        });
+        let is_held = record.is_some_and(is_held_exclusively);
+        let is_moving = catalog.level >= Level::FOURTH && catalog.relocation(volume).is_some();
         let is_alone = |it: &Client| it.applicant.manner == Manner::Alone;
-        let resumes = |it: &Client| it.intent == Some(Intent::Resume);
+        let resumes = |it: &Client| it.intent.is_some_and(Intent::resumes);
         let is_checked = is_alone(newcomer) && !is_held;
         let mut others =
             Vec::from_iter(others.filter(|it| is_checked && !it.connection.is_closing()));
@@ -69,9 +68,14 @@ impl Rivals {
             is_later,
         };
         for other in others {
-            let goes_first = is_writer || (resumes(newcomer) && !resumes(other));
-            let has_passed =
-                goes_first && (!is_alone(other) || other.admission.add(rival(newcomer, true)));
+            let has_passed = match is_alone(other) {
+                true => {
+                    (is_writer || (resumes(newcomer) && !resumes(other)))
+                        && other.admission.add(rival(newcomer, true))
+                }
+                // After a move, a shared writer may just have reconnected first.
+                false => is_writer || (resumes(newcomer) && is_moving),
+            };
             if !has_passed {
                 newcomer.admission.add(rival(other, false));
             }
@@ -80,9 +84,7 @@ impl Rivals {
         Rivals {
             newcomer: newcomer.clone(),
             volume: record.map_or_else(|| volume.to_string(), |it| it.name.clone()),
-            is_after_move: is_new
-                && catalog.level >= Level::FOURTH
-                && catalog.relocation(volume).is_some(),
+            is_after_move: is_new && is_moving,
         }
     }
 

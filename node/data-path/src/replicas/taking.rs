@@ -195,6 +195,11 @@ async fn attach(
     opening: Client,
 ) -> Result<(Arc<dyn Export>, Epoch), Refused> {
     let client = opening.connection.clone();
+    // Version 0.3 does not know that kind.
+    let in_use = match opening.intent {
+        Some(Intent::StandIn) => RefusedKind::InUse,
+        _ => RefusedKind::Told,
+    };
     let served = match way.inputs.attach(volume, opening, Some(forwarded_in)).await {
         Some(Ok(served)) => served,
         Some(Err(error)) => {
@@ -227,10 +232,7 @@ async fn attach(
     succeeds.await;
     let catalog = way.kvdb.catalog();
     let record = catalog.volumes.get(&volume);
-    rivals
-        .check()
-        .await
-        .map_err(|reason| (RefusedKind::Told, reason))?;
+    rivals.check().await.map_err(|reason| (in_use, reason))?;
     let known = record.map(info);
     let info = ExportInfo {
         bytes,

@@ -4,7 +4,7 @@ use super::signpost::Signpost;
 use super::standing::{Judge, Shown, Standing};
 use isthmus_api::text::visible;
 use isthmus_nbd::{
-    BoxFuture, Connection, Export, ExportEntry, ExportInfo, Exports, Refusal, RefusalKind,
+    BoxFuture, Connection, Export, ExportEntry, ExportInfo, Exports, Refusal, RefusalKind, Tenure,
 };
 use isthmusd_admin::visitors::judgement::Denied;
 use isthmusd_data_path::{is_attachment, snapshot_of, volume_of};
@@ -88,11 +88,10 @@ impl Exports for Pass {
         })
     }
 
-    fn wants_stand_in(&self, name: &str) -> bool {
-        self.all.wants_stand_in(name)
-            && self
-                .judge
-                .standing(&self.shown, &self.judge.catalog())
-                .is_ok()
+    fn tenure(&self, name: &str) -> Option<Tenure> {
+        self.judge
+            .standing(&self.shown, &self.judge.catalog())
+            .ok()?;
+        self.all.tenure(name)
     }
 }

@@ -50,7 +50,8 @@ impl ForwardedExports {
                     NotThere::Told(why)
                     | NotThere::OtherEpoch(why)
                     | NotThere::Unreached(why)
-                    | NotThere::Idle(why),
+                    | NotThere::Idle(why)
+                    | NotThere::InUse(why),
                 ) => {
                     reasons.push(format!("{node}: {why}"));
                 }
