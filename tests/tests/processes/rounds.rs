@@ -1,13 +1,16 @@
 //! What several tests do in rounds: other sizes, depths and moments each time.
 
+use isthmus_api::NodeRuntime;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tests::cluster::Cluster;
 use tests::history::History;
+use tests::link::namespace;
 use tests::load::{Load, Pattern, Shared};
+use tests::nbd::Session;
 use tests::patience::{wait_until, within};
 use tests::random::Random;
-use tests::{Node, verify};
+use tests::{Node, http, verify};
 
 /// The volume of most tests.
 pub const DEMO: &str = "demo";
@@ -59,6 +62,25 @@ pub fn steady(region_sectors: u64, seed: u64) -> Pattern {
     }
 }
 
+/// Opens a volume once the node's own replica serves it. While that replica catches up, the node forwards its clients.
+#[track_caller]
+pub fn open_replica(cluster: &Cluster, node: Node, volume: &str) -> Session {
+    wait_until("the node serves the volume itself", SOON, || {
+        let session = verify::open(&cluster.nbd(node), volume, SOON);
+        (!has_only_unused_replicas(cluster, node)).then_some(session)
+    })
+}
+
+fn has_only_unused_replicas(cluster: &Cluster, node: Node) -> bool {
+    let api = cluster.addresses(node).api();
+    let ask = move || http::get::<NodeRuntime>(api, "/v1/node");
+    let said = match cluster.namespace(node) {
+        Some(name) => namespace::within(name, ask).unwrap(),
+        None => ask(),
+    };
+    said.is_ok_and(|it| it.volumes.iter().map(|it| it.clients).max() == Some(0))
+}
+
 /// Opens the volume at a node as soon as that is possible, and checks all of the region against the history.
 #[track_caller]
 pub fn check_at(cluster: &Cluster, node: Node, history: &Shared, region_sectors: u64) {
@@ -74,7 +96,7 @@ pub fn check_volume_at(
     history: &Shared,
     region_sectors: u64,
 ) {
-    let mut session = verify::open(&cluster.nbd(node), volume, SOON);
+    let mut session = open_replica(cluster, node, volume);
     verify::check(
         &mut session,
         &mut tests::load::lock(history),
@@ -106,7 +128,7 @@ pub fn load_volume_at(
     acknowledged: u64,
 ) -> Load {
     // The first opening may have to wait for the node to be told that it may.
-    verify::open(&cluster.nbd(node), volume, SOON).close();
+    open_replica(cluster, node, volume).close();
     let load = Load::start(&cluster.nbd(node), volume, history, pattern)
         .expect("what could be opened can be opened");
     load.until_acknowledged(acknowledged, SOON);
@@ -117,7 +139,7 @@ pub fn load_volume_at(
 #[track_caller]
 pub fn assert_replicas_identical(cluster: &Cluster, sectors: u64) {
     let [first, second] = Node::DATA.map(|node| {
-        let mut session = verify::open(&cluster.nbd(node), DEMO, SOON);
+        let mut session = open_replica(cluster, node, DEMO);
         let hashes = verify::hashes(&mut session, 0..sectors).expect("the volume can be read");
         let primary = cluster.volume(DEMO).and_then(|volume| volume.primary);
         assert_eq!(

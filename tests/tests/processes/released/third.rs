@@ -1,6 +1,6 @@
 //! The formats that release 0.3 added are used at its level, and again at the newest.
 
-use crate::processes::rounds::SOON;
+use crate::processes::rounds::{SOON, open_replica};
 use std::fs::File;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
@@ -135,7 +135,7 @@ fn check_empty_clone(first: Node) {
         let relocate = ["relocate", "volume", clone, "--to", node.domain(), "--wait"];
         cluster.until_done(&relocate, SOON);
         // A volume without clients has no primary.
-        let session = tests::verify::open(&cluster.nbd(node), clone, SOON);
+        let session = open_replica(&cluster, node, clone);
         content::check_at(&cluster, node, clone, &image);
         let primary = cluster.volume(clone).unwrap().primary;
         assert_eq!(primary.as_deref(), Some(node.name()));

@@ -1,7 +1,8 @@
 //! Rows 12, 13 and 14: bits turn over on a disk, a disk fails or is read-only, disks are full.
 
 use crate::processes::rounds::{
-    DEMO, SOON, assert_replicas_identical, check_at, history, load_at, steady, until_voters,
+    DEMO, SOON, assert_replicas_identical, check_at, history, load_at, open_replica, steady,
+    until_voters,
 };
 use isthmus_api::{FaultKind, Replica};
 use std::fs;
@@ -67,7 +68,7 @@ fn row_12_a_flipped_bit_in_a_block_is_found_on_read_repaired_from_the_peer_count
     for (round, node) in Node::DATA.into_iter().enumerate() {
         let load = load_at(&cluster, node, &history, &steady(REGION_SECTORS, 1), 300);
         assert_eq!(load.finish().refused, 0);
-        let mut session = verify::open(&cluster.nbd(node), DEMO, SOON);
+        let mut session = open_replica(&cluster, node, DEMO);
         // Read once, so that it lies in its place and not in a journal only.
         verify::check(&mut session, &mut lock(&history), 0..REGION_SECTORS);
         damage(&cluster, node, &mut session, round as u64);
