@@ -65,8 +65,12 @@ fn a_family_is_rebalanced_to_a_new_node_and_rebuilt_when_that_dies() {
 #[test]
 fn maintenance_moves_the_primary_and_says_when_a_stop_would_do_harm() {
     let mut cluster = Cluster::start(&Options::with_volume(BYTES));
-    let _client = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
+    let client = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
     cluster.done(&words("maintenance machine a1"));
+    wait_until("b1 is the primary", SOON, || {
+        cluster.volume(DEMO)?.primary.filter(|it| it == "b1")
+    });
+    drop(client);
     let mut session = verify::open(&cluster.nbd(Node::B1), DEMO, SOON);
     let said = cluster.refused(&words("maintenance node b1"));
     assert!(
