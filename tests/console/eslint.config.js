@@ -1,4 +1,4 @@
 import js from '@eslint/js';
 import globals from 'globals';
 
-export default [{ ...js.configs.recommended, files: ['admin/console/*.js'], languageOptions: { globals: globals.browser } }];
+export default [{ ...js.configs.recommended, files: ['management/admin/console/*.js'], languageOptions: { globals: globals.browser } }];

@@ -107,7 +107,7 @@ fn the_only_wildcard_right_is_to_list_and_each_of_the_operator_has_its_reason() 
 fn each_shipped_kind_has_its_rights_and_is_documented() {
     let role = &documents(&manifests().join("applications-rbac.yaml"))[0];
     let page = text(&workspace().join("docs/kubernetes/custom-kinds.md"));
-    let shipped = text(&workspace().join("operator/applications/src/shipped.rs"));
+    let shipped = text(&workspace().join("kubernetes/operator/applications/src/shipped.rs"));
     let mut checked = 0;
     for row in shipped.lines().filter(|line| line.starts_with("    (")) {
         let quoted: Vec<&str> = row.split('"').skip(1).step_by(2).collect();

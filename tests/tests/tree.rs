@@ -147,8 +147,8 @@ const BELOW_THE_RIM: [&str; 7] = [
     "volume",
     "kvdb/catalog",
     "host",
-    "control",
-    "advice",
+    "management/control",
+    "management/advice",
 ];
 
 fn members() -> Vec<PathBuf> {

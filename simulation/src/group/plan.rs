@@ -73,7 +73,7 @@ impl Version {
         self == Version::Released
     }
 
-    /// What `control/src/level.rs` takes it to say.
+    /// What `management/control/src/level.rs` takes it to say.
     #[must_use]
     pub fn terms(self) -> NodeTerms {
         match self {

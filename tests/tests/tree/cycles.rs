@@ -6,7 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use tests::binaries::workspace;
 
-const CRATES: [&str; 4] = ["admin", "advice", "control", "transfer/repository"];
+const CRATES: [&str; 4] = [
+    "management/admin",
+    "management/advice",
+    "management/control",
+    "transfer/repository",
+];
 /// Stands for a module's own file among its children.
 const PARENT: &str = "(parent)";
 

@@ -76,7 +76,7 @@ impl<const N: usize> Protocol<N> {
                 .is_some_and(|view| view.configuration.epoch >= state.kvdb.deactivated_at)
     }
 
-    /// As `control/src/domains/fence.rs` decides it: from now on no grant for a primary in the domain is renewed.
+    /// As `management/control/src/domains/fence.rs` decides it: from now on no grant for a primary in the domain is renewed.
     pub(super) fn on_fence_begins(&self, state: &mut State<N>, domain: usize) -> bool {
         let kvdb = &state.kvdb;
         if kvdb.domains[domain] != DomainState::Deactivating || kvdb.fencing {

@@ -1,4 +1,4 @@
-// Numbers and times as people read and write them. Sizes follow api/src/size.rs.
+// Numbers and times as people read and write them. Sizes follow management/api/src/size.rs.
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 let clockOffset = 0;

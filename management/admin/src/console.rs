@@ -1,4 +1,4 @@
-//! Serves the web page, whose files are in `admin/console` (decision 48). They hold nothing of the cluster but the addresses of its
+//! Serves the web page, whose files are in `management/admin/console` (decision 48). They hold nothing of the cluster but the addresses of its
 //! nodes, so they need no credential; the page gets all else from the API.
 //!
 //! [`siblings`] lets the page go on at another node.

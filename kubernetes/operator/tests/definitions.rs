@@ -9,7 +9,7 @@ fn the_manifests_hold_the_current_definitions() {
         .output();
     let printed = String::from_utf8(printed.expect("it runs").stdout).expect("it prints text");
     assert!(
-        include_str!("../../deploy/kubernetes/crds.yaml") == printed,
+        include_str!("../../../deploy/kubernetes/crds.yaml") == printed,
         "run `isthmus-operator crds > deploy/kubernetes/crds.yaml`"
     );
 }

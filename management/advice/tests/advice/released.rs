@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 fn recorded(name: &str) -> String {
-    std::fs::read_to_string(format!("../tests/released/caf7c96/{name}")).unwrap()
+    std::fs::read_to_string(format!("../../tests/released/caf7c96/{name}")).unwrap()
 }
 
 /// Whether `new` equals `old`, apart from added fields.

@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     /// Recorded from a node of version 0.2 that served a volume with a snapshot, while the other site was inactive.
-    const RELEASED: &str = include_str!("../../tests/released/ec19ccc/telemetry.json");
+    const RELEASED: &str = include_str!("../../../tests/released/ec19ccc/telemetry.json");
 
     #[test]
     fn the_peer_message_and_the_public_answer_keep_their_released_bytes() {
