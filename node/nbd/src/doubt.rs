@@ -9,7 +9,7 @@
 //! the doubt. Who is gone resets the connection instead.
 //!
 //! Such a reply comes by itself as long as a request is unanswered. For an idle client it is the reply to its next request: its first byte, which
-//! is always the same, goes ahead ([`prove`]).
+//! is always the same, goes ahead ([`prove`]). The same byte tests a client whose requests are frozen ([`Connection::lives`]).
 
 use crate::client_end::{ClientEnd, Seen};
 use crate::connection::{Connection, TransmissionEnd};
@@ -17,7 +17,6 @@ use crate::reply::Answer;
 use crate::window::Window;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, sleep};
 
 /// Whom nothing is heard of for so long, though it was asked, is taken for dead once another client comes: that one waits for it no longer than this. A few
@@ -46,11 +45,15 @@ impl Connection {
     }
 
     /// Whether this client, which was doubted because another one came, lives: false once its connection is over, or is about to be. What can't be told
-    /// within `limit` (I/O is frozen, so that it is not answered) counts as living.
+    /// within `limit` counts as living.
     pub async fn lives(&self, limit: Duration) -> bool {
         let since = Instant::now();
         let mut pause = PAUSE_MIN;
         let life = self.life();
+        // While I/O is frozen, no reply tests the client. The last byte is left for `prove`.
+        if !life.is_idle() {
+            life.probe(Answer::AHEAD_MAX - 1);
+        }
         loop {
             if self.is_closing() {
                 return false;
@@ -68,16 +71,11 @@ impl Connection {
     }
 }
 
-/// Waits until a doubted client has proven that it lives. `window` holds the one request that waits for this, and those before it. Gives whether the reply
-/// to that one has begun.
+/// Waits until a doubted client has proven that it lives. `window` holds the one request that waits for this, and those before it.
 ///
 /// # Errors
 /// The client is gone.
-pub(crate) async fn prove(
-    connection: &Connection,
-    window: &Window,
-    answers: &UnboundedSender<Answer>,
-) -> Result<bool, TransmissionEnd> {
+pub(crate) async fn prove(connection: &Connection, window: &Window) -> Result<(), TransmissionEnd> {
     let life = connection.life();
     let mut ahead = 0;
     let mut pause = PAUSE_MIN;
@@ -88,7 +86,7 @@ pub(crate) async fn prove(
         let seen = life.look().await;
         let seen = seen.ok_or_else(|| TransmissionEnd::Dead("its client is gone".to_owned()))?;
         if life.is_proven(seen) {
-            return Ok(ahead > 0);
+            return Ok(());
         }
         if life.has_asked() {
             sleep(pause).await;
@@ -97,9 +95,7 @@ pub(crate) async fn prove(
             window.released().await;
         } else if ahead < Answer::AHEAD_MAX {
             ahead += 1;
-            window.admit_besides();
-            // Fails when the writer has ended: then so does the connection.
-            let _ = answers.send(Answer::ahead());
+            life.probe(Answer::AHEAD_MAX);
         } else {
             let why = "other clients connected before this one could prove it was alive";
             return Err(TransmissionEnd::Dead(why.to_owned()));
@@ -225,10 +221,11 @@ mod tests {
         let client = connection("it", &end);
         client.life().begins(1000);
         client.life().doubt();
-        let window = Window::new(2, 0);
+        let window = Arc::new(Window::new(2, 0));
         window.admit(0, std::future::pending()).await;
         let (answers, mut answered) = mpsc::unbounded_channel();
-        let proving = prove(&client, &window, &answers);
+        client.life().takes(&window, answers.downgrade());
+        let proving = prove(&client, &window);
         let answering = async {
             // All that was sent before is acknowledged, and that is not enough.
             assert!(answered.recv().await.is_some());
@@ -237,11 +234,11 @@ mod tests {
             window.release(1, 0);
         };
         let (proven, ()) = tokio::join!(proving, answering);
-        assert!(proven.unwrap(), "its reply has begun");
+        proven.unwrap();
         assert!(!client.life().is_doubted());
 
         client.life().doubt();
         *end.seen.lock() = None;
-        assert!(prove(&client, &window, &answers).await.is_err());
+        assert!(prove(&client, &window).await.is_err());
     }
 }

@@ -1,11 +1,13 @@
 //! What is known of a connection's client: what was sent to it, what it has acknowledged, whether it is doubted. `doubt` has the rules.
 
 use crate::client_end::{ClientEnd, Seen};
+use crate::reply::Answer;
 use crate::window::Window;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::mpsc::WeakUnboundedSender;
 use tokio::time::sleep;
 
 /// How often it is looked whether a client is lost.
@@ -38,8 +40,8 @@ pub(crate) struct Life {
     passed_from: AtomicU64,
     /// Whether nothing was sent to the client since [`Life::owes_reply`].
     awaits_reply: AtomicBool,
-    /// What is in flight, once there may be something.
-    window: OnceLock<Arc<Window>>,
+    /// What is in flight, once there may be something, and the queue of replies.
+    transmission: OnceLock<(Arc<Window>, WeakUnboundedSender<Answer>)>,
 }
 
 impl Life {
@@ -51,14 +53,25 @@ impl Life {
             doubted: AtomicU64::new(0),
             passed_from: AtomicU64::new(0),
             awaits_reply: AtomicBool::new(false),
-            window: OnceLock::new(),
+            transmission: OnceLock::new(),
         }
     }
 
     /// Requests are taken from now on, with a place in this window.
-    pub(crate) fn takes(&self, window: &Arc<Window>) {
+    pub(crate) fn takes(&self, window: &Arc<Window>, answers: WeakUnboundedSender<Answer>) {
         // A connection has one transmission phase.
-        let _ = self.window.set(Arc::clone(window));
+        let _ = self.transmission.set((Arc::clone(window), answers));
+    }
+
+    /// Gives the client something to acknowledge: one more byte of its next reply, up to `bytes_max` of them.
+    pub(crate) fn probe(&self, bytes_max: usize) {
+        if let Some((window, answers)) = self.transmission.get()
+            && let Some(answers) = answers.upgrade()
+        {
+            window.admit_besides();
+            // Fails when the writer has ended: then so does the connection.
+            let _ = answers.send(Answer::ahead(bytes_max));
+        }
     }
 
     /// From now on the client's bytes are passed on to another server, and what comes from there is passed back.
@@ -74,9 +87,9 @@ impl Life {
 
     /// Whether no request is in flight.
     pub(crate) fn is_idle(&self) -> bool {
-        self.window
+        self.transmission
             .get()
-            .is_none_or(|window| window.requests() == 0)
+            .is_none_or(|(window, _)| window.requests() == 0)
     }
 
     /// Another server has forwarded the client: this knows its end.

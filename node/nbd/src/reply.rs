@@ -75,12 +75,12 @@ impl Answer {
     /// So many bytes of a reply that is not ready may go ahead of it.
     pub(crate) const AHEAD_MAX: usize = SIMPLE_REPLY_MAGIC.to_be_bytes().len();
 
-    /// One more byte of the next reply, before there is one: it must be a simple one, which all begin alike.
-    pub(crate) fn ahead() -> Answer {
+    /// One more byte of the next reply, before there is one, unless `bytes_max` of it have gone ahead already.
+    pub(crate) fn ahead(bytes_max: usize) -> Answer {
         Answer {
             cookie: 0,
             window_bytes: 0,
-            body: Body::Ahead,
+            body: Body::Ahead { bytes_max },
         }
     }
 
@@ -99,7 +99,9 @@ impl Answer {
 /// What an answer says.
 #[derive(Debug)]
 pub(crate) enum Body {
-    Ahead,
+    Ahead {
+        bytes_max: usize,
+    },
     Done,
     Data {
         offset: u64,

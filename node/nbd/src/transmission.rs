@@ -52,8 +52,8 @@ where
         limits.requests_in_flight,
         limits.payload_bytes_in_flight,
     ));
-    connection.life().takes(&window);
     let (answers, answered) = mpsc::unbounded_channel();
+    connection.life().takes(&window, answers.downgrade());
     let writing = tokio::spawn(writer::run(
         write,
         answered,
@@ -175,12 +175,11 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             Kind::BlockStatus { one } => Command::BlockStatus { one },
             Kind::Cache => Command::Cache,
         };
-        let mut has_begun = false;
-        if accepted.kind.changes() && self.connection.life().is_doubted() {
-            match doubt::prove(self.connection, self.window, &self.answers).await {
-                Ok(begun) => has_begun = begun,
-                Err(end) => return Ok(Some(end)),
-            }
+        if accepted.kind.changes()
+            && self.connection.life().is_doubted()
+            && let Err(end) = doubt::prove(self.connection, self.window).await
+        {
+            return Ok(Some(end));
         }
         // From here to the export nothing is waited for: who is not doubted now is in front of whoever comes later.
         // Made after the payload is whole: a client that broke off gets no answer.
@@ -200,10 +199,6 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             },
             reply,
         );
-        if has_begun && self.rules.structured {
-            // No reply of another kind may come before the one that has begun.
-            self.window.emptied().await;
-        }
         Ok(None)
     }
 

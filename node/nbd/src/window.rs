@@ -58,13 +58,6 @@ impl Window {
         self.released.notified().await;
     }
 
-    /// Waits until nothing is in flight.
-    pub(crate) async fn emptied(&self) {
-        while self.requests() > 0 {
-            self.released().await;
-        }
-    }
-
     /// Counts what is no request and is released like one. It has no bytes, and needs no place.
     pub(crate) fn admit_besides(&self) {
         self.requests.fetch_add(1, Ordering::AcqRel);

@@ -90,6 +90,7 @@ pub(crate) mod command_flag {
 /// Chunks of a structured reply.
 pub(crate) mod chunk {
     pub(crate) const FLAG_DONE: u16 = 1 << 0;
+    pub(crate) const NONE: u16 = 0;
     pub(crate) const OFFSET_DATA: u16 = 1;
     pub(crate) const BLOCK_STATUS: u16 = 5;
     pub(crate) const ERROR: u16 = (1 << 15) + 1;

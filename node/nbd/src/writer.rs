@@ -38,10 +38,18 @@ pub(crate) async fn run<W: AsyncWrite + Unpin>(
                 has_dropped = true;
                 continue;
             }
+            // A probe is needless if a reply has gone out since the doubt, or if no reply would follow it.
+            if matches!(answer.body, Body::Ahead { .. })
+                && (connection.life().has_asked() || window.requests() == requests)
+            {
+                continue;
+            }
             gathered.push(answer, structured);
         }
         let sent = gathered.bytes();
-        connection.life().begins(sent);
+        if sent > 0 {
+            connection.life().begins(sent);
+        }
         let written = async {
             gathered.write_to(&mut write).await?;
             write.flush().await
@@ -81,9 +89,11 @@ impl Gathered {
     fn push(&mut self, answer: Answer, structured: bool) {
         let start = self.headers.len();
         match answer.body {
-            Body::Ahead => self.go_ahead(),
+            Body::Ahead { bytes_max } if self.ahead >= bytes_max => return,
+            Body::Ahead { .. } => self.go_ahead(structured),
+            Body::Done if structured && self.ahead > 0 => self.chunk(answer.cookie, chunk::NONE, 0),
             Body::Done => self.simple(answer.cookie, 0),
-            Body::Error { errno, message } if structured && self.ahead == 0 => {
+            Body::Error { errno, message } if structured => {
                 self.error_chunk(answer.cookie, errno, &message)
             }
             Body::Error { errno, .. } => self.simple(answer.cookie, errno as u32),
@@ -109,11 +119,13 @@ impl Gathered {
         self.headers_from(start);
     }
 
-    /// One more byte of the next reply's magic.
-    fn go_ahead(&mut self) {
-        assert!(self.ahead < Answer::AHEAD_MAX, "the magic is used up");
-        self.headers
-            .push(wire::SIMPLE_REPLY_MAGIC.to_be_bytes()[self.ahead]);
+    /// One more byte of the next reply's magic. Once structured replies are agreed, any reply may be one.
+    fn go_ahead(&mut self, structured: bool) {
+        let magic = match structured {
+            true => wire::STRUCTURED_REPLY_MAGIC,
+            false => wire::SIMPLE_REPLY_MAGIC,
+        };
+        self.headers.push(magic.to_be_bytes()[self.ahead]);
         self.ahead += 1;
     }
 
@@ -127,10 +139,10 @@ impl Gathered {
 
     /// The header of a reply's only chunk.
     fn chunk(&mut self, cookie: u64, kind: u16, length: usize) {
-        assert_eq!(self.ahead, 0, "a simple reply has begun");
+        let ahead = std::mem::take(&mut self.ahead);
         let length = u32::try_from(length).expect("a chunk holds 32 MiB and its header at most");
         self.headers
-            .extend(wire::STRUCTURED_REPLY_MAGIC.to_be_bytes());
+            .extend(&wire::STRUCTURED_REPLY_MAGIC.to_be_bytes()[ahead..]);
         self.headers.extend(chunk::FLAG_DONE.to_be_bytes());
         self.headers.extend(kind.to_be_bytes());
         self.headers.extend(cookie.to_be_bytes());

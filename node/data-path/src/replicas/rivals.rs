@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a newcomer waits to hear whether a client lives. While I/O is frozen, replies don't tell; that client's node does, once it
-/// has waited for them ([`isthmus_nbd::Limits::drain`], 5 s).
+/// How long a newcomer waits to hear whether a client lives. If I/O is frozen and its probes are used up, only that client's node
+/// can tell, once it has waited for the replies ([`isthmus_nbd::Limits::drain`], 5 s).
 const TOLD_WITHIN: Duration = Duration::from_secs(8);
 
 /// The clients that are in a newcomer's way if they live.

@@ -6,6 +6,7 @@ use crate::start::{Started, start};
 use isthmus_nbd::Limits;
 use parking_lot::Mutex;
 use std::time::Duration;
+use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -137,19 +138,81 @@ async fn an_idle_clients_next_replies_are_whole_and_in_turn_after_another_one_ha
     assert_eq!(idle.simple().await.cookie, 0);
     let _other = structured(&started).await;
 
-    // A write, whose reply begins before it is taken, and a read that must not overtake it with a reply of another kind.
+    // A write, whose reply begins before it is taken, and a read.
     write(&mut idle, 1, 0xcc).await;
     idle.send(&request(READ, 0, 7, 0, 4096)).await;
-    assert_eq!(idle.receive(1).await, [0x67], "the first byte goes ahead");
-    wait_for(&memory.submitted, 2).await;
-    release(&memory);
-    let rest = idle.receive(15).await;
-    assert_eq!(rest[..3], [0x44, 0x66, 0x98]);
-    assert_eq!(rest[3..], [0; 12], "no error, and its cookie");
+    assert_eq!(idle.receive(1).await, [0x66], "the first byte goes ahead");
     wait_for(&memory.submitted, 3).await;
     release(&memory);
+    let rest = idle.receive(19).await;
+    assert_eq!(rest[..5], [0x8e, 0x33, 0xef, 0, 1], "the last chunk");
+    assert_eq!(
+        rest[5..],
+        [0; 14],
+        "of type NONE, with its cookie and no payload"
+    );
     let chunk = idle.receive(20 + 8 + 4096).await;
     assert_eq!(chunk[..4], [0x66, 0x8e, 0x33, 0xef]);
     assert_eq!(chunk[28..], [0xcc; 4096]);
+    started.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frozen_client_is_probed_for_its_life() {
+    let started = held(Limits::default().unread).await;
+    let memory = started.memory("it").clone();
+    let mut frozen = Raw::attached(started.port, "it").await;
+    write(&mut frozen, 20, 0xaa).await;
+    wait_for(&memory.submitted, IN_FLIGHT).await;
+    let connection = memory.clients.lock()[0].clone();
+    let _second = Raw::attached(started.port, "it").await;
+    let lives = timeout(PATIENCE, connection.lives(Duration::MAX));
+    assert_eq!(lives.await, Ok(true));
+    assert_eq!(frozen.receive(1).await, [0x67]);
+
+    drop(frozen);
+    let _third = Raw::attached(started.port, "it").await;
+    let lives = timeout(PATIENCE, connection.lives(Duration::MAX));
+    assert_eq!(lives.await, Ok(false));
+    release(&memory);
+    started.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_clients_accept_replies_that_began_as_probes() {
+    let started = held(Limits::default().unread).await;
+    let (memory, uri) = (started.memory("it").clone(), started.uri("it"));
+    let python = |code| vec!["/usr/bin/python3", "-m", "nbd", "-u", &uri, "-c", code];
+    let qemu = |command| vec!["qemu-io", "-f", "raw", "-t", "unsafe", "-c", command, &uri];
+    for words in [
+        qemu("write -P 7 0 4k"),
+        qemu("read -P 7 0 4k"),
+        python("h.pwrite(b'x' * 4096, 0)"),
+        python("assert h.pread(4096, 0) == b'x' * 4096"),
+    ] {
+        let before = *memory.submitted.borrow();
+        let mut command = Command::new(words[0]);
+        let mut client = command
+            .args(&words[1..])
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        wait_for(&memory.submitted, before + 1).await;
+        let connection = memory.clients.lock().last().unwrap().clone();
+        // More newcomers than the magic number has bytes.
+        for _ in 0..6 {
+            let _newcomer = Raw::attached(started.port, "it").await;
+            assert!(connection.lives(Duration::from_millis(100)).await);
+        }
+        let mut submitted = memory.submitted.subscribe();
+        let status = loop {
+            release(&memory);
+            tokio::select! {
+                status = timeout(PATIENCE, client.wait()) => break status.unwrap().unwrap(),
+                _ = submitted.changed() => {}
+            }
+        };
+        assert!(status.success(), "{words:?}");
+    }
     started.server.stop().await;
 }

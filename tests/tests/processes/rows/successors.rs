@@ -2,6 +2,7 @@
 
 use crate::processes::rounds::SOON;
 use isthmus_api::NodeRuntime;
+use std::time::Duration;
 use tests::cluster::{Cluster, Options, Signal};
 use tests::nbd::endpoint::Endpoint;
 use tests::nbd::request::WRITE;
@@ -75,6 +76,29 @@ fn row_25_the_same_through_nodes_that_forward() {
     let [one, other] = [0, 1].map(|worker| cluster.worker_nbd(worker));
     check(&cluster, (&one, &one), "");
     check(&cluster, (&one, &cluster.nbd(Node::A1)), "");
-    // Until I/O goes on, the primary can't tell that its own client is dead, and refuses an unshared one through another node.
+    check(&cluster, (&cluster.nbd(Node::A1), &other), "");
     check(&cluster, (&cluster.nbd(Node::A1), &other), "?shared");
+}
+
+#[test]
+fn a_dead_client_behind_full_sockets_does_not_keep_its_successor_out() {
+    let cluster = Cluster::start(&options().with_workers(&[Node::A1]));
+    let mut dies = verify::open(&cluster.worker_nbd(0), VOLUME, SOON);
+    dies.write(0, &[0xaa; BLOCK_BYTES]).expect("it is served");
+    cluster.signal(Node::B1, Signal::STOP);
+    // The end of its stream then waits behind unread requests, where no node sees it.
+    dies.set_patience(Duration::from_secs(1)).unwrap();
+    let data = [0xaa; BLOCK_BYTES];
+    let mut sends = (0..1 << 16).map(|it| dies.send(WRITE, 0, it, 0, BLOCK_BYTES as u32, &data));
+    assert!(sends.any(|it| it.is_err()), "the sockets took all writes");
+    drop(dies);
+    let mut succeeds = verify::open(&cluster.nbd(Node::A1), VOLUME, SOON);
+    cluster.signal(Node::B1, Signal::CONT);
+    succeeds.write(0, &[0xbb; BLOCK_BYTES]).unwrap();
+    wait_until("the dead client is gone", SOON, || {
+        (clients(&cluster)? == 1).then_some(())
+    });
+    let mut read = [0; BLOCK_BYTES];
+    succeeds.read(0, &mut read).unwrap();
+    assert!(read == [0xbb; BLOCK_BYTES]);
 }
