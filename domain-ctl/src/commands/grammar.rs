@@ -290,7 +290,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Set,
     },
-    /// Move primaries to another site, with no data loss and a pause of milliseconds; or a protection to its other cluster
+    /// Move primaries to another site, with no data loss and only a brief I/O pause; or a protection to its other cluster
     Relocate {
         /// What to move.
         #[command(subcommand)]
