@@ -15,7 +15,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(8);
 
 /// Asks the nodes at the start, when the clock is set, and when the cluster agrees on a new time. Runs until it is dropped.
-pub async fn run<A: ClusterAccess>(cluster: Arc<A>) {
+pub async fn run(cluster: Arc<dyn ClusterAccess>) {
     let (mut compared, mut pause) = (None::<(u64, i64)>, PERIOD);
     loop {
         let catalog = cluster.local();

@@ -18,8 +18,8 @@ use isthmus_api::{
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_admin::access::{
-    ByteStream, Change, ClusterAccess, ExportOrder, ImageAnswer, ImageQuestion, Objections,
-    Question,
+    ByteStream, Change, ClusterAccess, Condition, ExportOrder, ImageAnswer, ImageQuestion,
+    Objections, Question,
 };
 use isthmusd_admin::certificates::call::{Call, Reply};
 use isthmusd_admin::repository_call::{RepositoryCall, RepositoryReply};
@@ -109,6 +109,7 @@ async fn ask_page(
     Ok(runtime)
 }
 
+#[async_trait::async_trait]
 impl ClusterAccess for Cluster {
     async fn propose(
         &self,
@@ -144,11 +145,7 @@ impl ClusterAccess for Cluster {
         self.own.kvdb.catalog()
     }
 
-    async fn awaited(
-        &self,
-        within: Duration,
-        is_so: &(dyn Fn(&Catalog) -> bool + Sync),
-    ) -> Arc<Catalog> {
+    async fn awaited(&self, within: Duration, is_so: &Condition<'_>) -> Arc<Catalog> {
         let mut news = self.own.kvdb.watch();
         let waiting = async { while !is_so(&news.newest()) && news.changed().await.is_ok() {} };
         // The caller sees whether it is so.

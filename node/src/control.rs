@@ -33,8 +33,8 @@ enum Progress {
 }
 
 /// Runs until it is dropped. `client` is a random number of this process, used for nothing else.
-pub async fn run<A: ClusterAccess>(
-    cluster: Arc<A>,
+pub async fn run(
+    cluster: Arc<dyn ClusterAccess>,
     kvdb: Kvdb,
     settings: Settings,
     client: u64,
@@ -125,7 +125,7 @@ fn next_step(agenda: &mut Agenda, turn: Turn, kvdb: &Kvdb) -> Option<Step> {
     agenda.look(turn, &view).step
 }
 
-async fn see<A: ClusterAccess>(cluster: Arc<A>, turn: Turn) -> Progress {
+async fn see(cluster: Arc<dyn ClusterAccess>, turn: Turn) -> Progress {
     let span = match turn.detail {
         Detail::Roster | Detail::Catalog => None,
         Detail::Nodes => Some(Span::NONE),

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 /// Runs until it is dropped, which ends all tasks.
-pub async fn run(own: Arc<OwnState>, cluster: Arc<impl ClusterAccess>) {
+pub async fn run(own: Arc<OwnState>, cluster: Arc<dyn ClusterAccess>) {
     let peers = |catalog: &Catalog| Vec::from_iter(catalog.far.peers.keys().cloned());
     let poll = |_: &Catalog, name: &String| {
         Some(JoinSet::from_iter([polling::run(

@@ -40,10 +40,10 @@ impl Listeners {
     ///
     /// # Errors
     /// A socket has failed for good.
-    pub async fn serve<A: ClusterAccess>(
+    pub async fn serve(
         self,
         config: Config,
-        cluster: Arc<A>,
+        cluster: Arc<dyn ClusterAccess>,
         visitors: Visitors,
     ) -> anyhow::Result<()> {
         let serve = |listener, reception, audience| {

@@ -47,6 +47,7 @@ use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
 use isthmusd_admin::access::Change;
+use isthmusd_admin::access::ClusterAccess;
 use isthmusd_admin::server::{self, Reception};
 use isthmusd_data_path::alarm::{Alarm, Alarms};
 use isthmusd_data_path::data_thread::DataThread;
@@ -259,7 +260,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let metrics = start_metrics(config, &own, noted, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
-    let cluster = Arc::new(Cluster::new(
+    let cluster: Arc<dyn ClusterAccess> = Arc::new(Cluster::new(
         Arc::clone(&own),
         metrics,
         diagnostics,

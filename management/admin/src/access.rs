@@ -3,6 +3,7 @@
 use crate::certificates::call::{Call, Reply};
 use crate::repository_call::{RepositoryCall, RepositoryReply};
 use crate::visitors::errand::{Errand, Outcome};
+use async_trait::async_trait;
 use isthmus_advice::observation::Observations;
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::snapshots::held::HeldImage;
@@ -25,58 +26,44 @@ pub const SHOWN_WITHIN: Duration = Duration::from_secs(1);
 pub const DECIDED_WITHIN: Duration = Duration::from_secs(3);
 
 /// All that the API needs of the cluster. Every method answers or gives up within a bounded time.
+#[async_trait]
 pub trait ClusterAccess: Send + Sync + 'static {
     /// Has a command applied, once per id, wherever kvdb's leader is. Gives up after about 5 s.
-    fn propose(
+    async fn propose(
         &self,
         id: RequestId,
         cause: Cause,
         command: Command,
-    ) -> impl Future<Output = Result<Answer, Unavailable>> + Send;
+    ) -> Result<Answer, Unavailable>;
 
     /// The catalog as a majority has it now or later.
-    fn confirmed(
-        &self,
-        within: Duration,
-    ) -> impl Future<Output = Result<Arc<Catalog>, Unavailable>> + Send;
+    async fn confirmed(&self, within: Duration) -> Result<Arc<Catalog>, Unavailable>;
 
     /// The catalog as this node has applied it; may be old.
     fn local(&self) -> Arc<Catalog>;
 
     /// The catalog as this node has applied it, once it `is_so` or the time is over.
-    fn awaited(
-        &self,
-        within: Duration,
-        is_so: &(dyn Fn(&Catalog) -> bool + Sync),
-    ) -> impl Future<Output = Arc<Catalog>> + Send;
+    async fn awaited(&self, within: Duration, is_so: &Condition<'_>) -> Arc<Catalog>;
 
     /// kvdb as this node sees it.
     fn kvdb(&self) -> KvdbView;
 
     /// Asks all nodes of the catalog, and waits about half a second for the slowest.
-    fn observe(&self) -> impl Future<Output = Observations> + Send;
+    async fn observe(&self) -> Observations;
 
     /// Asks these nodes about a new replica.
-    fn objections(
-        &self,
-        nodes: BTreeSet<NodeId>,
-        question: Question,
-    ) -> impl Future<Output = Objections> + Send;
+    async fn objections(&self, nodes: BTreeSet<NodeId>, question: Question) -> Objections;
 
     /// Asks a node about the snapshots that it holds; none if it does not answer.
-    fn about_images(
-        &self,
-        node: NodeId,
-        question: ImageQuestion,
-    ) -> impl Future<Output = Option<ImageAnswer>> + Send;
+    async fn about_images(&self, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer>;
 
     /// Has a data node open or list a repository; none if it does not answer.
-    fn about_repository(
+    async fn about_repository(
         &self,
         _node: NodeId,
         _call: RepositoryCall,
-    ) -> impl Future<Output = Option<RepositoryReply>> + Send {
-        async { None }
+    ) -> Option<RepositoryReply> {
+        None
     }
 
     /// Works on an export's job, and returns its stream. The job fails if the stream is dropped before its end.
@@ -86,12 +73,12 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// Works on an import's job until the stream is written, or the job has failed for the returned reason. It takes as long as the
     /// stream, but gives up if that stalls.
-    fn import(
+    async fn import(
         &self,
         _job: isthmus_catalog::JobId,
         _stream: ByteStream,
-    ) -> impl Future<Output = Result<(), String>> + Send {
-        async { Err("this node holds no data".to_owned()) }
+    ) -> Result<(), String> {
+        Err("this node holds no data".to_owned())
     }
 
     /// The paths of this node's PEM files, if it has any.
@@ -105,43 +92,35 @@ pub trait ClusterAccess: Send + Sync + 'static {
     }
 
     /// Has a node do something about certificates.
-    fn about_certificates(&self, node: NodeId, call: Call) -> impl Future<Output = Reply> + Send;
+    async fn about_certificates(&self, node: NodeId, call: Call) -> Reply;
 
     /// As [`ClusterAccess::observe`] where only some replicas matter: others may be left out.
-    fn observe_some(&self, _span: Span) -> impl Future<Output = Observations> + Send {
-        self.observe()
+    async fn observe_some(&self, _span: Span) -> Observations {
+        self.observe().await
     }
 
     /// What the nodes said when they were last asked, without their replicas.
     fn heard(&self) -> Observations;
 
     /// The latencies of a volume, or else of the nodes and their links.
-    fn latencies(
-        &self,
-        volume: Option<VolumeId>,
-    ) -> impl Future<Output = Vec<LatencySeries>> + Send;
+    async fn latencies(&self, volume: Option<VolumeId>) -> Vec<LatencySeries>;
 
     /// Has a node start a pass of the scrub over its replica of a volume.
-    fn scrub(&self, node: NodeId, volume: VolumeId) -> impl Future<Output = ScrubOutcome> + Send;
+    async fn scrub(&self, node: NodeId, volume: VolumeId) -> ScrubOutcome;
 
     /// Asks these nodes about clients. Those that do not answer are left out.
-    fn errand(
-        &self,
-        _nodes: Vec<NodeId>,
-        _errand: Errand,
-    ) -> impl Future<Output = BTreeMap<NodeId, Outcome>> + Send {
-        async { BTreeMap::new() }
+    async fn errand(&self, _nodes: Vec<NodeId>, _errand: Errand) -> BTreeMap<NodeId, Outcome> {
+        BTreeMap::new()
     }
 
     /// What this node tells Prometheus.
-    fn metrics(&self) -> impl Future<Output = Arc<str>> + Send;
+    async fn metrics(&self) -> Arc<str>;
 
     /// What this node says about itself.
-    fn own_runtime(&self) -> impl Future<Output = NodeTelemetry> + Send;
+    async fn own_runtime(&self) -> NodeTelemetry;
 
     /// A node's part of a support bundle, or why it gives none.
-    fn diagnostics(&self, node: NodeId)
-    -> impl Future<Output = Result<Diagnostics, String>> + Send;
+    async fn diagnostics(&self, node: NodeId) -> Result<Diagnostics, String>;
 
     /// What this node does about links that are too slow.
     fn link_action(&self) -> LinkAction;
@@ -161,6 +140,9 @@ pub trait ClusterAccess: Send + Sync + 'static {
     /// Tells this node to go on in another generation, which it does by starting anew. False when it was told already.
     fn change_generation(&self, change: Change) -> bool;
 }
+
+/// A test of the catalog.
+pub type Condition<'a> = dyn Fn(&Catalog) -> bool + Sync + 'a;
 
 /// The body of a request or response.
 pub type ByteStream = futures_util::stream::BoxStream<'static, std::io::Result<axum::body::Bytes>>;

@@ -1,6 +1,6 @@
 //! Handlers that give a machine the right to use a volume as a block device, and end that right.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::gather;
@@ -15,7 +15,7 @@ use isthmus_engine::NodeId;
 use std::sync::Arc;
 
 impl Handler for endpoints::attach_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         let (catalog, _) = api.confirmed_volume(&name).await?;
         if catalog.level == Level::FIRST {
@@ -67,7 +67,7 @@ impl Handler for endpoints::attach_volume {
 }
 
 impl Handler for endpoints::confirm_hand_over {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (_, volume) = api.confirmed_volume(&self.name).await?;
         let attachment = parse("id", &self.body.id)?;
         let command = Command::Volume(VolumeCommand::ConfirmHandOver { volume, attachment });
@@ -77,7 +77,7 @@ impl Handler for endpoints::confirm_hand_over {
 }
 
 impl Handler for endpoints::detach_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (_, volume) = api.confirmed_volume(&self.name).await?;
         let attachment = parse("id", &self.body.id)?;
         if !self.body.force {

@@ -1,6 +1,6 @@
 //! Handlers that change something: each makes one command for kvdb, which applies it once per request id.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
@@ -22,14 +22,14 @@ use std::sync::Arc;
 impl Handler for endpoints::activate_domain {
     const ID: IdCheck = IdCheck::Last;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         begin_activation(&api, self.name, &call, self.body).await
     }
 }
 
 /// 202 if an update was recorded, 200 if none was needed.
-pub(super) async fn begin_activation<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) async fn begin_activation(
+    api: &Api,
     name: String,
     call: &Call,
     change: DomainChange,
@@ -52,14 +52,14 @@ pub(super) async fn begin_activation<A: ClusterAccess>(
 impl Handler for endpoints::deactivate_domain {
     const ID: IdCheck = IdCheck::Last;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         begin_deactivation(&api, self.name, &call, self.body).await
     }
 }
 
 /// 202 if an update was recorded, 200 for a dry run or if none was needed.
-pub(super) async fn begin_deactivation<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) async fn begin_deactivation(
+    api: &Api,
     name: String,
     call: &Call,
     change: DomainChange,
@@ -77,8 +77,8 @@ pub(super) async fn begin_deactivation<A: ClusterAccess>(
     carry_out(api, call.id, cause, decision).await
 }
 
-async fn carry_out<A: ClusterAccess>(
-    api: &Api<A>,
+async fn carry_out(
+    api: &Api,
     id: RequestId,
     cause: Cause,
     Decision {
@@ -96,8 +96,8 @@ async fn carry_out<A: ClusterAccess>(
 }
 
 /// Creates an empty volume.
-pub(super) async fn create_volume<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) async fn create_volume(
+    api: &Api,
     call: &Call,
     wanted: CreateVolume,
 ) -> Result<VolumeCreated, HttpError> {
@@ -179,8 +179,8 @@ pub(super) fn durability(wanted: isthmus_api::Durability) -> Durability {
 
 /// Whether the links to where its replicas would be are good enough for a new volume. Not asked by the command itself: what links are like is
 /// measured, not agreed on; and a volume that is created just as its link becomes too slow is one that was created before.
-pub(super) async fn check_links<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) async fn check_links(
+    api: &Api,
     id: RequestId,
     wanted: &CreateVolume,
     placement: &Placement,

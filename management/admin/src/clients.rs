@@ -1,6 +1,5 @@
 //! Handlers about NBD clients: who is connected, and signing a certificate for one.
 
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
@@ -13,7 +12,7 @@ use std::sync::Arc;
 const KEY_BYTES_MAX: usize = 4096;
 
 impl Handler for endpoints::list_clients {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
         if let Some(name) = &self.query.volume {
             facts.volume_named(name)?;
@@ -48,7 +47,7 @@ impl Handler for endpoints::list_clients {
 impl Handler for endpoints::sign_certificate {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let key = &self.body.public_key;
         if key.len() > KEY_BYTES_MAX || rcgen::SubjectPublicKeyInfo::from_pem(key).is_err() {
             let problem = "use a PEM public key: P-256, P-384, Ed25519 or RSA";

@@ -5,7 +5,6 @@
 
 pub mod siblings;
 
-use crate::access::ClusterAccess;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
@@ -59,8 +58,8 @@ const FILES: &[(&str, &str)] = files![
 ];
 
 /// The page at `/`, and what it loads.
-pub fn router<A: ClusterAccess>(siblings: Arc<Siblings<A>>) -> Router {
-    let index = Router::new().route("/", get(index::<A>));
+pub fn router(siblings: Arc<Siblings>) -> Router {
+    let index = Router::new().route("/", get(index));
     let all = FILES.iter().fold(index, |router, &(name, text)| {
         let serve = move || async move { file(name, text, "") };
         router.route(&format!("/console/{name}"), get(serve))
@@ -68,10 +67,7 @@ pub fn router<A: ClusterAccess>(siblings: Arc<Siblings<A>>) -> Router {
     all.with_state(siblings)
 }
 
-async fn index<A: ClusterAccess>(
-    State(siblings): State<Arc<Siblings<A>>>,
-    headers: HeaderMap,
-) -> Response {
+async fn index(State(siblings): State<Arc<Siblings>>, headers: HeaderMap) -> Response {
     let origins = siblings.origins(&headers).await;
     // A content policy can't name an IPv6 address, only its port.
     let sources = origins

@@ -23,9 +23,9 @@ pub const STREAMS_MAX: usize = 32;
 const PEER_STREAMS_MAX: usize = 64;
 
 /// What the handlers share.
-pub struct Api<A> {
+pub struct Api {
     /// The cluster.
-    pub cluster: Arc<A>,
+    pub cluster: Arc<dyn ClusterAccess>,
     /// The file of its certificate authority.
     pub authority: PathBuf,
     /// Places for streams of events and for watches.
@@ -39,9 +39,9 @@ pub struct Api<A> {
     requests: AtomicU64,
 }
 
-impl<A> Api<A> {
+impl Api {
     /// The state of one listener. `client` is a random number.
-    pub fn new(cluster: Arc<A>, authority: PathBuf, client: u64) -> Api<A> {
+    pub fn new(cluster: Arc<dyn ClusterAccess>, authority: PathBuf, client: u64) -> Api {
         Api {
             cluster,
             authority,
@@ -82,8 +82,8 @@ pub fn operator(headers: &HeaderMap, why: String) -> Cause {
 }
 
 /// Has a command applied.
-pub async fn propose<A: ClusterAccess>(
-    api: &Api<A>,
+pub async fn propose(
+    api: &Api,
     id: RequestId,
     cause: Cause,
     command: Command,
@@ -106,11 +106,7 @@ pub fn earlier(catalog: &Catalog, id: RequestId) -> Option<&Answer> {
 }
 
 /// Makes the refusal of a repeated request final: an earlier attempt may still be on its way to kvdb. Returns the error to report.
-pub async fn conclude<A: ClusterAccess>(
-    api: &Api<A>,
-    id: RequestId,
-    refusal: HttpError,
-) -> HttpError {
+pub async fn conclude(api: &Api, id: RequestId, refusal: HttpError) -> HttpError {
     let catalog = api.cluster.local();
     let depends_on_state = matches!(refusal.status, StatusCode::NOT_FOUND | StatusCode::CONFLICT);
     if !depends_on_state || catalog.level < Level::FOURTH {
@@ -133,7 +129,7 @@ pub async fn conclude<A: ClusterAccess>(
     )))
 }
 
-impl<A: ClusterAccess> Api<A> {
+impl Api {
     /// The confirmed catalog, and the volume of this name in it.
     pub async fn confirmed_volume(
         &self,

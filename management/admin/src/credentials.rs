@@ -1,6 +1,6 @@
 //! Handlers that register, list and revoke tokens and client certificates.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::certificates::warnings;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
@@ -20,13 +20,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 impl Handler for endpoints::list_credentials {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(listed(&gather::facts_of_nodes(api.cluster.as_ref()).await))
     }
 }
 
 impl Handler for endpoints::create_credential {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let fingerprint = fingerprint(&self.body.sha256)
             .ok_or_else(|| HttpError::field("sha256", "use 64 hex digits"))?;
@@ -51,7 +51,7 @@ impl Handler for endpoints::create_credential {
 }
 
 impl Handler for endpoints::revoke_credentials {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let cause = call.cause(&query.reason)?;
         let is_meant =

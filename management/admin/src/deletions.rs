@@ -20,7 +20,7 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_PERIOD: Duration = Duration::from_millis(10);
 
 impl Handler for endpoints::delete_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let cause = call.cause(&query.reason)?;
         if query.keep_seconds > Some(KEEP_SECONDS_MAX) {
@@ -58,14 +58,14 @@ impl Handler for endpoints::delete_volume {
 }
 
 impl Handler for endpoints::list_deleted_volumes {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         Ok(deleted::list(&catalog, observed))
     }
 }
 
 impl Handler for endpoints::undelete_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let is_retry = earlier(&catalog, call.id).is_some();
@@ -78,7 +78,7 @@ impl Handler for endpoints::undelete_volume {
 impl Handler for endpoints::erase_volume {
     const QUERY: &str = "reason";
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let (volume, name) =
@@ -92,7 +92,7 @@ impl Handler for endpoints::erase_volume {
 }
 
 /// The facts, once a primary without clients has opened the volume or let go of it: an idle volume gets one for each snapshot.
-async fn settled(cluster: &impl ClusterAccess, volume: VolumeId, name: &str) -> Facts {
+async fn settled(cluster: &dyn ClusterAccess, volume: VolumeId, name: &str) -> Facts {
     let begun = Instant::now();
     loop {
         let facts = gather::facts_of_volume(cluster, name).await;

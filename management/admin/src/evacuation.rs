@@ -27,7 +27,7 @@ const REPORTED_FOR_MS: u64 = 10_000;
 impl Handler for endpoints::evacuate_node {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         let why = input::reason(&wanted.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -120,7 +120,7 @@ impl Handler for endpoints::evacuate_node {
 }
 
 /// The job's moves that have finished since the last request. A client that polls expects each as `Done` in exactly one answer.
-fn newly_done<A>(api: &Api<A>, facts: &Facts, node: NodeId, has_begun: bool) -> Vec<ReplicaMove> {
+fn newly_done(api: &Api, facts: &Facts, node: NodeId, has_begun: bool) -> Vec<ReplicaMove> {
     let job = facts.catalog.jobs.evacuation_of(node).filter(|(_, job)| {
         (job.end.as_ref()).is_none_or(|it| facts.now_ms.saturating_sub(it.at_ms) < REPORTED_FOR_MS)
     });
@@ -140,7 +140,7 @@ fn newly_done<A>(api: &Api<A>, facts: &Facts, node: NodeId, has_begun: bool) -> 
 }
 
 /// The facts, once kvdb has noted the start of each node that answers: a target has often been started just before.
-async fn settled(cluster: &impl ClusterAccess) -> Result<Facts, Unavailable> {
+async fn settled(cluster: &dyn ClusterAccess) -> Result<Facts, Unavailable> {
     let begun = Instant::now();
     loop {
         let facts = gather::facts(cluster).await;

@@ -2,7 +2,6 @@
 
 pub mod stream;
 
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
@@ -14,12 +13,12 @@ use std::sync::Arc;
 impl Handler for endpoints::list_events {
     const QUERY: &str = "after";
 
-    fn stream<A: ClusterAccess>(&self, api: &Arc<Api<A>>, call: &Call) -> Option<Response> {
+    fn stream(&self, api: &Arc<Api>, call: &Call) -> Option<Response> {
         let follow = || stream::follow(api, call, self.query.after.unwrap_or(0));
         stream::is_wanted(&call.headers).then(|| follow().into_response())
     }
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
         Ok(timeline::list(&facts, self.query.after.unwrap_or(0)))
     }

@@ -9,17 +9,17 @@ use isthmusd_data_path::pages::Span;
 use std::sync::Arc;
 
 /// What can be known now: confirmed where a majority answers, else what this node knows.
-pub async fn facts<A: ClusterAccess>(cluster: &A) -> Facts {
+pub async fn facts(cluster: &dyn ClusterAccess) -> Facts {
     facts_within(cluster, Span::ALL).await
 }
 
 /// The same without what nodes say of their replicas.
-pub async fn facts_of_nodes<A: ClusterAccess>(cluster: &A) -> Facts {
+pub async fn facts_of_nodes(cluster: &dyn ClusterAccess) -> Facts {
     facts_within(cluster, Span::NONE).await
 }
 
 /// The same with the replicas of one volume only.
-pub async fn facts_of_volume<A: ClusterAccess>(cluster: &A, name: &str) -> Facts {
+pub async fn facts_of_volume(cluster: &dyn ClusterAccess, name: &str) -> Facts {
     let id = |catalog: &Catalog| catalog.volumes.named(name).map(|(id, _)| id);
     let known = id(&cluster.local());
     let mut facts = facts_within(cluster, known.map_or(Span::NONE, Span::of)).await;
@@ -30,7 +30,7 @@ pub async fn facts_of_volume<A: ClusterAccess>(cluster: &A, name: &str) -> Facts
     facts
 }
 
-async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
+async fn facts_within(cluster: &dyn ClusterAccess, span: Span) -> Facts {
     let ((catalog, Observed { confirmed, .. }), observations) =
         tokio::join!(catalog(cluster), cluster.observe_some(span));
     let whole_catalog = Arc::clone(&catalog);
@@ -51,7 +51,7 @@ async fn facts_within<A: ClusterAccess>(cluster: &A, span: Span) -> Facts {
 }
 
 /// The catalog alone: confirmed if a majority answers, else this node's.
-pub async fn catalog<A: ClusterAccess>(cluster: &A) -> (Arc<Catalog>, Observed) {
+pub async fn catalog(cluster: &dyn ClusterAccess) -> (Arc<Catalog>, Observed) {
     let confirmed = cluster.confirmed(SHOWN_WITHIN).await.ok();
     let observed = Observed {
         at_ms: now_ms(),

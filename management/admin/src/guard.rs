@@ -50,19 +50,19 @@ pub struct Entrance {
 }
 
 /// The state of [`admit`] and [`admit_body`].
-pub struct Guard<A> {
-    cluster: Arc<A>,
+pub struct Guard {
+    cluster: Arc<dyn ClusterAccess>,
     audience: Audience,
     denials: Denials,
-    holders: Holders<A>,
+    holders: Holders,
 }
 
 /// Lets a request pass if its caller may make it. However long the response is, it ends when the credential does.
 ///
 /// # Errors
 /// 401 without a valid credential, 403 without the right, 503 if this node can't tell.
-pub async fn admit<A: ClusterAccess>(
-    State(guard): State<Arc<Guard<A>>>,
+pub async fn admit(
+    State(guard): State<Arc<Guard>>,
     ConnectInfo(connection): ConnectInfo<Connection>,
     request: Request,
     next: Next,
@@ -110,8 +110,8 @@ pub async fn admit<A: ClusterAccess>(
 ///
 /// # Errors
 /// 401 if the credential has ended since the request began; 403; 400 or 415 for a body that can't be judged.
-pub async fn admit_body<A: ClusterAccess>(
-    State(guard): State<Arc<Guard<A>>>,
+pub async fn admit_body(
+    State(guard): State<Arc<Guard>>,
     ConnectInfo(connection): ConnectInfo<Connection>,
     caller: Option<Extension<Caller>>,
     head: Parts,
@@ -142,9 +142,13 @@ pub async fn admit_body<A: ClusterAccess>(
     Ok(next.run(Request::from_parts(head, bytes.into())).await)
 }
 
-impl<A: ClusterAccess> Guard<A> {
+impl Guard {
     /// The guard of one listener.
-    pub fn new(cluster: Arc<A>, audience: Audience, denials: Denials) -> Arc<Guard<A>> {
+    pub fn new(
+        cluster: Arc<dyn ClusterAccess>,
+        audience: Audience,
+        denials: Denials,
+    ) -> Arc<Guard> {
         let holders = Holders::new(Arc::clone(&cluster));
         Arc::new(Guard {
             cluster,

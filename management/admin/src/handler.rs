@@ -1,6 +1,5 @@
 //! The step from an HTTP request to the handler of its endpoint, and back.
 
-use crate::access::ClusterAccess;
 use crate::context::{Api, conclude, operator};
 use crate::errors::HttpError;
 use crate::input;
@@ -26,11 +25,7 @@ pub trait Handler: Endpoint {
     const QUERY: &str = "query";
 
     /// Does what the request asks for.
-    fn handle<A: ClusterAccess>(
-        self,
-        api: Arc<Api<A>>,
-        call: Call,
-    ) -> impl Future<Output = Reply<Self>> + Send;
+    fn handle(self, api: Arc<Api>, call: Call) -> impl Future<Output = Reply<Self>> + Send;
 
     /// Parses the request.
     fn read(input: &mut Input<'_>) -> Result<Self, HttpError> {
@@ -38,7 +33,7 @@ pub trait Handler: Endpoint {
     }
 
     /// Answers with a stream instead, if the request asks for one.
-    fn stream<A: ClusterAccess>(&self, _: &Arc<Api<A>>, _: &Call) -> Option<Response> {
+    fn stream(&self, _: &Arc<Api>, _: &Call) -> Option<Response> {
         None
     }
 
@@ -109,8 +104,8 @@ impl Parser for Input<'_> {
 }
 
 /// The axum handler of the endpoint `E`.
-pub async fn serve<E: Handler, A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn serve<E: Handler>(
+    State(api): State<Arc<Api>>,
     Path(parameters): Path<Vec<String>>,
     head: Parts,
     bytes: Bytes,

@@ -1,6 +1,5 @@
 //! Handlers of what a client needs to log in and stay so: who it is, whom to trust, and where the other nodes are.
 
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::guard::caller::Caller;
@@ -14,7 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 impl Handler for endpoints::whoami {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let caller = call.extensions.get::<Caller>();
         let caller = caller.expect("the guard admits only known callers to this endpoint");
         let anchors = anchors(&bundle(&api).unwrap_or_default());
@@ -33,7 +32,7 @@ impl Handler for endpoints::whoami {
 }
 
 impl Handler for endpoints::list_api_endpoints {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let observations = api.cluster.observe_some(Span::NONE).await;
         let catalog = api.cluster.local();
         let items = catalog.nodes.iter().map(|(id, record)| ApiEndpoint {
@@ -49,7 +48,7 @@ impl Handler for endpoints::list_api_endpoints {
 }
 
 impl Handler for endpoints::get_authority {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         authority(&api)
     }
 
@@ -59,7 +58,7 @@ impl Handler for endpoints::get_authority {
 }
 
 /// The authority's certificates, as PEM.
-pub(crate) fn authority<A: ClusterAccess>(api: &Api<A>) -> Result<String, HttpError> {
+pub(crate) fn authority(api: &Api) -> Result<String, HttpError> {
     bundle(api).map_err(|error| {
         HttpError::unavailable(
             ApiError::new("this node can't read its authority's file")
@@ -69,7 +68,7 @@ pub(crate) fn authority<A: ClusterAccess>(api: &Api<A>) -> Result<String, HttpEr
     })
 }
 
-fn bundle<A: ClusterAccess>(api: &Api<A>) -> std::io::Result<String> {
+fn bundle(api: &Api) -> std::io::Result<String> {
     trusted_authorities(&api.authority, &api.cluster.local())
 }
 

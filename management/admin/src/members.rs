@@ -1,7 +1,7 @@
 //! Handlers that say which nodes hold a volume, and which nodes there are: a second replica in a site, a node that is replaced, and one that is
 //! off by an operator's word.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
@@ -17,7 +17,7 @@ use isthmus_control::places::removal;
 use std::sync::Arc;
 
 impl Handler for endpoints::add_replica {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let cause = call.cause(&self.body.reason)?;
         let node = node_named(&catalog, &self.body.node)?;
@@ -40,7 +40,7 @@ impl Handler for endpoints::add_replica {
 impl Handler for endpoints::remove_replica {
     const QUERY: &str = "reason";
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, node, query } = self;
         let cause = call.cause(&query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -58,7 +58,7 @@ impl Handler for endpoints::remove_replica {
 impl Handler for endpoints::remove_node {
     const QUERY: &str = "reason";
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let cause = call.cause(&query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -83,7 +83,7 @@ impl Handler for endpoints::remove_node {
 }
 
 impl Handler for endpoints::label_node {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         placement::check_level(&catalog)?;
@@ -102,7 +102,7 @@ impl Handler for endpoints::label_node {
 }
 
 impl Handler for endpoints::fence_node {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         let cause = call.cause(&wanted.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;

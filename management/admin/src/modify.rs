@@ -1,6 +1,5 @@
 //! Handlers that change what a volume is: its size, its policy, its limits, its labels.
 
-use crate::access::ClusterAccess;
 use crate::changes::{durability, on_peer_loss};
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
@@ -14,7 +13,7 @@ use isthmus_catalog::{Command, VolumeCommand};
 use std::sync::Arc;
 
 impl Handler for endpoints::expand_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (_, volume) = api.confirmed_volume(&self.name).await?;
         let command = Command::Volume(VolumeCommand::Expand {
             volume,
@@ -27,7 +26,7 @@ impl Handler for endpoints::expand_volume {
 }
 
 impl Handler for endpoints::change_policy {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let preferred_domain = match self.body.preferred_domain {
             None => None,
@@ -47,7 +46,7 @@ impl Handler for endpoints::change_policy {
 }
 
 impl Handler for endpoints::limit_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let checked = |field, limit: IoLimit, value: Option<u64>| {
             let value = value.map(|it| limit.check(it)).transpose();
             value.map_err(|it| HttpError::field(field, format!("expected {it}, or 0 for none")))
@@ -71,7 +70,7 @@ impl Handler for endpoints::limit_volume {
 }
 
 impl Handler for endpoints::label_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (_, volume) = api.confirmed_volume(&self.name).await?;
         let cause = call.cause(&self.body.reason)?;
         let command = Command::Volume(VolumeCommand::Label {
@@ -84,16 +83,13 @@ impl Handler for endpoints::label_volume {
 }
 
 /// The volume after the change.
-pub(super) async fn shown<A: ClusterAccess>(
-    api: &Api<A>,
-    name: &str,
-) -> Result<ObservedVolume, HttpError> {
+pub(super) async fn shown(api: &Api, name: &str) -> Result<ObservedVolume, HttpError> {
     let facts = gather::facts_of_volume(api.cluster.as_ref(), name).await;
     reads::shown(&facts, name)
 }
 
 impl Handler for endpoints::mend_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let command = Command::Volume(VolumeCommand::Mend {
             volume,

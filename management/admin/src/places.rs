@@ -1,6 +1,6 @@
 //! Handlers that say where a volume is used: published to a node by an orchestrator, and moved from one site to the other.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
@@ -24,7 +24,7 @@ const ACTED_LOOKS_MAX: u32 = 40;
 const ACTED_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 
 impl Handler for endpoints::publish_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let node = node_named(&catalog, &self.body.node)?;
         let command = Command::Volume(publication(&catalog, volume, node, &self.body)?);
@@ -42,7 +42,7 @@ impl Handler for endpoints::publish_volume {
 
 /// Waits until the volume's primary has acted on this node's catalog, and so has closed other machines' connections (I16). A primary that
 /// does not answer is not waited for.
-pub(crate) async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name: &str) {
+pub(crate) async fn until_primary_has_acted(api: &Api, name: &str) {
     let mut revision = None;
     for _ in 0..ACTED_LOOKS_MAX {
         let facts = gather::facts_of_volume(api.cluster.as_ref(), name).await;
@@ -58,7 +58,7 @@ pub(crate) async fn until_primary_has_acted<A: ClusterAccess>(api: &Api<A>, name
 }
 
 impl Handler for endpoints::unpublish_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (_, volume) = api.confirmed_volume(&self.name).await?;
         let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
         let node = node_named(&facts.catalog, &self.body.node)?;
@@ -74,8 +74,8 @@ impl Handler for endpoints::unpublish_volume {
 }
 
 /// Has the command applied; a refusal because `held_by` may serve the volume says what ends that, and when time does.
-async fn place<A: ClusterAccess>(
-    api: &Api<A>,
+async fn place(
+    api: &Api,
     (id, cause): (RequestId, Cause),
     command: Command,
     catalog: &Catalog,
@@ -98,7 +98,7 @@ async fn place<A: ClusterAccess>(
 }
 
 impl Handler for endpoints::relocate_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         api.confirmed_volume(&name).await?;
         let facts = gather::facts_of_volume(api.cluster.as_ref(), &name).await;
@@ -121,7 +121,7 @@ impl Handler for endpoints::relocate_volume {
 impl Handler for endpoints::relocate_domain {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         api.cluster.confirmed(DECIDED_WITHIN).await?;
         let facts = gather::facts(api.cluster.as_ref()).await;

@@ -1,6 +1,5 @@
 //! Handlers that change nothing.
 
-use crate::access::ClusterAccess;
 use crate::certificates::expiry;
 use crate::context::Api;
 use crate::errors::HttpError;
@@ -17,7 +16,7 @@ use std::sync::Arc;
 macro_rules! views {
     ($($endpoint:ident => $module:ident::$view:ident($gather:ident),)+) => {$(
         impl Handler for endpoints::$endpoint {
-            async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+            async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
                 Ok($module::$view(&$gather(api.cluster.as_ref()).await))
             }
         }
@@ -36,7 +35,7 @@ views! {
 }
 
 impl Handler for endpoints::list_labels {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let catalog = api.cluster.local();
         let values = (catalog.volumes.live())
             .filter_map(|(_, it)| Some((it.name.clone(), it.labels.get(&self.query.key)?.clone())));
@@ -47,7 +46,7 @@ impl Handler for endpoints::list_labels {
 }
 
 impl Handler for endpoints::get_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = facts_of_volume(api.cluster.as_ref(), &self.name).await;
         shown(&facts, &self.name)
     }
@@ -63,7 +62,7 @@ pub fn shown(facts: &Facts, name: &str) -> Result<ObservedVolume, HttpError> {
 }
 
 impl Handler for endpoints::explain_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = facts(api.cluster.as_ref()).await;
         let (id, record) = facts.volume_named(&self.name)?;
         Ok(explain::volume(&facts, id, record))
@@ -71,7 +70,7 @@ impl Handler for endpoints::explain_volume {
 }
 
 impl Handler for endpoints::explain_domain {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let Self { name } = self;
         let facts = facts(api.cluster.as_ref()).await;
         match facts.domain_named(&name) {
@@ -86,7 +85,7 @@ impl Handler for endpoints::explain_domain {
 impl Handler for endpoints::list_latencies {
     const QUERY: &str = "volume";
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = facts_of_nodes(api.cluster.as_ref()).await;
         let volume = self.query.volume.map(|name| facts.volume_named(&name));
         let volume = volume.transpose()?.map(|(id, _)| id);
@@ -98,7 +97,7 @@ impl Handler for endpoints::list_latencies {
 }
 
 impl Handler for endpoints::get_own_node {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(isthmus_api::NodeRuntime {
             certificate_files: api.cluster.certificate_files(),
             ..api.cluster.own_runtime().await.into()
@@ -107,7 +106,7 @@ impl Handler for endpoints::get_own_node {
 }
 
 impl Handler for endpoints::get_metrics {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(api.cluster.metrics().await.to_string())
     }
 
@@ -117,7 +116,7 @@ impl Handler for endpoints::get_metrics {
 }
 
 impl Handler for endpoints::get_openapi {
-    async fn handle<A: ClusterAccess>(self, _: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, _: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(openapi::DOCUMENT.as_object().cloned().unwrap_or_default())
     }
 }

@@ -1,7 +1,7 @@
 //! Handlers for when kvdb has lost its majority for good: what it was saved as, going on without the others, and naming the replica of a
 //! volume that counts.
 
-use crate::access::{Change, ClusterAccess};
+use crate::access::Change;
 use crate::context::{Api, operator, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Reply};
@@ -13,7 +13,7 @@ use isthmusd_data_path::random;
 use std::sync::Arc;
 
 impl Handler for endpoints::get_kvdb_snapshot {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         Ok(kvdb_recovery::save(
             &catalog,
@@ -26,7 +26,7 @@ impl Handler for endpoints::get_kvdb_snapshot {
 impl Handler for endpoints::recover_kvdb {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let mut why = input::reason(&self.body.reason)?;
         let facts = gather::facts(api.cluster.as_ref()).await;
         let before = api.cluster.lineage();
@@ -61,7 +61,7 @@ impl Handler for endpoints::recover_kvdb {
 }
 
 impl Handler for endpoints::recover_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let facts = gather::facts_of_volume(api.cluster.as_ref(), &self.name).await;
         let (answer, command) = volume_recovery::plan(&facts, self.name, self.body)?;

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 /// Checks a new volume's disk selector, and measures the disks.
 pub async fn placement(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     wanted: &CreateVolume,
 ) -> Result<Placement, HttpError> {
     let mut placement = Placement::new(wanted.replicas_per_domain, wanted.disk_selector.clone());
@@ -33,7 +33,7 @@ pub async fn placement(
 
 /// Refuses a volume that would be placed on a node at a limit. Gives the nodes that have answered.
 pub async fn for_volume(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     id: RequestId,
     wanted: &CreateVolume,
     placement: &Placement,
@@ -66,7 +66,7 @@ pub async fn for_volume(
 
 /// Refuses new volumes with data if the nodes for the next one are at a limit, or nearly full.
 pub async fn for_data(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     catalog: &Catalog,
     error: &str,
 ) -> Result<(), HttpError> {
@@ -86,7 +86,7 @@ pub async fn for_data(
 
 /// Refuses another replica on a node at a limit.
 pub async fn for_replica(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     name: &str,
     node: NodeId,
 ) -> Result<(), HttpError> {
@@ -96,7 +96,7 @@ pub async fn for_replica(
 
 /// Refuses a clone if a node of its original is at a limit. Gives the nodes that have answered.
 pub async fn for_clone(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     catalog: &Catalog,
     original: &VolumeRecord,
     name: &str,
@@ -111,7 +111,7 @@ pub async fn for_clone(
 
 /// Refuses a snapshot if a disk under one of its volumes is nearly full: every later write would need new space there.
 pub async fn for_snapshot(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     catalog: &Catalog,
     volumes: &BTreeSet<VolumeId>,
     error: String,
@@ -124,7 +124,7 @@ pub async fn for_snapshot(
 
 /// Waits for these nodes to make their replicas of a new volume, and fails if one can't.
 pub async fn until_made(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     name: &str,
     volume: VolumeId,
     nodes: BTreeSet<NodeId>,

@@ -1,6 +1,6 @@
 //! Handlers that begin, hasten and cancel a rotation of the certificate authority.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::certificates::call;
 use crate::certificates::expiry;
 use crate::certificates::key_id::key_id;
@@ -29,7 +29,7 @@ const TRIED_HOSTS_MAX: usize = 128;
 const PLAN_BYTES: usize = 128;
 
 impl Handler for endpoints::rotate_authority {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let facts = confirmed(&api).await?;
         if earlier(&facts.catalog, call.id).is_some() {
@@ -101,20 +101,20 @@ impl Handler for endpoints::rotate_authority {
 }
 
 impl Handler for endpoints::continue_rotation {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         steer(&api, &call, self.body, stored::RotationStep::Reissuing).await
     }
 }
 
 impl Handler for endpoints::cancel_rotation {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         steer(&api, &call, self.body, stored::RotationStep::Cancelled).await
     }
 }
 
 /// Ends the first step.
-async fn steer<A: ClusterAccess>(
-    api: &Api<A>,
+async fn steer(
+    api: &Api,
     call: &Call,
     wanted: SteerRotation,
     to: stored::RotationStep,
@@ -280,7 +280,7 @@ fn pause_seconds(wanted: &RotateAuthority, facts: &Facts) -> Result<u64, HttpErr
     }
 }
 
-async fn confirmed<A: ClusterAccess>(api: &Api<A>) -> Result<Facts, HttpError> {
+async fn confirmed(api: &Api) -> Result<Facts, HttpError> {
     let (catalog, facts) = tokio::join!(
         api.cluster.confirmed(DECIDED_WITHIN),
         gather::facts_of_nodes(api.cluster.as_ref())

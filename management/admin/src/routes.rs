@@ -25,14 +25,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
 const UPLOAD_PATH: &str = endpoints::put_import_stream::PATH;
 
 /// The whole API over a cluster. `client` is a random number of this listener.
-pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance) -> Router {
+pub fn router(cluster: Arc<dyn ClusterAccess>, client: u64, entrance: Entrance) -> Router {
     let is_https = matches!(entrance.audience, Audience::Holders);
     let siblings = Siblings::new(Arc::clone(&cluster), is_https);
     let guard = Guard::new(Arc::clone(&cluster), entrance.audience, entrance.denials);
     let api = Arc::new(Api::new(cluster, entrance.authority, client));
     let mut router = Router::new();
     let mut upload = MethodRouter::new();
-    for (path, route) in isthmus_api::for_each_endpoint!(route, A) {
+    for (path, route) in isthmus_api::for_each_endpoint!(route) {
         match path {
             UPLOAD_PATH => upload = route,
             _ => router = router.route(path, route),
@@ -43,7 +43,7 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
         .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
             Arc::clone(&guard),
-            guard::admit_body::<A>,
+            guard::admit_body,
         ))
         .layer(DefaultBodyLimit::disable())
         .layer(middleware::from_fn_with_state(
@@ -51,33 +51,33 @@ pub fn router<A: ClusterAccess>(cluster: Arc<A>, client: u64, entrance: Entrance
             intake::admit,
         ))
         .route(UPLOAD_PATH, upload.fallback(wrong_method))
-        .layer(middleware::from_fn_with_state(guard, guard::admit::<A>))
+        .layer(middleware::from_fn_with_state(guard, guard::admit))
         .layer(middleware::from_fn(bounded))
         .layer(middleware::from_fn(kubernetes::status::translate))
         .layer(middleware::from_fn_with_state(
             Arc::clone(&siblings),
-            siblings::admit::<A>,
+            siblings::admit,
         ))
         .with_state(api)
         .merge(console::router(siblings))
 }
 
-type Route<A> = MethodRouter<Arc<Api<A>>>;
+type Route = MethodRouter<Arc<Api>>;
 
 /// An endpoint that has a handler. The compiler names an endpoint without one as lacking this trait.
 trait Routed: Endpoint {
-    fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A>;
+    fn route(method: MethodFilter) -> Route;
 }
 
-fn route<E: Routed, A: ClusterAccess>() -> (&'static str, Route<A>) {
+fn route<E: Routed>() -> (&'static str, Route) {
     let method = E::OPERATION.method.try_into();
     let method = method.expect("the table has only the usual methods");
     (E::PATH, E::route(method))
 }
 
 impl<E: Handler> Routed for E {
-    fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A> {
-        on(method, handler::serve::<E, A>)
+    fn route(method: MethodFilter) -> Route {
+        on(method, handler::serve::<E>)
     }
 }
 
@@ -85,7 +85,7 @@ impl<E: Handler> Routed for E {
 macro_rules! plain {
     ($($endpoint:ident => $handler:path,)+) => {$(
         impl Routed for endpoints::$endpoint {
-            fn route<A: ClusterAccess>(method: MethodFilter) -> Route<A> {
+            fn route(method: MethodFilter) -> Route {
                 on(method, $handler)
             }
         }

@@ -1,6 +1,6 @@
 //! Handlers of schedules. [`plan`] checks what is asked for, and [`view`] words what the catalog has.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 type Shown = Result<ObservedSchedule, HttpError>;
 
 impl Handler for endpoints::list_schedules {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         let all = catalog.schedules.iter();
         let items =
@@ -32,7 +32,7 @@ impl Handler for endpoints::list_schedules {
 }
 
 impl Handler for endpoints::get_schedule {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let mut shown = shown(&api, &self.name).await?;
         if shown.schedule.snapshots > 0 {
             let facts = gather::facts(api.cluster.as_ref()).await;
@@ -45,7 +45,7 @@ impl Handler for endpoints::get_schedule {
 impl Handler for endpoints::create_schedule {
     const ID: IdCheck = IdCheck::Last;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         set(&api, &call, self.body, false).await
     }
 }
@@ -53,20 +53,20 @@ impl Handler for endpoints::create_schedule {
 impl Handler for endpoints::replace_schedule {
     const ID: IdCheck = IdCheck::Last;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, ReplaceSchedule { plan, reason }) = (self.name, self.body);
         set(&api, &call, CreateSchedule { name, plan, reason }, true).await
     }
 }
 
 impl Handler for endpoints::suspend_schedule {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         switch(&api, &self.name, &call, self.body, true).await
     }
 }
 
 impl Handler for endpoints::resume_schedule {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         switch(&api, &self.name, &call, self.body, false).await
     }
 }
@@ -74,7 +74,7 @@ impl Handler for endpoints::resume_schedule {
 impl Handler for endpoints::delete_schedule {
     const QUERY: &str = "reason";
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let cause = call.cause(&query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -88,12 +88,7 @@ impl Handler for endpoints::delete_schedule {
     }
 }
 
-async fn set<A: ClusterAccess>(
-    api: &Api<A>,
-    call: &Call,
-    wanted: CreateSchedule,
-    replaces: bool,
-) -> Shown {
+async fn set(api: &Api, call: &Call, wanted: CreateSchedule, replaces: bool) -> Shown {
     let (id, cause) = (call.id, call.cause(&wanted.reason)?);
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     if catalog.level == Level::FIRST {
@@ -124,8 +119,8 @@ async fn set<A: ClusterAccess>(
     shown(api, &wanted.name).await
 }
 
-async fn switch<A: ClusterAccess>(
-    api: &Api<A>,
+async fn switch(
+    api: &Api,
     name: &str,
     call: &Call,
     wanted: SwitchSchedule,
@@ -144,7 +139,7 @@ async fn switch<A: ClusterAccess>(
     shown(api, name).await
 }
 
-async fn shown<A: ClusterAccess>(api: &Api<A>, name: &str) -> Shown {
+async fn shown(api: &Api, name: &str) -> Shown {
     let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
     let record = catalog.schedules.get(name).ok_or_else(|| unknown(name))?;
     let schedule = view::schedule(&catalog, name, record, observed.at_ms);

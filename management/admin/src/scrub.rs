@@ -1,6 +1,5 @@
 //! The handler that starts a pass of the scrub. It changes nothing in kvdb, so it needs no majority.
 
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::gather::facts_of_nodes;
 use crate::handler::{Call, Handler, IdCheck, Reply};
@@ -12,7 +11,7 @@ use std::sync::Arc;
 impl Handler for endpoints::scrub_volume {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         let facts = facts_of_nodes(cluster).await;
         let (volume, record) = facts.volume_named(&self.name)?;

@@ -1,6 +1,6 @@
 //! The handlers for exports and imports. The node that has the request is the job's worker.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN, ExportOrder};
+use crate::access::{DECIDED_WITHIN, ExportOrder};
 use crate::context::{Api, STREAMS_MAX, earlier, operator, propose};
 use crate::errors::HttpError;
 use crate::guard::caller::Caller;
@@ -27,8 +27,8 @@ use isthmus_transfer::stream::Header;
 use std::io;
 use std::sync::Arc;
 
-pub async fn export<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn export(
+    State(api): State<Arc<Api>>,
     Path(name): Path<String>,
     ConnectInfo(connection): ConnectInfo<Connection>,
     headers: HeaderMap,
@@ -75,7 +75,7 @@ pub async fn export<A: ClusterAccess>(
 }
 
 impl Handler for endpoints::import_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         let cause = call.cause(&wanted.reason)?;
         input::name(&name)?;
@@ -131,8 +131,8 @@ impl Handler for endpoints::import_volume {
     }
 }
 
-pub async fn upload<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn upload(
+    State(api): State<Arc<Api>>,
     Path(id): Path<String>,
     ConnectInfo(connection): ConnectInfo<Connection>,
     Extension(caller): Extension<Caller>,
@@ -174,10 +174,7 @@ pub async fn upload<A: ClusterAccess>(
 }
 
 /// Takes one of the listener's places for streams, and keeps the connection open.
-fn begin_streaming<A>(
-    api: &Api<A>,
-    connection: &Connection,
-) -> Result<impl Send + use<A>, HttpError> {
+fn begin_streaming(api: &Api, connection: &Connection) -> Result<impl Send + use<>, HttpError> {
     let place = Arc::clone(&api.streams).try_acquire_owned().map_err(|_| {
         let error = ApiError::new("this node can't serve another stream")
             .because(format!("it serves {STREAMS_MAX} already"));
@@ -187,8 +184,8 @@ fn begin_streaming<A>(
 }
 
 /// Refuses an import that the nodes' disks, links or clients stand against.
-async fn check_nodes<A: ClusterAccess>(
-    api: &Api<A>,
+async fn check_nodes(
+    api: &Api,
     call: &Call,
     catalog: &Catalog,
     name: &str,

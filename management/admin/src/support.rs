@@ -1,6 +1,5 @@
 //! The handler that fetches a node's part of a support bundle. It needs no majority.
 
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
@@ -10,7 +9,7 @@ use isthmusd_data_path::pages::Span;
 use std::sync::Arc;
 
 impl Handler for endpoints::get_diagnostics {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let Self { name } = self;
         let cluster = api.cluster.as_ref();
         let node = match node_named(&cluster.local(), &name) {

@@ -15,7 +15,7 @@ const START_AWAITED: Duration = Duration::from_secs(4);
 const LOOK_PERIOD: Duration = Duration::from_millis(100);
 
 /// The facts to deactivate the domain by.
-pub async fn awaited<A: ClusterAccess>(cluster: &A, mut facts: Facts, domain: DomainId) -> Facts {
+pub async fn awaited(cluster: &dyn ClusterAccess, mut facts: Facts, domain: DomainId) -> Facts {
     let begun = Instant::now();
     while begun.elapsed() < patience(&facts, domain) {
         sleep(LOOK_PERIOD).await;
@@ -33,7 +33,7 @@ pub async fn awaited<A: ClusterAccess>(cluster: &A, mut facts: Facts, domain: Do
 
 /// The facts, once each answering node that `remains` has tried a durable write (decision 83).
 pub async fn probed(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     facts: Facts,
     remains: impl Fn(NodeId) -> bool,
 ) -> Facts {

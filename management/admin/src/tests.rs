@@ -15,7 +15,8 @@ mod scrub;
 mod snapshots;
 
 use crate::access::{
-    Change, ClusterAccess, ImageAnswer, ImageQuestion, Objections, Question, SHOWN_WITHIN,
+    Change, ClusterAccess, Condition, ImageAnswer, ImageQuestion, Objections, Question,
+    SHOWN_WITHIN,
 };
 use crate::certificates::call::{Call, Reply};
 use crate::guard::{Audience, Entrance};
@@ -198,6 +199,7 @@ impl Memory {
     }
 }
 
+#[async_trait::async_trait]
 impl ClusterAccess for Memory {
     async fn propose(
         &self,
@@ -269,7 +271,7 @@ impl ClusterAccess for Memory {
         objections
     }
 
-    async fn awaited(&self, _: Duration, _: &(dyn Fn(&Catalog) -> bool + Sync)) -> Arc<Catalog> {
+    async fn awaited(&self, _: Duration, _: &Condition<'_>) -> Arc<Catalog> {
         self.local()
     }
 

@@ -1,6 +1,6 @@
 //! Handlers of the change to a new version.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::gather;
@@ -13,13 +13,13 @@ use isthmus_control::level::{rise, versions};
 use std::sync::Arc;
 
 impl Handler for endpoints::get_upgrade {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(shown(&gather::facts(api.cluster.as_ref()).await))
     }
 }
 
 impl Handler for endpoints::finish_upgrade {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let reports = reports(&catalog, &api.cluster.observe().await);

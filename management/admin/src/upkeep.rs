@@ -1,6 +1,6 @@
 //! The handlers for settings, capacity, maintenance and rebalancing.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::gather::{self, facts, facts_of_nodes};
 use crate::handler::{Call, Handler, Reply};
@@ -10,14 +10,14 @@ use isthmus_api::{Rebalance, endpoints};
 use std::sync::Arc;
 
 impl Handler for endpoints::get_settings {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         Ok(settings::shown(&catalog, observed))
     }
 }
 
 impl Handler for endpoints::change_settings {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         let command = settings::change(&facts_of_nodes(cluster).await, &self.body)?;
         propose(&api, call.id, cause, command).await?;
@@ -27,7 +27,7 @@ impl Handler for endpoints::change_settings {
 }
 
 impl Handler for endpoints::get_capacity {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(capacity::list(&match self.query.brief {
             true => facts_of_nodes(api.cluster.as_ref()).await,
             false => facts(api.cluster.as_ref()).await,
@@ -36,13 +36,13 @@ impl Handler for endpoints::get_capacity {
 }
 
 impl Handler for endpoints::list_maintenance {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         Ok(maintenance::list(&facts(api.cluster.as_ref()).await))
     }
 }
 
 impl Handler for endpoints::change_maintenance {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (cluster, mut cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         cluster.confirmed(DECIDED_WITHIN).await?;
         let begins = self.body.seconds > 0;
@@ -55,7 +55,7 @@ impl Handler for endpoints::change_maintenance {
 }
 
 impl Handler for endpoints::acknowledge_losses {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         cluster.confirmed(DECIDED_WITHIN).await?;
         let (command, answer) =
@@ -66,7 +66,7 @@ impl Handler for endpoints::acknowledge_losses {
 }
 
 impl Handler for endpoints::rebalance {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
         let facts = facts(cluster).await;

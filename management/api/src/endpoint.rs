@@ -214,10 +214,10 @@ macro_rules! endpoints {
         /// All rows of the table.
         pub static OPERATIONS: &[Operation] = &[$($name::OPERATION),+];
 
-        /// Calls `function::<Endpoint, Extra>()` for each endpoint, and returns the results as an array. `endpoints` must be in scope.
+        /// Calls `function::<Endpoint>()` for each endpoint, and returns the results as an array. `endpoints` must be in scope.
         #[macro_export]
         macro_rules! for_each_endpoint {
-            ($function:ident, $extra:ty) => { [$($function::<endpoints::$name, $extra>()),+] };
+            ($function:ident) => { [$($function::<endpoints::$name>()),+] };
         }
     };
 }

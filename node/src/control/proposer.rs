@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Asks, and counts what it has asked.
-pub struct Proposer<A> {
-    cluster: Arc<A>,
+pub struct Proposer {
+    cluster: Arc<dyn ClusterAccess>,
     client: u64,
     requests: AtomicU64,
 }
 
-impl<A: ClusterAccess> Proposer<A> {
+impl Proposer {
     /// One that is called `client`: a random number of this process, used for nothing else.
-    pub fn new(cluster: Arc<A>, client: u64) -> Proposer<A> {
+    pub fn new(cluster: Arc<dyn ClusterAccess>, client: u64) -> Proposer {
         Proposer {
             cluster,
             client,

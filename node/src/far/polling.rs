@@ -37,13 +37,13 @@ struct Poller {
 }
 
 /// Runs until it is dropped.
-pub async fn run(own: Arc<OwnState>, cluster: Arc<impl ClusterAccess>, name: String) {
+pub async fn run(own: Arc<OwnState>, cluster: Arc<dyn ClusterAccess>, name: String) {
     let poller = Poller { own, name };
     tokio::join!(poller.listen(cluster.as_ref()), poller.begin_transfers());
 }
 
 impl Poller {
-    async fn listen(&self, cluster: &impl ClusterAccess) {
+    async fn listen(&self, cluster: &dyn ClusterAccess) {
         let (mut known, mut failing_since_ms, mut surveyed_at) = (None, None, None::<Instant>);
         loop {
             let Some((catalog, pairing)) = self.turn() else {
@@ -186,7 +186,7 @@ impl Poller {
     }
 
     /// Without addresses, the peer keeps those that it has.
-    fn own_contact(&self, cluster: &impl ClusterAccess, catalog: &Catalog) -> Contact {
+    fn own_contact(&self, cluster: &dyn ClusterAccess, catalog: &Catalog) -> Contact {
         let authority = trusted_authorities(&self.own.tls.authority, catalog).unwrap_or_default();
         let contact = plan::contact(catalog, &cluster.heard(), Vec::new(), authority.clone());
         contact.unwrap_or(Contact {

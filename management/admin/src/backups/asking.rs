@@ -18,7 +18,7 @@ const RETRY_WITHIN: Duration = Duration::from_millis(1500);
 
 /// Asks these nodes, this one first, until one succeeds. The error is the first node's.
 pub async fn ask(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     facts: &Facts,
     mut nodes: Vec<NodeId>,
     call: RepositoryCall,
@@ -47,8 +47,8 @@ pub async fn ask(
 ///
 /// # Errors
 /// If the one repository does not exist, or can't be listed. With all, the list has such problems.
-pub async fn list<A: ClusterAccess>(
-    cluster: &Arc<A>,
+pub async fn list(
+    cluster: &Arc<dyn ClusterAccess>,
     facts: &Arc<Facts>,
     repository: Option<&str>,
     prefix: Option<&str>,
@@ -99,7 +99,7 @@ pub fn nodes_for(facts: &Facts, name: &str) -> Result<Vec<NodeId>, String> {
 }
 
 async fn list_one(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     facts: &Facts,
     name: &str,
     prefix: Option<String>,

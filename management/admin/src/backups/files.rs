@@ -1,7 +1,6 @@
 //! A client's files and backup sets. Files pass only through this node's memory.
 
 use super::asking;
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::gather;
@@ -11,7 +10,7 @@ use isthmus_api::{ApiError, endpoints};
 use std::sync::Arc;
 
 impl Handler for endpoints::stage_files {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         match ask(&api, &self.name, ClientQuestion::Stage(self.body)).await? {
             RepositoryReply::Staged(answer) => Ok(answer),
             other => Err(failure("stage the files", &self.name, other)),
@@ -20,7 +19,7 @@ impl Handler for endpoints::stage_files {
 }
 
 impl Handler for endpoints::get_backup_files {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         match ask(&api, &self.name, ClientQuestion::Files(self.query)).await? {
             RepositoryReply::Files(answer) => Ok(answer),
             other => Err(failure("read the backup's files", &self.name, other)),
@@ -29,7 +28,7 @@ impl Handler for endpoints::get_backup_files {
 }
 
 impl Handler for endpoints::get_backup_set {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         match ask(&api, &self.name, ClientQuestion::Set(self.query)).await? {
             RepositoryReply::Set(answer) => Ok(answer),
             other => Err(failure("read the backup set", &self.name, other)),
@@ -37,8 +36,8 @@ impl Handler for endpoints::get_backup_set {
     }
 }
 
-async fn ask<A: ClusterAccess>(
-    api: &Api<A>,
+async fn ask(
+    api: &Api,
     name: &str,
     question: ClientQuestion,
 ) -> Result<RepositoryReply, HttpError> {

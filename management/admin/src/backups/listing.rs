@@ -1,7 +1,6 @@
 //! Showing and deleting backups.
 
 use super::{asking, taking};
-use crate::access::ClusterAccess;
 use crate::context::{Api, earlier};
 use crate::errors::HttpError;
 use crate::gather;
@@ -12,7 +11,7 @@ use isthmus_catalog::{Answer, RepositoryCommand, RepositoryTask};
 use std::sync::Arc;
 
 impl Handler for endpoints::list_backups {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = Arc::new(gather::facts_of_nodes(api.cluster.as_ref()).await);
         let mut list =
             asking::list(&api.cluster, &facts, self.query.repository.as_deref(), None).await?;
@@ -24,13 +23,13 @@ impl Handler for endpoints::list_backups {
 }
 
 impl Handler for endpoints::get_backup {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         find(&api, &self.id, self.query.repository.as_deref()).await
     }
 }
 
 impl Handler for endpoints::delete_backup {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.query.reason)?;
         // An earlier try of this very request may have deleted it.
         if let Some(Answer::Job(job)) = earlier(&api.cluster.local(), call.id) {
@@ -48,11 +47,7 @@ impl Handler for endpoints::delete_backup {
     }
 }
 
-async fn find<A: ClusterAccess>(
-    api: &Api<A>,
-    id: &str,
-    repository: Option<&str>,
-) -> Result<Backup, HttpError> {
+async fn find(api: &Api, id: &str, repository: Option<&str>) -> Result<Backup, HttpError> {
     let facts = Arc::new(gather::facts_of_nodes(api.cluster.as_ref()).await);
     let list = asking::list(&api.cluster, &facts, repository, Some(id)).await?;
     match list.problems.first_key_value() {

@@ -1,7 +1,7 @@
 //! Adding, changing and removing repositories.
 
 use super::asking;
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
@@ -18,7 +18,7 @@ use isthmus_control::jobs::repository::data_nodes;
 use std::sync::Arc;
 
 impl Handler for endpoints::list_repositories {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         let items = catalog
             .repositories
@@ -32,7 +32,7 @@ impl Handler for endpoints::list_repositories {
 }
 
 impl Handler for endpoints::create_repository {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         open(
             &api,
             (&call, &self.body.reason),
@@ -45,7 +45,7 @@ impl Handler for endpoints::create_repository {
 }
 
 impl Handler for endpoints::change_repository {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         open(
             &api,
             (&call, &self.body.reason),
@@ -58,7 +58,7 @@ impl Handler for endpoints::change_repository {
 }
 
 impl Handler for endpoints::delete_repository {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, cause) = (self.name, call.cause(&self.query.reason)?);
         let command = Box::new(RepositoryCommand::Delete { name: name.clone() });
         propose(&api, call.id, cause, Command::Repository(command)).await?;
@@ -67,8 +67,8 @@ impl Handler for endpoints::delete_repository {
 }
 
 /// Has a data node open the repository with these settings, and commits them.
-async fn open<A: ClusterAccess>(
-    api: &Api<A>,
+async fn open(
+    api: &Api,
     (call, reason): (&Call, &str),
     name: String,
     access: RepositoryAccess,

@@ -1,7 +1,7 @@
 //! Beginning a restore from a backup.
 
 use super::asking;
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Handler for endpoints::restore_backup {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (mut wanted, cluster) = (self.body, api.cluster.as_ref());
         let cause = call.cause(&wanted.reason)?;
         let facts = Arc::new(gather::facts_of_nodes(cluster).await);

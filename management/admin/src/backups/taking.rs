@@ -1,6 +1,6 @@
 //! Beginning a backup, or another job in a repository.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
@@ -15,7 +15,7 @@ use isthmus_catalog::{
 use std::sync::Arc;
 
 impl Handler for endpoints::create_backup {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (wanted, cluster) = (self.body, api.cluster.as_ref());
         let mut cause = call.cause(&wanted.reason)?;
         // This becomes the backup's time, by which a restore finds the newest one.
@@ -60,7 +60,7 @@ impl Handler for endpoints::create_backup {
 }
 
 impl Handler for endpoints::check_repository {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, read_per_mille) = (self.name, self.body.read_per_mille);
         if read_per_mille > 1000 {
             return Err(HttpError::field("read_per_mille", "use 0 to 1000"));
@@ -77,7 +77,7 @@ impl Handler for endpoints::check_repository {
 }
 
 impl Handler for endpoints::prune_repository {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, task) = (self.name, RepositoryTask::Prune);
         begin(
             &api,
@@ -90,7 +90,7 @@ impl Handler for endpoints::prune_repository {
 }
 
 impl Handler for endpoints::take_over_set {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, task) = (
             self.name,
             RepositoryTask::TakeOver {
@@ -109,8 +109,8 @@ impl Handler for endpoints::take_over_set {
 }
 
 /// Proposes a command that begins a job, and shows that job.
-pub async fn begin<A: ClusterAccess>(
-    api: &Api<A>,
+pub async fn begin(
+    api: &Api,
     id: RequestId,
     cause: Cause,
     command: RepositoryCommand,
@@ -125,7 +125,7 @@ pub async fn begin<A: ClusterAccess>(
 }
 
 /// A job that was just begun.
-pub async fn shown<A: ClusterAccess>(api: &Api<A>, job: JobId) -> Result<ObservedJob, HttpError> {
+pub async fn shown(api: &Api, job: JobId) -> Result<ObservedJob, HttpError> {
     let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
     Ok(jobs::one(&facts, &job.to_string())?)
 }

@@ -27,15 +27,15 @@ const ORIGINS_MAX: usize = 48;
 const HEADERS_ALLOWED: &str = "authorization, content-type, isthmus-request-id, isthmus-caller";
 
 /// The siblings of one listener.
-pub struct Siblings<A> {
-    cluster: Arc<A>,
+pub struct Siblings {
+    cluster: Arc<dyn ClusterAccess>,
     is_https: bool,
     asked: Mutex<Option<Instant>>,
 }
 
 /// Answers a sibling's preflight, and lets its page read the answers. The guard still judges who calls.
-pub async fn admit<A: ClusterAccess>(
-    State(siblings): State<Arc<Siblings<A>>>,
+pub async fn admit(
+    State(siblings): State<Arc<Siblings>>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -65,9 +65,9 @@ pub async fn admit<A: ClusterAccess>(
     response
 }
 
-impl<A: ClusterAccess> Siblings<A> {
+impl Siblings {
     /// Of a listener with or without TLS.
-    pub fn new(cluster: Arc<A>, is_https: bool) -> Arc<Siblings<A>> {
+    pub fn new(cluster: Arc<dyn ClusterAccess>, is_https: bool) -> Arc<Siblings> {
         let asked = Mutex::new(None);
         Arc::new(Siblings {
             cluster,

@@ -1,6 +1,5 @@
 //! An evacuation's steps below level 3, as the commands that version 0.2 knows.
 
-use crate::access::ClusterAccess;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use axum::http::HeaderMap;
@@ -17,8 +16,8 @@ use tokio::task::JoinSet;
 const MOVED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Takes the planned steps, and notes their outcome in `shown`, which has the same order.
-pub async fn take_all<A: ClusterAccess>(
-    api: &Arc<Api<A>>,
+pub async fn take_all(
+    api: &Arc<Api>,
     cause: Cause,
     old: NodeId,
     planned: Vec<Move>,
@@ -50,8 +49,8 @@ pub async fn take_all<A: ClusterAccess>(
 }
 
 /// Takes one step for the replica on `old`. Gives the state that it leads to.
-async fn take<A: ClusterAccess>(
-    api: &Api<A>,
+async fn take(
+    api: &Api,
     cause: &Cause,
     volume: VolumeId,
     old: NodeId,

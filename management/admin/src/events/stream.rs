@@ -28,8 +28,8 @@ const LOOK_PERIOD: Duration = Duration::from_millis(200);
 /// Well below the time after which the listener closes a quiet connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-struct Follower<A> {
-    cluster: Arc<A>,
+struct Follower {
+    cluster: Arc<dyn ClusterAccess>,
     caller: Option<Caller>,
     after: u64,
     /// The last full answer; none before the first.
@@ -48,11 +48,7 @@ pub fn is_wanted(headers: &HeaderMap) -> bool {
 ///
 /// # Errors
 /// 503 while there are too many streams.
-pub fn follow<A: ClusterAccess>(
-    api: &Api<A>,
-    call: &Call,
-    after: u64,
-) -> Result<Response, HttpError> {
+pub fn follow(api: &Api, call: &Call, after: u64) -> Result<Response, HttpError> {
     let place = Arc::clone(&api.streams).try_acquire_owned();
     let place = place.map_err(|_| {
         HttpError::unavailable(
@@ -80,7 +76,7 @@ pub fn follow<A: ClusterAccess>(
     Ok(stream.into_response())
 }
 
-impl<A: ClusterAccess> Follower<A> {
+impl Follower {
     /// Waits for something new. None once the stream's time is over, or its caller's credential has ended.
     async fn news(&mut self) -> Option<EventList> {
         while Instant::now() < self.ends {

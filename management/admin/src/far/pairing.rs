@@ -1,7 +1,6 @@
 //! Peer tokens, both halves of pairing, and a peer's settings.
 
 use super::shared::{self, commit, refusal};
-use crate::access::ClusterAccess;
 use crate::context::{Api, earlier};
 use crate::errors::HttpError;
 use crate::guard::caller::CallingPeer;
@@ -22,7 +21,7 @@ use std::sync::Arc;
 const TOKEN_LASTS_MS: u64 = 3_600_000;
 
 impl Handler for endpoints::list_peers {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
         Ok(PeerList {
             items: view::peers(&catalog, now_ms()),
@@ -35,7 +34,7 @@ impl Handler for endpoints::create_peer_token {
     // The catalog does not keep the secret, so a repeat could not return it.
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (wanted, catalog) = (self.body, shared::catalog(&api).await?);
         let cause = call.cause(&wanted.reason)?;
         let contact = own_contact(&api, &catalog, wanted.addresses).await?;
@@ -70,7 +69,7 @@ impl Handler for endpoints::create_peer_token {
 }
 
 impl Handler for endpoints::create_peer {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (wanted, catalog) = (self.body, shared::catalog(&api).await?);
         let (name, cause) = (wanted.name, call.cause(&wanted.reason)?);
         if earlier(&catalog, call.id).is_some() {
@@ -125,7 +124,7 @@ impl Handler for endpoints::create_peer {
 impl Handler for endpoints::peering_pair {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (request, catalog): (PairRequest, _) =
             (shared::parsed(self.body)?, shared::catalog(&api).await?);
         let caller = call.extensions.get::<CallingPeer>();
@@ -155,7 +154,7 @@ impl Handler for endpoints::peering_pair {
 }
 
 impl Handler for endpoints::change_peer {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let command = PeerCommand::Change(plan::peer(self.body)?);
         commit(
@@ -170,7 +169,7 @@ impl Handler for endpoints::change_peer {
 }
 
 impl Handler for endpoints::delete_peer {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, cause) = (self.name, call.cause(&self.query.reason)?);
         let protections = shown(&api, &name)
             .await
@@ -187,13 +186,13 @@ impl Handler for endpoints::delete_peer {
     }
 }
 
-async fn shown<A: ClusterAccess>(api: &Api<A>, name: &str) -> Result<Peer, HttpError> {
+async fn shown(api: &Api, name: &str) -> Result<Peer, HttpError> {
     let catalog = shared::catalog(api).await?;
     Ok(view::peer(&catalog, name, catalog.peer(name)?, now_ms()))
 }
 
-async fn own_contact<A: ClusterAccess>(
-    api: &Api<A>,
+async fn own_contact(
+    api: &Api,
     catalog: &Catalog,
     chosen: Vec<String>,
 ) -> Result<Contact, HttpError> {

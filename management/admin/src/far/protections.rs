@@ -25,7 +25,7 @@ const COUNT_WITHIN: Duration = Duration::from_secs(3);
 const COUNTED_AT_ONCE: usize = 8;
 
 impl Handler for endpoints::list_protections {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
         Ok(ProtectionList {
             items: view::protections(&facts),
@@ -35,7 +35,7 @@ impl Handler for endpoints::list_protections {
 }
 
 impl Handler for endpoints::get_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         // Callers follow a change of the role by this, so an old answer would mislead them.
         shared::catalog(&api).await?;
         shown(&api, &self.name).await
@@ -43,7 +43,7 @@ impl Handler for endpoints::get_protection {
 }
 
 impl Handler for endpoints::create_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (wanted, catalog) = (self.body, shared::catalog(&api).await?);
         if earlier(&catalog, call.id).is_none() {
             let plan = plan::protection(&catalog, wanted.plan, None, now_ms())?;
@@ -61,7 +61,7 @@ impl Handler for endpoints::create_protection {
 }
 
 impl Handler for endpoints::change_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, catalog) = (self.name, shared::catalog(&api).await?);
         let chooses_volumes =
             self.body.plan.selector.is_some() || !self.body.plan.volumes.is_empty();
@@ -86,7 +86,7 @@ impl Handler for endpoints::change_protection {
 }
 
 impl Handler for endpoints::delete_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let delete = ProtectionCommand::Delete {
             force: self.query.force,
         };
@@ -96,7 +96,7 @@ impl Handler for endpoints::delete_protection {
 }
 
 impl Handler for endpoints::sync_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         command(
             &api,
             (&call, &self.body.reason),
@@ -113,7 +113,7 @@ impl Handler for endpoints::sync_protection {
 }
 
 impl Handler for endpoints::fail_over_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, wanted, catalog) = (self.name, self.body, shared::catalog(&api).await?);
         if earlier(&catalog, call.id).is_some() {
             return Ok(RoleChange::default());
@@ -137,7 +137,7 @@ impl Handler for endpoints::fail_over_protection {
 }
 
 impl Handler for endpoints::relocate_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let wish = match self.body.cancel {
             true => ProtectionCommand::CancelRelocation,
             false => ProtectionCommand::Relocate(RelocationRequest {
@@ -151,7 +151,7 @@ impl Handler for endpoints::relocate_protection {
 }
 
 impl Handler for endpoints::demote_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let wish = ProtectionCommand::Demote(RelocationRequest {
             turn: shared::random()?,
             force: self.body.force,
@@ -162,7 +162,7 @@ impl Handler for endpoints::demote_protection {
 }
 
 impl Handler for endpoints::reverse_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, catalog) = (self.name, shared::catalog(&api).await?);
         let mut change = RoleChange::default();
         if earlier(&catalog, call.id).is_none() {
@@ -192,7 +192,7 @@ impl Handler for endpoints::reverse_protection {
 }
 
 impl Handler for endpoints::confirm_protection {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         command(
             &api,
             (&call, &self.body.reason),
@@ -204,7 +204,7 @@ impl Handler for endpoints::confirm_protection {
     }
 }
 
-async fn shown<A: ClusterAccess>(api: &Api<A>, name: &str) -> Result<Protection, HttpError> {
+async fn shown(api: &Api, name: &str) -> Result<Protection, HttpError> {
     let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
     Ok(view::protection(
         &facts,
@@ -214,7 +214,7 @@ async fn shown<A: ClusterAccess>(api: &Api<A>, name: &str) -> Result<Protection,
 }
 
 /// The data written since the common point. A block that was written both before and after the newest snapshot counts twice.
-async fn diverged_bytes(cluster: &impl ClusterAccess, name: &str) -> Option<u64> {
+async fn diverged_bytes(cluster: &dyn ClusterAccess, name: &str) -> Option<u64> {
     let facts = &gather::facts(cluster).await;
     let record = facts.catalog.protection(name).ok()?;
     let common = facts.catalog.common_point(record)?.snapshot;
@@ -231,7 +231,7 @@ async fn diverged_bytes(cluster: &impl ClusterAccess, name: &str) -> Option<u64>
 }
 
 async fn written_since(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     facts: &Facts,
     volume: VolumeId,
     common: SnapshotId,

@@ -1,7 +1,7 @@
 //! Answers a peer. It can read only the points of protections that it shares, and change only which of them are kept for it.
 
 use super::shared::{self, commit, object, parsed};
-use crate::access::{ClusterAccess, ExportOrder};
+use crate::access::ExportOrder;
 use crate::context::Api;
 use crate::errors::HttpError;
 use crate::guard::caller::CallingPeer;
@@ -37,7 +37,7 @@ struct Asker {
 impl Handler for endpoints::peering_state {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (request, asker): (StateRequest, _) = (
             parsed(self.body)?,
             Asker::of(&api, call.extensions.get().copied()).await?,
@@ -92,7 +92,7 @@ impl Handler for endpoints::peering_state {
 impl Handler for endpoints::peering_point {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let PointRequest {
             protection,
             point,
@@ -116,7 +116,7 @@ impl Handler for endpoints::peering_point {
 impl Handler for endpoints::peering_digests {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let request: ImageRequest = parsed(self.body)?;
         let asker = Asker::of(&api, call.extensions.get().copied())
             .await?
@@ -139,8 +139,8 @@ impl Handler for endpoints::peering_digests {
     }
 }
 
-pub async fn data<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn data(
+    State(api): State<Arc<Api>>,
     ConnectInfo(connection): ConnectInfo<Connection>,
     Extension(caller): Extension<CallingPeer>,
     headers: HeaderMap,
@@ -177,10 +177,7 @@ pub async fn data<A: ClusterAccess>(
 }
 
 impl Asker {
-    async fn of<A: ClusterAccess>(
-        api: &Api<A>,
-        caller: Option<CallingPeer>,
-    ) -> Result<Asker, HttpError> {
+    async fn of(api: &Api, caller: Option<CallingPeer>) -> Result<Asker, HttpError> {
         let catalog = shared::catalog(api).await?;
         plan::check_node(&catalog, api.cluster.this_node())?;
         let (name, record) = caller
@@ -200,12 +197,7 @@ impl Asker {
     }
 
     /// Most requests change nothing, and cost no commit.
-    async fn commit<A: ClusterAccess>(
-        &self,
-        api: &Api<A>,
-        call: &Call,
-        command: FarCommand,
-    ) -> Result<(), HttpError> {
+    async fn commit(&self, api: &Api, call: &Call, command: FarCommand) -> Result<(), HttpError> {
         let cause = Cause {
             who: format!("peer {}", self.name),
             why: String::new(),

@@ -1,6 +1,6 @@
 //! What the handlers for far copies share.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::handler::Call;
@@ -17,25 +17,22 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// The confirmed catalog, if its level has far copies.
-pub async fn catalog<A: ClusterAccess>(api: &Api<A>) -> Result<Arc<Catalog>, HttpError> {
+pub async fn catalog(api: &Api) -> Result<Arc<Catalog>, HttpError> {
     let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
     check_level(&catalog)?;
     Ok(catalog)
 }
 
 /// This node's side of peering, if it is an active data node.
-pub fn peering<'a, A: ClusterAccess>(
-    api: &'a Api<A>,
-    catalog: &Catalog,
-) -> Result<&'a dyn Peering, HttpError> {
+pub fn peering<'a>(api: &'a Api, catalog: &Catalog) -> Result<&'a dyn Peering, HttpError> {
     plan::check_node(catalog, api.cluster.this_node())?;
     (api.cluster.peering()).ok_or_else(|| {
         HttpError::unavailable(ApiError::new("this node can't handle requests about peers"))
     })
 }
 
-pub async fn commit<A: ClusterAccess>(
-    api: &Api<A>,
+pub async fn commit(
+    api: &Api,
     call: &Call,
     cause: Cause,
     command: FarCommand,
@@ -46,8 +43,8 @@ pub async fn commit<A: ClusterAccess>(
 }
 
 /// Commits an operator's command about a protection.
-pub async fn command<A: ClusterAccess>(
-    api: &Api<A>,
+pub async fn command(
+    api: &Api,
     (call, reason): (&Call, &str),
     name: &str,
     command: ProtectionCommand,

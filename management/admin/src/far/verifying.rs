@@ -1,7 +1,6 @@
 //! Compares a point at both ends, one page for each request. Nothing is changed, so the caller keeps the position.
 
 use super::shared::{self, refusal};
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use crate::handler::{Call, Handler, IdCheck, Reply};
 use isthmus_advice::far::wire::ImageRequest;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 impl Handler for endpoints::verify_protection {
     const ID: IdCheck = IdCheck::Never;
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, catalog) = (self.name, shared::catalog(&api).await?);
         let (record, peering) = (catalog.protection(&name)?, shared::peering(&api, &catalog)?);
         let headline = format!("protection {name} can't be verified");

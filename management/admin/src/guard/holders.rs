@@ -22,8 +22,8 @@ use tokio::time::Instant;
 /// Unknown credentials cost kvdb at most one question in this time, however many there are.
 const QUESTION_PERIOD: Duration = Duration::from_millis(50);
 
-pub struct Holders<A> {
-    cluster: Arc<A>,
+pub struct Holders {
+    cluster: Arc<dyn ClusterAccess>,
     last_question: Mutex<Question>,
 }
 
@@ -33,8 +33,8 @@ struct Question {
     confirmed: Option<bool>,
 }
 
-impl<A: ClusterAccess> Holders<A> {
-    pub fn new(cluster: Arc<A>) -> Holders<A> {
+impl Holders {
+    pub fn new(cluster: Arc<dyn ClusterAccess>) -> Holders {
         let (asked, confirmed) = (Instant::now(), None);
         let last_question = Mutex::new(Question { asked, confirmed });
         Holders {

@@ -5,7 +5,7 @@ use super::manifest::{Manifest, NOT_KEPT};
 use super::objects::{self, Object};
 use super::reads;
 use super::status::{self, Failure};
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{self, Api};
 use crate::handler::Call;
 use crate::{changes, input};
@@ -36,8 +36,8 @@ pub struct Parameters {
 }
 
 /// POST clusterdomainupdates
-pub async fn create<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn create(
+    State(api): State<Arc<Api>>,
     parameters: Result<Query<Parameters>, QueryRejection>,
     headers: HeaderMap,
     bytes: Bytes,
@@ -47,8 +47,8 @@ pub async fn create<A: ClusterAccess>(
 }
 
 /// Creates the update that an object describes.
-pub(super) async fn from_object<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) async fn from_object(
+    api: &Api,
     parameters: &Parameters,
     headers: &HeaderMap,
     object: &Value,
@@ -111,8 +111,8 @@ pub(super) async fn from_object<A: ClusterAccess>(
     }
 }
 
-async fn carry_out<A: ClusterAccess>(
-    api: &Api<A>,
+async fn carry_out(
+    api: &Api,
     headers: &HeaderMap,
     manifest: &Manifest,
     dry_run: bool,
@@ -136,8 +136,8 @@ async fn carry_out<A: ClusterAccess>(
 }
 
 /// What would happen, or why it would be refused.
-async fn rehearse<A: ClusterAccess>(
-    api: &Api<A>,
+async fn rehearse(
+    api: &Api,
     headers: &HeaderMap,
     catalog: &Catalog,
     domain: DomainId,

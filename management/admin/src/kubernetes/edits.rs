@@ -5,7 +5,6 @@ use super::manifest::{self, LAST_APPLIED, NOT_KEPT};
 use super::objects::Object;
 use super::reads;
 use super::status::{self, Failure};
-use crate::access::ClusterAccess;
 use crate::context::Api;
 use axum::Json;
 use axum::body::Bytes;
@@ -22,8 +21,8 @@ const SERVER_SIDE: &str = "application/apply-patch+yaml";
 const IMMUTABLE: &str = "Forbidden: an update can't be changed; create one with another name";
 
 /// PATCH clusterdomainupdates/{name}
-pub async fn patch<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn patch(
+    State(api): State<Arc<Api>>,
     Path(name): Path<String>,
     parameters: Result<Query<Parameters>, QueryRejection>,
     headers: HeaderMap,
@@ -56,8 +55,8 @@ pub async fn patch<A: ClusterAccess>(
 }
 
 /// DELETE clusterdomainupdates/{name}
-pub async fn delete<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn delete(
+    State(api): State<Arc<Api>>,
     Path(name): Path<String>,
 ) -> Result<Response, Failure> {
     let (catalog, confirmed) = reads::catalog(api.cluster.as_ref()).await?;

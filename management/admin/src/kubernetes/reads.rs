@@ -17,8 +17,8 @@ use isthmus_catalog::{Catalog, Refusal};
 use std::sync::Arc;
 
 /// GET clusterdomainsstatuses
-pub async fn list_domains<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn list_domains(
+    State(api): State<Arc<Api>>,
     Extension(caller): Extension<Caller>,
     view: View,
 ) -> Result<Response, Failure> {
@@ -31,8 +31,8 @@ pub async fn list_domains<A: ClusterAccess>(
 }
 
 /// GET clusterdomainsstatuses/{name}
-pub async fn get_domains<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn get_domains(
+    State(api): State<Arc<Api>>,
     Path(name): Path<String>,
     view: View,
 ) -> Result<Response, Failure> {
@@ -44,8 +44,8 @@ pub async fn get_domains<A: ClusterAccess>(
 }
 
 /// GET clusterdomainupdates
-pub async fn list_updates<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn list_updates(
+    State(api): State<Arc<Api>>,
     Extension(caller): Extension<Caller>,
     view: View,
 ) -> Result<Response, Failure> {
@@ -61,8 +61,8 @@ pub async fn list_updates<A: ClusterAccess>(
 }
 
 /// GET clusterdomainupdates/{name}
-pub async fn get_update<A: ClusterAccess>(
-    State(api): State<Arc<Api<A>>>,
+pub async fn get_update(
+    State(api): State<Arc<Api>>,
     Path(name): Path<String>,
     view: View,
 ) -> Result<Response, Failure> {
@@ -101,9 +101,7 @@ pub(super) fn update(catalog: &Catalog, confirmed: bool, name: &str) -> Result<O
 }
 
 /// The catalog, and whether a majority has confirmed it.
-pub(super) async fn catalog<A: ClusterAccess>(
-    cluster: &A,
-) -> Result<(Arc<Catalog>, bool), Failure> {
+pub(super) async fn catalog(cluster: &dyn ClusterAccess) -> Result<(Arc<Catalog>, bool), Failure> {
     let (catalog, confirmed) = match cluster.confirmed(SHOWN_WITHIN).await {
         Ok(catalog) => (catalog, true),
         Err(_) => (cluster.local(), false),
@@ -112,7 +110,7 @@ pub(super) async fn catalog<A: ClusterAccess>(
     Ok((catalog, confirmed))
 }
 
-async fn domains<A: ClusterAccess>(cluster: &A) -> Result<(Object, bool), Failure> {
+async fn domains(cluster: &dyn ClusterAccess) -> Result<(Object, bool), Failure> {
     let facts = gather::facts(cluster).await;
     check_formed(&facts.catalog)?;
     Ok((objects::domains(&facts), facts.confirmed))

@@ -44,8 +44,8 @@ enum Position {
     Updates { after: u64, known: Arc<Catalog> },
 }
 
-struct Watcher<A> {
-    cluster: Arc<A>,
+struct Watcher {
+    cluster: Arc<dyn ClusterAccess>,
     caller: Caller,
     view: View,
     /// None once the last line is written.
@@ -56,8 +56,8 @@ struct Watcher<A> {
 }
 
 /// Watches the `ClusterDomainsStatus`, which is `now` at present. States that last less than a second may be passed over.
-pub(super) fn domains<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) fn domains(
+    api: &Api,
     caller: Caller,
     view: View,
     asked: Watch,
@@ -76,8 +76,8 @@ pub(super) fn domains<A: ClusterAccess>(
 }
 
 /// Watches the updates: every change once and in order, or an error that makes the client list again.
-pub(super) fn updates<A: ClusterAccess>(
-    api: &Api<A>,
+pub(super) fn updates(
+    api: &Api,
     caller: Caller,
     view: View,
     asked: Watch,
@@ -130,8 +130,8 @@ fn changes(before: &Catalog, now: &Catalog, after: u64) -> Vec<Event> {
     events
 }
 
-impl<A: ClusterAccess> Watcher<A> {
-    fn new(api: &Api<A>, caller: Caller, view: View, asked: Watch) -> Result<Watcher<A>, Failure> {
+impl Watcher {
+    fn new(api: &Api, caller: Caller, view: View, asked: Watch) -> Result<Watcher, Failure> {
         let place = Arc::clone(&api.streams).try_acquire_owned().map_err(|_| {
             let message = format!(
                 "this node serves {STREAMS_MAX} watches and event streams already; use another node, or ask without a watch"

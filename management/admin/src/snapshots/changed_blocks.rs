@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 impl Handler for endpoints::get_changed_blocks {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let (volume, record) = names::volume_or_member(&catalog, &name, &query.to)?;
@@ -65,7 +65,7 @@ impl Handler for endpoints::get_changed_blocks {
 
 /// Asks the volume's nodes in active domains, the nearest first, until one can say.
 async fn ask(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     catalog: &Catalog,
     record: &VolumeRecord,
     question: &ImageQuestion,

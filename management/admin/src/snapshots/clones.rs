@@ -1,7 +1,7 @@
 //! Creating a volume: an empty one, or a clone of a snapshot. A clone's replicas are on the nodes of its original's.
 
 use super::holdings;
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, IdCheck, Input, Reply};
@@ -36,7 +36,7 @@ impl Handler for endpoints::create_volume {
         Ok(Self { body })
     }
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         match self.body {
             NewVolume::Empty(wanted) => changes::create_volume(&api, &call, wanted).await,
             NewVolume::Clone(wanted) => clone(&api, &call, wanted).await,
@@ -44,11 +44,7 @@ impl Handler for endpoints::create_volume {
     }
 }
 
-async fn clone<A: ClusterAccess>(
-    api: &Api<A>,
-    call: &Call,
-    wanted: CloneVolume,
-) -> Result<VolumeCreated, HttpError> {
+async fn clone(api: &Api, call: &Call, wanted: CloneVolume) -> Result<VolumeCreated, HttpError> {
     let (id, cluster) = (call.id, api.cluster.as_ref());
     let cause = call.cause(&wanted.reason)?;
     let name = wanted.name.clone();

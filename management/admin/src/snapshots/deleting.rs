@@ -1,6 +1,6 @@
 //! Deleting a snapshot. Its space comes back in the background.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::snapshots::{holds, names};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 impl Handler for endpoints::delete_snapshot {
     const QUERY: &str = "reason";
 
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, query } = self;
         let cause = call.cause(&query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;

@@ -1,7 +1,7 @@
 //! Beginning a flatten job.
 
 use super::holdings;
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
@@ -12,7 +12,7 @@ use isthmus_catalog::{Command, JobCommand, Refusal};
 use std::sync::Arc;
 
 impl Handler for endpoints::flatten_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (catalog, volume) = api.confirmed_volume(&self.name).await?;
         let (cause, cluster) = (call.cause(&self.body.reason)?, api.cluster.as_ref());
         if flattening::needs_job(&catalog, volume)? && earlier(&catalog, call.id).is_none() {

@@ -17,8 +17,8 @@ pub const ARRIVES_WITHIN: Duration = Duration::from_secs(2);
 pub const LOOK_PERIOD: Duration = Duration::from_millis(10);
 
 /// Asks each of these nodes about its volumes, all at once.
-pub async fn gather<A: ClusterAccess>(
-    cluster: &Arc<A>,
+pub async fn gather(
+    cluster: &Arc<dyn ClusterAccess>,
     catalog: &Catalog,
     wanted: BTreeMap<NodeId, Vec<VolumeId>>,
 ) -> Holdings {
@@ -41,8 +41,8 @@ pub async fn gather<A: ClusterAccess>(
 }
 
 /// Refuses to build on an image unless every in-sync replica that answers has it, and one does.
-pub async fn check_held<A: ClusterAccess>(
-    cluster: &Arc<A>,
+pub async fn check_held(
+    cluster: &Arc<dyn ClusterAccess>,
     catalog: &Catalog,
     (volume, snapshot): (VolumeId, SnapshotId),
     error: ApiError,

@@ -1,6 +1,6 @@
 //! Placing and ending holds.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::snapshots::holds;
@@ -9,7 +9,7 @@ use isthmus_catalog::Command;
 use std::sync::Arc;
 
 impl Handler for endpoints::hold_snapshot {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let (id, command) = holds::hold(&catalog, &self.name, self.body.tag)?;
@@ -20,7 +20,7 @@ impl Handler for endpoints::hold_snapshot {
 }
 
 impl Handler for endpoints::release_snapshot {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let cause = call.cause(&self.body.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let is_retry = earlier(&catalog, call.id).is_some();

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 const SETTLED_MS: u64 = 5000;
 
 impl Handler for endpoints::list_snapshots {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
         let catalog = &facts.catalog;
         let (chosen, mut records): (Vec<VolumeId>, Vec<_>) = match &self.query.volume {
@@ -47,7 +47,7 @@ impl Handler for endpoints::list_snapshots {
 }
 
 impl Handler for endpoints::get_snapshot {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, _: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let Self { name } = self;
         let facts = gather::facts(api.cluster.as_ref()).await.with_deleted();
         let named = names::snapshot_named(&facts.catalog, &name);
@@ -66,8 +66,8 @@ impl Handler for endpoints::get_snapshot {
 }
 
 /// What the nodes hold of these snapshots, and of the `chosen` volumes. A snapshot that is on its way to a member is waited for.
-async fn holdings<A: ClusterAccess>(
-    cluster: &Arc<A>,
+async fn holdings(
+    cluster: &Arc<dyn ClusterAccess>,
     facts: &Facts,
     records: &[(SnapshotId, &SnapshotRecord)],
     chosen: &[VolumeId],

@@ -1,6 +1,5 @@
 //! A deleted origin has no name to add or remove its replicas by, so they follow those of its clones.
 
-use crate::access::ClusterAccess;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use axum::http::HeaderMap;
@@ -11,8 +10,8 @@ use isthmus_control::places::removal;
 use isthmus_engine::{NodeId, VolumeId};
 
 /// Puts a clone's deleted origins on a node, the oldest first, if the clone can then follow.
-pub async fn add_deleted<A: ClusterAccess>(
-    api: &Api<A>,
+pub async fn add_deleted(
+    api: &Api,
     catalog: &Catalog,
     (clone, node): (VolumeId, NodeId),
     cause: &Cause,
@@ -43,8 +42,8 @@ pub async fn add_deleted<A: ClusterAccess>(
 }
 
 /// Takes them off a node that the clone has left, as far as kvdb allows: it keeps one that another clone reads, or that is not safe elsewhere.
-pub async fn remove_deleted<A: ClusterAccess>(
-    api: &Api<A>,
+pub async fn remove_deleted(
+    api: &Api,
     facts: &Facts,
     (clone, node): (VolumeId, NodeId),
     cause: &Cause,

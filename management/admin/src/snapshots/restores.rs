@@ -21,7 +21,7 @@ const LEAVES_WITHIN: Duration = Duration::from_millis(500);
 const LOOK_PERIOD: Duration = Duration::from_millis(20);
 
 impl Handler for endpoints::restore_volume {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         let (catalog, volume) = api.confirmed_volume(&name).await?;
         let cause = call.cause(&wanted.reason)?;
@@ -48,7 +48,7 @@ impl Handler for endpoints::restore_volume {
 }
 
 impl Handler for endpoints::restore_group {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { name, body: wanted } = self;
         let cause = call.cause(&wanted.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
@@ -67,7 +67,7 @@ impl Handler for endpoints::restore_group {
 }
 
 impl Handler for endpoints::accept_half_restore {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (_, volume) = api.confirmed_volume(&self.name).await?;
         let command = Command::Snapshot(SnapshotCommand::AcceptHalfRestore { volume });
         propose(&api, call.id, call.cause(&self.body.reason)?, command).await?;
@@ -76,8 +76,8 @@ impl Handler for endpoints::accept_half_restore {
 }
 
 /// Refuses a restore that the nodes' replicas, disks or clients stand against.
-async fn check<A: ClusterAccess>(
-    api: &Api<A>,
+async fn check(
+    api: &Api,
     catalog: &Catalog,
     (volumes, snapshot): (&BTreeSet<VolumeId>, SnapshotId),
     force: bool,
@@ -109,8 +109,8 @@ async fn check<A: ClusterAccess>(
 }
 
 /// The replicas count only if the volumes' whole sizes would not fit. If none answers, the restore may block, and can be cancelled.
-async fn check_space<A: ClusterAccess>(
-    cluster: &Arc<A>,
+async fn check_space(
+    cluster: &Arc<dyn ClusterAccess>,
     (volumes, snapshot): (&BTreeSet<VolumeId>, SnapshotId),
     error: ApiError,
 ) -> Result<(), HttpError> {
@@ -152,7 +152,7 @@ async fn check_space<A: ClusterAccess>(
 
 /// Refuses to overwrite a volume that has clients.
 pub async fn check_unused(
-    cluster: &impl ClusterAccess,
+    cluster: &dyn ClusterAccess,
     name: &str,
     error: ApiError,
 ) -> Result<(), HttpError> {

@@ -1,6 +1,6 @@
 //! Taking a snapshot: one command, then the catalog is watched until the primaries have cut.
 
-use crate::access::{ClusterAccess, DECIDED_WITHIN};
+use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 impl Handler for endpoints::create_snapshot {
-    async fn handle<A: ClusterAccess>(self, api: Arc<Api<A>>, call: Call) -> Reply<Self> {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let Self { body: wanted } = self;
         let (begun, cluster) = (Instant::now(), api.cluster.as_ref());
         let cause = call.cause(&wanted.reason)?;
