@@ -8,7 +8,7 @@ use crate::certificates::signing;
 use crate::diagnostics::Collector;
 use crate::metrics::Metrics;
 use crate::own_state::OwnState;
-use crate::{diagnosis, images, repositories, sampling, scrub};
+use crate::{diagnosis, sampling, scrub};
 use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::telemetry::NodeTelemetry;
@@ -22,12 +22,14 @@ use isthmusd_admin::access::{
     Objections, Question,
 };
 use isthmusd_admin::certificates::call::{Call, Reply};
-use isthmusd_admin::repository_call::{RepositoryCall, RepositoryReply};
 use isthmusd_admin::visitors::errand::{Errand, Outcome};
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::counters;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::{Outlet, SERVICE_RUNTIME};
+use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
+use isthmusd_workers::transfers::{export, import};
+use isthmusd_workers::{images, repositories};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -45,7 +47,6 @@ const OF_OTHER_CLUSTER: &str = "it belongs to another cluster with the same id: 
 /// The cluster as this node reaches it.
 pub struct Cluster {
     own: Arc<OwnState>,
-    peering: crate::far::calls::Calls,
     metrics: Arc<Metrics>,
     diagnostics: Arc<Collector>,
     keep_deleted: Duration,
@@ -63,7 +64,6 @@ impl Cluster {
     ) -> Cluster {
         diagnostics.include(&metrics);
         Cluster {
-            peering: crate::far::calls::Calls(Arc::clone(&own)),
             own,
             metrics,
             diagnostics,
@@ -246,7 +246,7 @@ impl ClusterAccess for Cluster {
     }
 
     async fn about_images(&self, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
-        images::ask(&self.own, node, question).await
+        images::ask(&self.own.workers, node, question).await
     }
 
     async fn about_repository(
@@ -254,7 +254,7 @@ impl ClusterAccess for Cluster {
         node: NodeId,
         call: RepositoryCall,
     ) -> Option<RepositoryReply> {
-        repositories::calls::ask(&self.own, node, call).await
+        repositories::calls::ask(&self.own.workers, node, call).await
     }
 
     fn certificate_files(&self) -> Option<CertificateFiles> {
@@ -273,16 +273,16 @@ impl ClusterAccess for Cluster {
         })
     }
 
-    fn peering(&self) -> Option<&dyn isthmusd_admin::peering::Peering> {
-        Some(&self.peering)
+    fn workers(&self) -> Option<&Arc<isthmusd_workers::Node>> {
+        Some(&self.own.workers)
     }
 
     fn export(&self, order: ExportOrder) -> ByteStream {
-        crate::transfers::export::begin(Arc::clone(&self.own), order)
+        export::begin(Arc::clone(&self.own.workers), order)
     }
 
     async fn import(&self, job: isthmus_catalog::JobId, stream: ByteStream) -> Result<(), String> {
-        crate::transfers::import::run(Arc::clone(&self.own), job, stream).await
+        import::run(Arc::clone(&self.own.workers), job, stream).await
     }
 
     async fn errand(&self, nodes: Vec<NodeId>, errand: Errand) -> BTreeMap<NodeId, Outcome> {

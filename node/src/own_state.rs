@@ -11,11 +11,9 @@ use crate::latencies::Ledger;
 use crate::limits::needs::Needs;
 use crate::links::Links;
 use crate::neighbours::Neighbours;
-use crate::secrets::SecretKeys;
 use crate::store::Store;
 use crate::store::probe::DiskProbe;
 use crate::store::space::StoreSpace;
-use crate::transfer_reports::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
 use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_advice::telemetry::replica::{self, Moment};
@@ -66,10 +64,8 @@ pub struct OwnState {
     pub waiting: UpdatesWaiting,
     /// How far the jobs are, while it leads kvdb.
     pub job_progress: JobProgress,
-    /// The jobs whose data it moves.
-    pub transfers: Transfers,
-    /// Its keys for the secrets in the catalog.
-    pub secret_keys: SecretKeys,
+    /// Its workers of backups, far copies and streams.
+    pub workers: Arc<isthmusd_workers::Node>,
     /// What it needs of its machine.
     pub needs: Needs,
     /// Its data directory.
@@ -117,9 +113,9 @@ impl OwnState {
             volumes,
             freezes: state.freezes,
             snapshots_read: state.snapshots_read.iter().map(|it| it.0).collect(),
-            transfers: self.transfers.list(),
+            transfers: self.workers.transfers.list(),
             encrypted: self.encrypted,
-            secret_keys: self.secret_keys.ids(),
+            secret_keys: self.workers.machine.key_ids(),
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),
@@ -135,15 +131,6 @@ impl OwnState {
                 level: self.terms.newest.0,
                 lease_ms: self.terms.lease_ms,
             }),
-        }
-    }
-
-    /// The cause of a command that this node proposes as the worker of a job.
-    pub fn cause_of(&self, job: isthmus_catalog::JobId) -> isthmus_catalog::Cause {
-        isthmus_catalog::Cause {
-            who: self.name.clone(),
-            why: format!("job {job}"),
-            at_ms: now_ms(),
         }
     }
 

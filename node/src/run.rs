@@ -27,12 +27,10 @@ use crate::own_state::OwnState;
 use crate::parts::{self, Parts, revival};
 use crate::rollback::{Lookout, Sequel};
 use crate::sampling;
-use crate::secrets::SecretKeys;
 use crate::store::open_disk;
 use crate::store::space::{self, StoreSpace};
 use crate::store::{self, Store};
 use crate::switchboard::Switchboard;
-use crate::transfer_reports::Transfers;
 use crate::updates_waiting::UpdatesWaiting;
 use crate::visitors;
 use crate::{boot, control, membership, prerequisites};
@@ -47,7 +45,7 @@ use isthmus_engine::NodeId;
 use isthmus_kvdb::{Kvdb, KvdbConfig};
 use isthmus_transport::Transport;
 use isthmusd_admin::access::Change;
-use isthmusd_admin::access::ClusterAccess;
+use isthmusd_admin::access::{ClusterAccess, Telemetry};
 use isthmusd_admin::server::{self, Reception};
 use isthmusd_data_path::alarm::{Alarm, Alarms};
 use isthmusd_data_path::data_thread::DataThread;
@@ -191,8 +189,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         data_path: Arc::clone(&data_path),
         waiting: waiting.clone(),
         job_progress: job_progress.clone(),
-        transfers: Transfers::default(),
-        secret_keys: SecretKeys::load(&config.data_dir),
+        workers: crate::workers::connect(config, store.node, &kvdb, &outlet, &data_path),
         probe: store::probe::DiskProbe::start(&config.data_dir),
         space: StoreSpace::follow(&config.data_dir),
         encrypted: store::encryption::of_directory(&config.data_dir),
@@ -239,10 +236,6 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         sampling::record(Arc::clone(&own)),
     );
     parts.run("certificate renewal", upkeep::run(Arc::clone(&own.keeper)));
-    parts.run(
-        "the backup worker",
-        crate::backups::supervisor::run(Arc::clone(&own)),
-    );
     let refusing = Arc::clone(&own.removals).follow(Arc::clone(&transport));
     parts.run("the check for removed nodes", refusing);
     let watched = Arc::clone(&transport);
@@ -267,8 +260,11 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         config.deletion.keep(),
     ));
     parts.run(
-        "the far copy worker",
-        crate::far::run(Arc::clone(&own), Arc::clone(&cluster)),
+        "the workers of backups and far copies",
+        isthmusd_workers::supervisor::run(
+            Arc::clone(&own.workers),
+            Arc::new(Telemetry(Arc::clone(&cluster))),
+        ),
     );
     let api = api.serve(config.clone(), Arc::clone(&cluster), visitors.clone());
     parts.run("the API", api);

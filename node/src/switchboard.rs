@@ -4,10 +4,8 @@ use crate::admission::{self, Refused};
 use crate::certificates::signing;
 use crate::cluster::{errands, placing};
 use crate::diagnostics::Collector;
-use crate::images;
 use crate::links;
 use crate::own_state::OwnState;
-use crate::repositories;
 use crate::sampling;
 use crate::scrub;
 use bytes::Bytes;
@@ -18,13 +16,11 @@ use isthmusd_data_path::alarm::Alarm;
 use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::SERVICE_LATENCIES;
-use isthmusd_data_path::peers::SERVICE_TRANSFERS;
 use isthmusd_data_path::peers::{
     SERVICE_CATALOG, SERVICE_CERTIFICATES, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS,
-    SERVICE_FOUNDING, SERVICE_IMAGES, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE,
-    SERVICE_RUNTIME, SERVICE_SCRUB, SERVICE_VISITORS,
+    SERVICE_FOUNDING, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME, SERVICE_SCRUB,
+    SERVICE_VISITORS,
 };
-use isthmusd_data_path::peers::{SERVICE_DATA_NODES, SERVICE_REPOSITORIES};
 use isthmusd_data_path::serve::DataPath;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -122,17 +118,20 @@ impl Handler for Switchboard {
                 SERVICE_VISITORS => errands::answer(own, &request).await.unwrap_or_default(),
                 SERVICE_DIAGNOSTICS => diagnostics.answer().await,
                 SERVICE_CERTIFICATES => signing::answer(&own.keeper, peer, &request).await,
-                SERVICE_IMAGES => images::answer(&own, &request).await.unwrap_or_default(),
                 SERVICE_SCRUB => scrub::answer(&own, &request).await.unwrap_or_default(),
-                SERVICE_TRANSFERS => crate::transfers::calls::answer(&own, peer, request).await,
-                SERVICE_REPOSITORIES => repositories::calls::answer(own, &request)
-                    .await
-                    .unwrap_or_default(),
-                SERVICE_DATA_NODES => repositories::peers::answer(own, peer, &request)
-                    .await
-                    .unwrap_or_default(),
                 SERVICE_PLACING => placing::answer(own, &request).await.unwrap_or_default(),
-                _ => Bytes::new(),
+                other => match crate::workers::service(other) {
+                    Some(service) => {
+                        isthmusd_workers::services::answer(
+                            Arc::clone(&own.workers),
+                            peer,
+                            service,
+                            request,
+                        )
+                        .await
+                    }
+                    None => Bytes::new(),
+                },
             }
         });
         Box::pin(async move { answer.await.unwrap_or_default() })

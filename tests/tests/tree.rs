@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use tests::binaries::workspace;
 
 /// Each crate with what it may depend on among ours; tests of a crate may use the simulated disk, too.
-const ARROWS: [(&str, &[&str]); 32] = [
+const ARROWS: [(&str, &[&str]); 34] = [
     // Rules broken on purpose: `false` for the compiler in what ships.
     ("isthmus-mutation", &[]),
     ("isthmus-engine", &["isthmus-mutation"]),
@@ -41,9 +41,28 @@ const ARROWS: [(&str, &[&str]); 32] = [
     ("isthmus-transfer", &[]),
     (
         "isthmus-repository",
-        &["isthmus-transfer", "isthmus-repository-key"],
+        &[
+            "isthmus-transfer",
+            "isthmus-repository-key",
+            "isthmus-runtime",
+        ],
     ),
-    ("isthmus-repository-key", &[]),
+    ("isthmus-repository-key", &["isthmus-runtime"]),
+    ("isthmus-runtime", &[]),
+    (
+        "isthmusd-workers",
+        &[
+            "isthmus-advice",
+            "isthmus-api",
+            "isthmus-catalog",
+            "isthmus-control",
+            "isthmus-engine",
+            "isthmus-host",
+            "isthmus-repository",
+            "isthmus-runtime",
+            "isthmus-transfer",
+        ],
+    ),
     ("test-s3", &[]),
     (
         "isthmus-host",
@@ -89,6 +108,7 @@ const ARROWS: [(&str, &[&str]); 32] = [
             "isthmus-transfer",
             "isthmus-transport",
             "isthmusd-data-path",
+            "isthmusd-workers",
         ],
     ),
     ("isthmus-manual", &[]),

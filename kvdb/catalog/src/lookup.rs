@@ -15,6 +15,23 @@ impl Catalog {
         domain.is_some_and(|domain| domain.state == DomainState::Active)
     }
 
+    /// Whether a node may serve or forward anything (I8).
+    ///
+    /// # Errors
+    /// Why it may not, in its own words.
+    pub fn check_gate(&self, node: NodeId) -> Result<(), String> {
+        let record = self.nodes.get(&node);
+        let domain = record.and_then(|record| self.domains.get(&record.domain));
+        match domain {
+            Some(domain) if domain.state == DomainState::Active => Ok(()),
+            Some(domain) => Err(format!(
+                "cluster domain {} is {:?} and serves nothing; run `domain-ctl activate clusterdomain {}` to activate it",
+                domain.name, domain.state, domain.name
+            )),
+            None => Err("this node has not joined the cluster yet".to_owned()),
+        }
+    }
+
     /// The nodes of a domain that may hold replicas, serve and vote.
     pub fn nodes_with_store(
         &self,

@@ -1,23 +1,27 @@
 //! The seam between the admin API (and the controllers' loop) and the cluster.
 
 use crate::certificates::call::{Call, Reply};
-use crate::repository_call::{RepositoryCall, RepositoryReply};
 use crate::visitors::errand::{Errand, Outcome};
 use async_trait::async_trait;
 use isthmus_advice::observation::Observations;
 use isthmus_advice::rejection::Unavailable;
-use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_advice::telemetry::NodeTelemetry;
-use isthmus_api::{ChangedRange, Diagnostics, LatencySeries, NodeProblem, ScrubOutcome};
+use isthmus_api::{Diagnostics, LatencySeries, NodeProblem, ScrubOutcome};
 use isthmus_api::{KvdbView, LinkAction};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
-use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_engine::{NodeId, VolumeId};
 use isthmusd_data_path::pages::Span;
+use isthmusd_workers::Node;
+use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
+use isthmusd_workers::seams::Observer;
 use serde::Deserialize;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+
+pub use isthmusd_workers::images::{ImageAnswer, ImageQuestion};
+pub use isthmusd_workers::transfers::export::{ByteStream, ExportOrder};
 
 /// What is shown says whether it is confirmed, so it does not wait long.
 pub const SHOWN_WITHIN: Duration = Duration::from_secs(1);
@@ -86,8 +90,8 @@ pub trait ClusterAccess: Send + Sync + 'static {
         None
     }
 
-    /// What this node does for peers, and asks of them; none if it can't.
-    fn peering(&self) -> Option<&dyn crate::peering::Peering> {
+    /// This node's workers, which answer peers and call them.
+    fn workers(&self) -> Option<&Arc<Node>> {
         None
     }
 
@@ -141,27 +145,22 @@ pub trait ClusterAccess: Send + Sync + 'static {
     fn change_generation(&self, change: Change) -> bool;
 }
 
+/// The cluster's telemetry, for the workers.
+pub struct Telemetry(pub Arc<dyn ClusterAccess>);
+
+#[async_trait]
+impl Observer for Telemetry {
+    async fn observe(&self) -> Observations {
+        self.0.observe_some(Span::NONE).await
+    }
+
+    fn heard(&self) -> Observations {
+        self.0.heard()
+    }
+}
+
 /// A test of the catalog.
 pub type Condition<'a> = dyn Fn(&Catalog) -> bool + Sync + 'a;
-
-/// The body of a request or response.
-pub type ByteStream = futures_util::stream::BoxStream<'static, std::io::Result<axum::body::Bytes>>;
-
-/// An export whose job was just begun, or a stream for a peer.
-pub struct ExportOrder {
-    /// The job. A stream for a peer has none, because its protection keeps the snapshots.
-    pub job: Option<isthmus_catalog::JobId>,
-    /// If set, only these offsets and lengths are sent.
-    pub ranges: Option<Vec<[u64; 2]>>,
-    /// What it reads.
-    pub what: isthmus_catalog::ExportJob,
-    /// The stream's header.
-    pub header: isthmus_transfer::stream::Header,
-    /// Whether data is compressed.
-    pub compresses: bool,
-    /// Keeps the client's connection open, until it is dropped.
-    pub connection: Box<dyn Send>,
-}
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -178,54 +177,6 @@ pub enum Question {
 
 /// What stands against it at each node that has answered.
 pub type Objections = BTreeMap<NodeId, Vec<NodeProblem>>;
-
-/// What a node is asked about snapshots.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum ImageQuestion {
-    /// Which images its replicas of these volumes hold.
-    Held(Vec<VolumeId>),
-    /// One page of what differs between two of them.
-    Changes {
-        /// Of which volume.
-        volume: VolumeId,
-        /// The newer one.
-        to: SnapshotId,
-        /// The older one; none for all data.
-        from: Option<SnapshotId>,
-        /// Where the page begins, in bytes.
-        offset: u64,
-    },
-    /// How much data a restore to this snapshot would write. Version 0.2 does not answer it.
-    RestoreBytes {
-        /// Of which volume.
-        volume: VolumeId,
-        /// The snapshot.
-        to: SnapshotId,
-    },
-}
-
-impl ImageQuestion {
-    /// Images that one question should be about at most: less than 1 MB of answer.
-    pub const IMAGES_MAX: usize = 8192;
-}
-
-/// What it answers.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum ImageAnswer {
-    /// The images.
-    Held(Vec<HeldImage>),
-    /// The page.
-    Changes {
-        /// What differs.
-        ranges: Vec<ChangedRange>,
-        /// Where the next page begins; none behind the last.
-        next: Option<u64>,
-    },
-    /// The bytes; only those that were counted in time, if the difference is very large.
-    RestoreBytes(u64),
-    /// Why it can't say.
-    Unable(String),
-}
 
 /// How this node goes on in another generation.
 #[derive(Clone, Debug, PartialEq, Eq)]

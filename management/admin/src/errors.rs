@@ -3,7 +3,7 @@
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use isthmus_advice::rejection::{Rejection, RejectionKind};
+use isthmus_advice::rejection::Rejection;
 use isthmus_api::ApiError;
 
 /// An error and its HTTP code.
@@ -51,12 +51,7 @@ impl IntoResponse for HttpError {
 impl<T: Into<Rejection>> From<T> for HttpError {
     fn from(rejection: T) -> HttpError {
         let Rejection { kind, error } = rejection.into();
-        let status = match kind {
-            RejectionKind::Invalid => StatusCode::BAD_REQUEST,
-            RejectionKind::NotFound => StatusCode::NOT_FOUND,
-            RejectionKind::Conflict => StatusCode::CONFLICT,
-            RejectionKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        };
+        let status = StatusCode::from_u16(kind.status()).expect("it is an HTTP status");
         HttpError { status, error }
     }
 }

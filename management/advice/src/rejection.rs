@@ -28,6 +28,21 @@ pub enum RejectionKind {
     Conflict,
     /// This node can't decide now; another node or a retry may.
     Unavailable,
+    /// A peer asks for the changes since a point that was deleted.
+    NoBase,
+}
+
+impl RejectionKind {
+    /// Its HTTP status.
+    pub fn status(self) -> u16 {
+        match self {
+            RejectionKind::Invalid => 400,
+            RejectionKind::NotFound => 404,
+            RejectionKind::Conflict => 409,
+            RejectionKind::NoBase => 412,
+            RejectionKind::Unavailable => 503,
+        }
+    }
 }
 
 impl Rejection {

@@ -130,23 +130,6 @@ pub fn address_of(machine: &str) -> IpAddr {
     address.unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
-/// Whether this node may serve or forward anything (I8).
-///
-/// # Errors
-/// Why it may not.
-pub fn check_gate(catalog: &Catalog, me: NodeId) -> Result<(), String> {
-    let record = catalog.nodes.get(&me);
-    let domain = record.and_then(|record| catalog.domains.get(&record.domain));
-    match domain {
-        Some(domain) if domain.state == DomainState::Active => Ok(()),
-        Some(domain) => Err(format!(
-            "cluster domain {} is {:?} and serves nothing; run `domain-ctl activate clusterdomain {}` to activate it",
-            domain.name, domain.state, domain.name
-        )),
-        None => Err("this node has not joined the cluster yet".to_owned()),
-    }
-}
-
 /// The tenure of an export for which only a client's connection keeps other writers out. A deactivation or a take-over ends it.
 pub fn tenure(catalog: &Catalog, me: NodeId, name: &str) -> Option<Tenure> {
     let Found {

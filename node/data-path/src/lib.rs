@@ -19,4 +19,4 @@ pub mod random;
 pub mod replicas;
 pub mod serve;
 
-pub use export_name::{check_gate, is_attachment, is_shared, snapshot_of, volume_of};
+pub use export_name::{is_attachment, is_shared, snapshot_of, volume_of};

@@ -15,15 +15,15 @@ pub const SERVICE_KVDB: u8 = 1;
 pub const SERVICE_RUNTIME: u8 = 2;
 /// What a node has timed in the last hours.
 pub const SERVICE_LATENCIES: u8 = 21;
-/// About the snapshots that a node holds: JSON of the node's `api::access::ImageQuestion`. Earlier versions answer nothing.
+/// About the snapshots that a node holds: JSON of the workers' `ImageQuestion`. Earlier versions answer nothing.
 pub const SERVICE_IMAGES: u8 = 22;
 /// Starts a scrub of a volume (its id, 8 bytes, little-endian): JSON of [`isthmus_api::ScrubOutcome`]. Earlier versions answer nothing.
 pub const SERVICE_SCRUB: u8 = 23;
-/// Reads a snapshot or writes a volume for a job: see the node's `transfers::calls`. Needs level 3.
+/// Reads a snapshot or writes a volume for a job: see the workers' `transfers::calls`. Needs level 3.
 pub const SERVICE_TRANSFERS: u8 = 30;
-/// Opens or lists a repository: JSON of the admin API's `RepositoryCall`. Needs level 3.
+/// Opens or lists a repository: JSON of the workers' `RepositoryCall`. Needs level 3.
 pub const SERVICE_REPOSITORIES: u8 = 31;
-/// Keys and probes between data nodes: see the node's `repositories::peers`. Needs level 3.
+/// Keys and probes between data nodes: see the workers' `repositories::peers`. Needs level 3.
 pub const SERVICE_DATA_NODES: u8 = 32;
 /// The applied catalog, if it is newer than the revision asked with (8 bytes, little-endian).
 pub const SERVICE_CATALOG: u8 = 3;

@@ -1,12 +1,14 @@
 //! Where a repository is, and the secrets that open it.
 
 use crate::error::Error;
+use crate::object::ObjectStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Everything that is needed to open a repository. It has no `Debug`, because it holds secrets.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub struct Access {
     /// `s3://BUCKET[/PREFIX]` or `file:///PATH`. Percent signs have no special meaning.
     pub url: String,
@@ -26,7 +28,12 @@ pub struct Access {
     pub credentials: Credentials,
     /// For the repository's key.
     pub password: String,
+    /// Replaces the store that the URL names. The simulator sets it.
+    pub connector: Option<Connector>,
 }
+
+/// Returns the store for these settings and credentials.
+pub type Connector = Arc<dyn Fn(&Access) -> Arc<dyn ObjectStore> + Send + Sync>;
 
 /// How to authenticate to the store.
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use crate::task::blocking;
 use crate::tree::{self, Tree};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use isthmus_repository_key::random;
+use isthmus_runtime::random;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;

@@ -43,8 +43,8 @@ impl Repository {
         let index = Index::load(self, &Meter::default()).await?;
         INDEXES.lock().insert(self.cache.0.clone(), index.clone());
         let expiring = Arc::downgrade(&index);
-        tokio::spawn(async move {
-            tokio::time::sleep(INDEX_KEPT_FOR).await;
+        isthmus_runtime::detach(async move {
+            isthmus_runtime::sleep(INDEX_KEPT_FOR).await;
             INDEXES
                 .lock()
                 .retain(|_, it| !expiring.ptr_eq(&Arc::downgrade(it)));

@@ -1,6 +1,6 @@
 //! SHA-256 hashes, which name blobs and files.
 
-use isthmus_repository_key::random;
+use isthmus_runtime::random;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;

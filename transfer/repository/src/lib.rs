@@ -7,7 +7,7 @@
 //! * No byte is restored before its blob's MAC and hash have been verified.
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
-//! Reading order: `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
+//! Reading order: `object`, `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
 //! `lock`, `heads`, `staging`; the operations (`backup`, `restore`, `files`, `check`, `prune`).
 
 mod access;
@@ -23,6 +23,7 @@ mod id;
 mod index;
 mod lock;
 mod meter;
+mod object;
 mod pack;
 mod probe;
 mod prune;
@@ -35,12 +36,13 @@ mod store;
 mod task;
 mod tree;
 
-pub use access::{Access, Credentials};
+pub use access::{Access, Connector, Credentials};
 pub use backup::request::{BackupRequest, BackupVolume, Parent};
 pub use check::{CheckReport, Damage};
 pub use error::{Error, ranges_in_words};
 pub use heads::{Set, Writer};
 pub use meter::Meter;
+pub use object::{Object, ObjectStore, Part};
 pub use probe::{Sighting, sees_probe};
 pub use prune::PruneReport;
 pub use repository::{LockOwner, Repository};

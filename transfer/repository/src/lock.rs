@@ -2,12 +2,13 @@
 
 use crate::error::Error;
 use crate::id::Id;
+use crate::object::Object;
 use crate::repository::Repository;
-use crate::store::object::Object;
 use crate::task::detached;
 use bytes::Bytes;
+use isthmus_runtime::{Task, now_ms, process};
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
@@ -19,7 +20,9 @@ const FILE_BYTES_MAX: u64 = 64 << 10;
 const LISTINGS_MAX: usize = 10;
 
 /// restic removes a lock with its own host name if it sees no such process. So ours is a name that nobody else has.
-static HOSTNAME: LazyLock<String> = LazyLock::new(|| format!("isthmus-{:.12}", Id::random()));
+fn hostname() -> String {
+    format!("isthmus-{:012x}", process().token >> 16)
+}
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -74,7 +77,7 @@ impl Lock {
     /// Releases the lock after the work that it covered.
     pub async fn release<T>(self, outcome: Result<T, Error>) -> Result<T, Error> {
         const WAIT_MAX: Duration = Duration::from_secs(3);
-        let removal = tokio::spawn(async move {
+        let removal = Task::detached(async move {
             let mut state = self.0.state.lock().await;
             state.current = None;
             remove(
@@ -83,7 +86,7 @@ impl Lock {
             )
             .await;
         });
-        let _ = tokio::time::timeout(WAIT_MAX, removal).await;
+        let _ = isthmus_runtime::timeout(WAIT_MAX, removal).await;
         outcome
     }
 
@@ -96,7 +99,7 @@ impl Lock {
         if let Err(error) = lock.0.take().await {
             return lock.release(Err(error)).await;
         }
-        tokio::spawn(keep(Arc::downgrade(&lock.0)));
+        isthmus_runtime::detach(keep(Arc::downgrade(&lock.0)));
         Ok(lock)
     }
 }
@@ -149,7 +152,7 @@ impl Held {
         let conflicts = self.is_exclusive || theirs.exclusive;
         if let (Some(us), Some(them)) = (&self.repository.owner, &theirs.isthmus_owner) {
             let is_earlier_attempt =
-                us.name == *them && (conflicts || theirs.hostname != *HOSTNAME);
+                us.name == *them && (conflicts || theirs.hostname != hostname());
             if is_earlier_attempt || (us.is_finished)(them) {
                 return store.delete(&path).await.map(|()| true);
             }
@@ -186,11 +189,13 @@ impl Held {
 
     async fn write(&self, state: &mut State) -> Result<Id, Error> {
         let file = self.repository.encode(&LockFile {
-            time: jiff::Timestamp::now().to_string(),
+            time: jiff::Timestamp::from_millisecond(now_ms() as i64)
+                .unwrap_or_default()
+                .to_string(),
             exclusive: self.is_exclusive,
-            hostname: HOSTNAME.clone(),
+            hostname: hostname(),
             username: "isthmus".into(),
-            pid: std::process::id().into(),
+            pid: process().id.into(),
             isthmus_owner: self.repository.owner.as_ref().map(|it| it.name.clone()),
         });
         let id = Id::of(&file);
@@ -206,15 +211,13 @@ impl Held {
 impl Drop for Held {
     fn drop(&mut self) {
         let written = std::mem::take(&mut self.state.get_mut().written);
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(remove(self.repository.clone(), written));
-        }
+        isthmus_runtime::detach(remove(self.repository.clone(), written));
     }
 }
 
 async fn keep(held: Weak<Held>) {
     loop {
-        tokio::time::sleep(RENEWAL_INTERVAL).await;
+        isthmus_runtime::sleep(RENEWAL_INTERVAL).await;
         let Some(held) = held.upgrade() else { return };
         match held.renew().await {
             Ok(_) => {}
@@ -235,7 +238,7 @@ async fn remove(repository: Repository, files: Vec<Id>) {
                 break;
             }
             tries -= 1;
-            tokio::time::sleep(PAUSE).await;
+            isthmus_runtime::sleep(PAUSE).await;
         }
     }
 }

@@ -1,9 +1,9 @@
 //! An operation's progress and rate limit.
 
+use isthmus_runtime::Instant;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// The progress of operations. They only add to the counters, so use a new meter for each attempt.
 #[derive(Debug, Default)]
@@ -60,11 +60,11 @@ impl Meter {
         }
         let start = {
             let (mut paid_at, now) = (self.paid_at.lock(), Instant::now());
-            let start = paid_at.map_or(now, |at| at.max(now.checked_sub(BURST).unwrap_or(now)));
+            let start = paid_at.map_or(now, |at| at.max(now - BURST));
             *paid_at = Some(start + Duration::from_secs_f64(bytes as f64 / rate as f64));
             start
         };
-        tokio::time::sleep_until(start).await;
+        isthmus_runtime::sleep_until(start).await;
         self.tick();
     }
 }

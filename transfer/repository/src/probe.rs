@@ -3,9 +3,9 @@
 use crate::access::{Access, require};
 use crate::error::Error;
 use crate::id::Id;
+use crate::object::within;
 use crate::repository::Repository;
 use crate::store::Store;
-use crate::store::object::within;
 use bytes::Bytes;
 use std::time::Duration;
 

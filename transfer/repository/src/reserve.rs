@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::repository::Repository;
 use crate::task::blocking;
-use isthmus_repository_key::random;
+use isthmus_runtime::random;
 
 const RESERVE: &str = "isthmus/reserve";
 /// Holds the index of some 150,000 blobs.

@@ -1,16 +1,16 @@
 //! Asks a node about the snapshots that its replicas hold, and answers. This is apart from what a node says about itself, so that fences
 //! and status take no longer with many snapshots.
 
-use crate::own_state::OwnState;
+use crate::node::Node;
+use crate::seams::Service;
 use bytes::Bytes;
 use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_api::ChangedRange;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{Changed, ImageRequest, Outcome};
-use isthmusd_admin::access::{ImageAnswer, ImageQuestion};
-use isthmusd_data_path::peers::SERVICE_IMAGES;
-use std::time::{Duration, Instant};
-use tokio::time::timeout;
+use isthmus_runtime::{Instant, timeout};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 const HELD_WITHIN: Duration = Duration::from_secs(1);
 const CHANGES_WITHIN: Duration = Duration::from_secs(3);
@@ -20,18 +20,68 @@ const PAGE_RANGES: usize = 10_000;
 /// The size of a restore is counted for this long at most.
 const COUNT_TIME: Duration = Duration::from_secs(2);
 
+/// What a node is asked about snapshots.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ImageQuestion {
+    /// Which images its replicas of these volumes hold.
+    Held(Vec<VolumeId>),
+    /// One page of what differs between two of them.
+    Changes {
+        /// Of which volume.
+        volume: VolumeId,
+        /// The newer one.
+        to: SnapshotId,
+        /// The older one; none for all data.
+        from: Option<SnapshotId>,
+        /// Where the page begins, in bytes.
+        offset: u64,
+    },
+    /// How much data a restore to this snapshot would write. Version 0.2 does not answer it.
+    RestoreBytes {
+        /// Of which volume.
+        volume: VolumeId,
+        /// The snapshot.
+        to: SnapshotId,
+    },
+}
+
+impl ImageQuestion {
+    /// Images that one question should be about at most: less than 1 MB of answer.
+    pub const IMAGES_MAX: usize = 8192;
+}
+
+/// What it answers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ImageAnswer {
+    /// The images.
+    Held(Vec<HeldImage>),
+    /// The page.
+    Changes {
+        /// What differs.
+        ranges: Vec<ChangedRange>,
+        /// Where the next page begins; none behind the last.
+        next: Option<u64>,
+    },
+    /// The bytes; only those that were counted in time, if the difference is very large.
+    RestoreBytes(u64),
+    /// Why it can't say.
+    Unable(String),
+}
+
 /// Asks a node, which may be this one.
-pub async fn ask(own: &OwnState, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
-    if node == own.store.node {
+pub async fn ask(own: &Node, node: NodeId, question: ImageQuestion) -> Option<ImageAnswer> {
+    if node == own.id {
         return run(own, question).await;
     }
     let request = serde_json::to_vec(&question).ok()?.into();
-    let answer = (own.outlet).call(node, SERVICE_IMAGES, request, within(&question));
+    let answer = own
+        .sessions
+        .call(node, Service::Images, request, within(&question));
     serde_json::from_slice(&answer.await.ok()?).ok()
 }
 
 /// Answers a peer; none where the question makes no sense, or the answer is not known in time.
-pub async fn answer(own: &OwnState, request: &[u8]) -> Option<Bytes> {
+pub async fn answer(own: &Node, request: &[u8]) -> Option<Bytes> {
     let answer = run(own, serde_json::from_slice(request).ok()?).await?;
     serde_json::to_vec(&answer).ok().map(Bytes::from)
 }
@@ -43,7 +93,7 @@ fn within(question: &ImageQuestion) -> Duration {
     }
 }
 
-async fn run(own: &OwnState, question: ImageQuestion) -> Option<ImageAnswer> {
+async fn run(own: &Node, question: ImageQuestion) -> Option<ImageAnswer> {
     let limit = within(&question);
     let answering = async {
         match question {
@@ -64,8 +114,8 @@ async fn run(own: &OwnState, question: ImageQuestion) -> Option<ImageAnswer> {
     timeout(limit, answering).await.ok()?
 }
 
-async fn held(own: &OwnState, volumes: Vec<VolumeId>) -> ImageAnswer {
-    let images = own.data_path.images(volumes).await.into_iter();
+async fn held(own: &Node, volumes: Vec<VolumeId>) -> ImageAnswer {
+    let images = own.volumes.images(volumes).await.into_iter();
     let images = images.map(|(volume, image)| HeldImage {
         volume,
         snapshot: image.snapshot,
@@ -76,7 +126,7 @@ async fn held(own: &OwnState, volumes: Vec<VolumeId>) -> ImageAnswer {
 }
 
 async fn changes(
-    own: &OwnState,
+    own: &Node,
     volume: VolumeId,
     (since, to): (Option<SnapshotId>, SnapshotId),
     mut offset: u64,
@@ -108,7 +158,7 @@ async fn changes(
 }
 
 /// The snapshot's data in the ranges that have changed since.
-async fn restore_bytes(own: &OwnState, image: (VolumeId, SnapshotId)) -> Result<u64, String> {
+async fn restore_bytes(own: &Node, image: (VolumeId, SnapshotId)) -> Result<u64, String> {
     let (begun, mut bytes, mut next) = (Instant::now(), 0, Some(0));
     while let Some(offset) = next.filter(|_| begun.elapsed() < COUNT_TIME) {
         let changed;
@@ -128,11 +178,11 @@ async fn restore_bytes(own: &OwnState, image: (VolumeId, SnapshotId)) -> Result<
 }
 
 async fn page(
-    own: &OwnState,
+    own: &Node,
     (volume, snapshot): (VolumeId, SnapshotId),
     request: ImageRequest,
 ) -> Result<(Vec<Changed>, Option<u64>), String> {
-    match own.data_path.ask_image(volume, snapshot, request).await {
+    match own.volumes.ask_image(volume, snapshot, request).await {
         Outcome::Changes { changes, next } => Ok((changes, next)),
         Outcome::Failed(error) => Err(error.to_string()),
         _ => Err("unexpected response from the host".to_owned()),

@@ -1,9 +1,10 @@
 //! How a data node opens repositories, for the admin API and for jobs (decision 73).
 //!
-//! Reading order: [`runtime`] (the threads), [`peers`] (keys and probes between data nodes), [`opening`], [`writers`], [`calls`].
+//! Reading order: [`peers`] (keys and probes between data nodes), [`opening`], [`writers`], [`messages`], [`calls`], `housekeeping`.
 
 pub mod calls;
+pub(crate) mod housekeeping;
+pub mod messages;
 pub mod opening;
 pub mod peers;
-pub mod runtime;
 pub mod writers;

@@ -1,32 +1,76 @@
 //! Keeps one task running for each thing that the catalog gives this node to do.
+//!
+//! Invariant: a job's task runs only while this node's catalog names the node as its worker, under the task's fencing number.
 
-use crate::own_state::OwnState;
-use isthmus_catalog::Catalog;
+use crate::node::Node;
+use crate::repositories::housekeeping;
+use crate::seams::Observer;
+use crate::{backups, far};
+use isthmus_catalog::{Catalog, JobId, JobStage};
+use isthmus_engine::NodeId;
+use isthmus_runtime::{Task, spawn};
 use std::collections::BTreeMap;
-use tokio::task::JoinSet;
+use std::sync::Arc;
 
-/// Starts a task when `wanted` first lists its key, and aborts it when the key goes. Never returns: a node goes on serving when its
-/// kvdb has stopped, and other nodes then get the tasks.
-pub async fn follow<K: Ord>(
-    own: &OwnState,
-    wanted: impl Fn(&Catalog) -> Vec<K>,
-    start: impl Fn(&Catalog, &K) -> Option<JoinSet<()>>,
-) {
-    // A set aborts its one task when it is dropped.
-    let mut tasks: BTreeMap<K, JoinSet<()>> = BTreeMap::new();
-    let mut news = own.kvdb.watch();
-    loop {
-        let (catalog, mut before) = (news.newest(), std::mem::take(&mut tasks));
-        for key in wanted(&catalog) {
-            if let Some(task) = before.remove(&key).or_else(|| start(&catalog, &key)) {
-                tasks.insert(key, task);
+/// The work of one task. A job comes with its fencing number.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Duty {
+    /// Polls the peer with this name.
+    Poll(String),
+    /// Receives a far point.
+    Receive((JobId, u64)),
+    /// Works on a job in a repository.
+    Repository((JobId, u64)),
+}
+
+/// Runs until it is dropped, which ends all tasks. A node goes on serving when its kvdb has stopped, and other nodes then get the tasks.
+pub async fn run(own: Arc<Node>, observer: Arc<dyn Observer>) {
+    tokio::join!(follow(&own, &observer), housekeeping::run(&own));
+}
+
+/// Starts a task when the catalog first has its duty, and cancels it when the duty goes.
+async fn follow(own: &Arc<Node>, observer: &Arc<dyn Observer>) {
+    let (mut tasks, mut newest) = (BTreeMap::new(), Some(own.kvdb.catalog()));
+    while let Some(catalog) = newest {
+        let mut before = std::mem::take(&mut tasks);
+        for duty in duties(&catalog, own.id) {
+            let task = before.remove(&duty);
+            if let Some(task) = task.or_else(|| start(own, observer, &catalog, &duty)) {
+                tasks.insert(duty, task);
             }
         }
         drop(before);
-        if news.changed().await.is_err() {
-            break;
-        }
+        newest = own.kvdb.changed(&catalog).await;
     }
-    drop(tasks);
-    std::future::pending::<()>().await;
+}
+
+fn duties(catalog: &Catalog, me: NodeId) -> Vec<Duty> {
+    let ours = (catalog.jobs.running()).filter(|(_, it)| it.worker == Some(me));
+    let jobs = ours.filter_map(|(id, job)| {
+        if job.protection().is_some() {
+            return (job.stage == JobStage::Writing).then_some(Duty::Receive((id, job.fence)));
+        }
+        let is_undone = job.cancelled_by.is_some()
+            || (job.intake()).is_some_and(|it| it.failure.is_some() || it.is_finished);
+        (job.repository().is_some() && !is_undone).then_some(Duty::Repository((id, job.fence)))
+    });
+    let peers = catalog.far.peers.keys().cloned().map(Duty::Poll);
+    peers.chain(jobs).collect()
+}
+
+fn start(
+    own: &Arc<Node>,
+    observer: &Arc<dyn Observer>,
+    catalog: &Catalog,
+    duty: &Duty,
+) -> Option<Task<()>> {
+    Some(match duty {
+        Duty::Poll(peer) => spawn(far::polling::run(
+            Arc::clone(own),
+            Arc::clone(observer),
+            peer.clone(),
+        )),
+        Duty::Receive(job) => far::receiving::start(own, *job),
+        Duty::Repository((id, _)) => backups::job::start(own, *id, catalog.jobs.get(*id)?),
+    })
 }

@@ -2,13 +2,13 @@
 
 use crate::access::ClusterAccess;
 use crate::errors::HttpError;
-use crate::repository_call::{RepositoryCall, RepositoryReply};
 use isthmus_advice::backups::jobs::words;
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::reports;
 use isthmus_api::{ApiError, BackupList};
 use isthmus_control::jobs::repository::able_nodes;
 use isthmus_engine::NodeId;
+use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;

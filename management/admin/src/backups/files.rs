@@ -5,8 +5,8 @@ use crate::context::Api;
 use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
-use crate::repository_call::{ClientQuestion, RepositoryCall, RepositoryReply};
 use isthmus_api::{ApiError, endpoints};
+use isthmusd_workers::repositories::messages::{ClientQuestion, RepositoryCall, RepositoryReply};
 use std::sync::Arc;
 
 impl Handler for endpoints::stage_files {

@@ -6,7 +6,6 @@ use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
-use crate::repository_call::{RepositoryCall, RepositoryReply};
 use isthmus_advice::backups::view;
 use isthmus_advice::jobs::check_level;
 use isthmus_advice::observation::reports;
@@ -15,6 +14,7 @@ use isthmus_api::{
 };
 use isthmus_catalog::{Command, RepositoryCommand};
 use isthmus_control::jobs::repository::data_nodes;
+use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
 use std::sync::Arc;
 
 impl Handler for endpoints::list_repositories {

@@ -16,6 +16,7 @@ use isthmus_catalog::{
 use isthmus_transport::visitors::fingerprint;
 use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
+use isthmusd_workers::far::calls;
 use std::sync::Arc;
 
 const TOKEN_LASTS_MS: u64 = 3_600_000;
@@ -100,14 +101,12 @@ impl Handler for endpoints::create_peer {
                 is_chosen: token.addresses_are_chosen,
                 authority: token.authority.clone(),
             },
-            token: peering
-                .seal(token.cluster_id, ours.0)
+            token: calls::seal(peering, token.cluster_id, ours.0)
                 .await
                 .map_err(refusal(&headline))?,
             admits,
         };
-        peering
-            .pair(token, request)
+        calls::pair(peering, token, request)
             .await
             .map_err(refusal(&headline))?;
         commit(
@@ -131,9 +130,12 @@ impl Handler for endpoints::peering_pair {
         let token = caller
             .ok_or_else(|| HttpError::not_found("the request has no peer token"))?
             .token;
-        let sealed = shared::peering(&api, &catalog)?
-            .seal(request.cluster_id, request.token.0)
-            .await;
+        let sealed = calls::seal(
+            shared::peering(&api, &catalog)?,
+            request.cluster_id,
+            request.token.0,
+        )
+        .await;
         let pairing = Pairing {
             cluster_id: request.cluster_id,
             contact: request.contact,

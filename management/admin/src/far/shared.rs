@@ -4,13 +4,13 @@ use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, propose};
 use crate::errors::HttpError;
 use crate::handler::Call;
-use crate::peering::Peering;
 use isthmus_advice::far::plan;
 use isthmus_advice::jobs::check_level;
 use isthmus_api::ApiError;
 use isthmus_api::kubectl::Object;
 use isthmus_catalog::{Catalog, Cause, Command, FarCommand, ProtectionCommand};
 use isthmusd_data_path::random;
+use isthmusd_workers::Node;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -24,9 +24,9 @@ pub async fn catalog(api: &Api) -> Result<Arc<Catalog>, HttpError> {
 }
 
 /// This node's side of peering, if it is an active data node.
-pub fn peering<'a>(api: &'a Api, catalog: &Catalog) -> Result<&'a dyn Peering, HttpError> {
+pub fn peering<'a>(api: &'a Api, catalog: &Catalog) -> Result<&'a Arc<Node>, HttpError> {
     plan::check_node(catalog, api.cluster.this_node())?;
-    (api.cluster.peering()).ok_or_else(|| {
+    (api.cluster.workers()).ok_or_else(|| {
         HttpError::unavailable(ApiError::new("this node can't handle requests about peers"))
     })
 }

@@ -10,6 +10,7 @@ use isthmus_advice::streams::image_bytes;
 use isthmus_api::{VerifiedPart, VerifyCursor, endpoints};
 use isthmus_catalog::ProtectionCommand;
 use isthmus_transfer::digests::differing;
+use isthmusd_workers::far::calls;
 use std::sync::Arc;
 
 impl Handler for endpoints::verify_protection {
@@ -62,8 +63,8 @@ impl Handler for endpoints::verify_protection {
         };
         let (own, _) = transfer::source(&catalog, &request)?;
         let pages = tokio::try_join!(
-            peering.own_digests(own, offset),
-            peering.peer_digests(peer.pairing.clone(), request)
+            calls::own_digests(peering, own, offset),
+            calls::peer_digests(peering, peer.pairing.clone(), request)
         );
         let (ours, theirs) = pages.map_err(refusal(&headline))?;
         let changes =

@@ -24,7 +24,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::export_name::entries;
 use crate::export_name::info;
-use crate::export_name::{self, Found, Manner, check_gate, snapshot_of};
+use crate::export_name::{self, Found, Manner, snapshot_of};
 
 /// How often a client is forwarded anew because the two nodes did not know of the same epoch, or the other one went away meanwhile.
 const TRIES_MAX: usize = 40;
@@ -105,7 +105,7 @@ impl ForwardedExports {
         if !is_newer {
             return;
         }
-        if let Err(reason) = check_gate(&newer, self.me) {
+        if let Err(reason) = newer.check_gate(self.me) {
             self.clients.send_away(&reason);
         }
         self.acted_on.fetch_max(newer.revision, Ordering::AcqRel);
@@ -250,7 +250,7 @@ fn find<'a>(catalog: &'a Catalog, me: NodeId, name: &str) -> Result<Found<'a>, R
         message,
     };
     let found = export_name::find(catalog, name)?;
-    check_gate(catalog, me).map_err(policy)?;
+    catalog.check_gate(me).map_err(policy)?;
     let published = catalog.published(found.volume);
     let may_pass = matches!(found.manner, Manner::Attachment(_) | Manner::Inspect);
     if let Some(published) = published.filter(|now| now.node != me && !may_pass) {

@@ -4,7 +4,6 @@
 //! schedules wait for them.
 
 use super::inputs::{Input, Inputs, Ticket};
-use crate::export_name::check_gate;
 use crate::image_name::{self, Image};
 use isthmus_catalog::Catalog;
 use isthmus_engine::{BLOCK_BYTES, NodeId, SnapshotId, VolumeId};
@@ -98,7 +97,7 @@ impl Images {
     ) -> Result<Arc<dyn Export>, Refusal> {
         let (volume, snapshot, nodes) = (image.volume, image.snapshot, [self.me, came_to]);
         let objection = move |catalog: &Catalog| {
-            let mut gates = nodes.iter().map(|node| check_gate(catalog, *node));
+            let mut gates = nodes.iter().map(|node| catalog.check_gate(*node));
             let is_gone = || image_name::of(catalog, volume, snapshot).is_none();
             (gates.find_map(Result::err)).or_else(|| is_gone().then(|| DELETED.to_owned()))
         };

@@ -8,9 +8,9 @@ use aes::cipher::{BlockCipherEncrypt, KeyInit, KeyIvInit, StreamCipher};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use derivations::Derivations;
+use isthmus_runtime::{now_ms, random};
 use poly1305::Poly1305;
 use poly1305::universal_hash::UniversalHash;
-use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 
 /// The size of the IV.
@@ -30,14 +30,6 @@ pub struct Cipher {
     mac: Poly1305,
     /// The end of the ciphertext that fills no block.
     rest: Vec<u8>,
-}
-
-/// Bytes from the kernel's generator.
-pub fn random<const N: usize>() -> [u8; N] {
-    let mut bytes = [0; N];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled.expect("the kernel provides random numbers");
-    bytes
 }
 
 impl Key {
@@ -89,7 +81,7 @@ impl Key {
         let part = |range: std::ops::Range<usize>| STANDARD.encode(&self.0[range]);
         let inner = json!({"mac": {"k": part(32..48), "r": part(48..64)}, "encrypt": part(0..32)});
         let file = json!({
-            "created": jiff::Timestamp::now(), "username": "isthmus", "hostname": "isthmus",
+            "created": jiff::Timestamp::from_millisecond(now_ms() as i64).unwrap_or_default(), "username": "isthmus", "hostname": "isthmus",
             "kdf": "scrypt", "N": n, "r": r, "p": p, "salt": STANDARD.encode(salt),
             "data": STANDARD.encode(outer.seal(inner.to_string().as_bytes())),
         });

@@ -9,11 +9,13 @@ use crate::meter::Meter;
 use crate::pack::{self, Blob, Pack, Sealed};
 use crate::repository::Repository;
 use crate::task::{blocking, joined};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use isthmus_runtime::{Instant, Task, spawn};
 use std::collections::HashSet;
 use std::fs::File;
 use std::mem::take;
-use std::time::{Duration, Instant};
-use tokio::task::JoinSet;
+use std::time::Duration;
 
 /// Smaller than restic's 16 MiB, because our pruning frees only whole packs.
 const PACK_BYTES: usize = 8 << 20;
@@ -33,7 +35,7 @@ pub(super) struct Uploader<'a> {
     /// The open pack.
     data: Vec<u8>,
     blobs: Vec<Blob>,
-    uploads: JoinSet<Result<Pack, Error>>,
+    uploads: FuturesUnordered<Task<Result<Pack, Error>>>,
     /// Uploaded, but in no index file yet.
     unindexed: Vec<Pack>,
     recent: [HashSet<Id>; 2],
@@ -53,7 +55,7 @@ impl<'a> Uploader<'a> {
             meter,
             data: Vec::new(),
             blobs: Vec::new(),
-            uploads: JoinSet::new(),
+            uploads: FuturesUnordered::new(),
             unindexed: Vec::new(),
             recent: Default::default(),
             note: Note::default(),
@@ -93,7 +95,7 @@ impl<'a> Uploader<'a> {
 
     /// Waits for an upload to end; forever if none runs. It may be cancelled.
     pub async fn next_upload(&mut self) -> Result<(), Error> {
-        match self.uploads.join_next().await {
+        match self.uploads.next().await {
             Some(upload) => self.uploaded(joined(upload)?),
             None => std::future::pending().await,
         }
@@ -101,7 +103,7 @@ impl<'a> Uploader<'a> {
     }
 
     pub async fn checkpoint_if_due(&mut self) -> Result<(), Error> {
-        while let Some(upload) = self.uploads.try_join_next() {
+        while let Some(upload) = self.uploads.next().now_or_never().flatten() {
             self.uploaded(joined(upload)?);
         }
         if self.checkpoint_at.elapsed() > CHECKPOINT_INTERVAL {
@@ -159,7 +161,7 @@ impl<'a> Uploader<'a> {
         self.wait_for_uploads(UPLOADS_MAX - 1).await?;
         let (mut data, blobs) = (take(&mut self.data), take(&mut self.blobs));
         let (key, store) = (self.repository.key.clone(), self.repository.store.clone());
-        self.uploads.spawn(async move {
+        self.uploads.push(spawn(async move {
             let closed = blocking(move || {
                 data.extend(pack::trailer(&key, &blobs));
                 Ok((
@@ -173,13 +175,13 @@ impl<'a> Uploader<'a> {
             let (pack, data) = closed.await?;
             store.put(&pack::path(pack.id), data.into()).await?;
             Ok(pack)
-        });
+        }));
         Ok(())
     }
 
     async fn wait_for_uploads(&mut self, left_max: usize) -> Result<(), Error> {
         while self.uploads.len() > left_max {
-            if let Some(upload) = self.uploads.join_next().await {
+            if let Some(upload) = self.uploads.next().await {
                 self.uploaded(joined(upload)?);
             }
         }

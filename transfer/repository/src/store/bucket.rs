@@ -1,9 +1,10 @@
 //! A repository in an S3 bucket. Each call is one attempt.
 
-use super::object::{LISTED_MAX, Object, Part, time_for, too_large, too_many, within};
 use crate::access::{Access, Credentials};
 use crate::error::Error;
+use crate::object::{LISTED_MAX, Object, Part, time_for, too_large, too_many, within};
 use crate::task::blocking;
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
@@ -110,8 +111,11 @@ impl Bucket {
             attributes,
         })
     }
+}
 
-    pub async fn get(&self, path: &str, part: &Part) -> Result<Option<Bytes>, Error> {
+#[async_trait]
+impl crate::object::ObjectStore for Bucket {
+    async fn get(&self, path: &str, part: &Part) -> Result<Option<Bytes>, Error> {
         let (range, bytes_max) = match part {
             Part::Whole { bytes_max } => (None, *bytes_max),
             Part::Range(range) => (Some(range.clone().into()), range.end - range.start),
@@ -146,8 +150,7 @@ impl Bucket {
         Ok(Some(data.into()))
     }
 
-    /// Returns false if `if_absent` is set and the object exists.
-    pub async fn put(&self, path: &str, data: Bytes, if_absent: bool) -> Result<bool, Error> {
+    async fn put(&self, path: &str, data: Bytes, if_absent: bool) -> Result<bool, Error> {
         let mode = if if_absent {
             PutMode::Create
         } else {
@@ -170,7 +173,7 @@ impl Bucket {
     }
 
     /// Uploads a file in parts, so that it need not fit in memory.
-    pub async fn put_file(&self, path: &str, file: &Arc<File>, bytes: u64) -> Result<(), Error> {
+    async fn put_file(&self, path: &str, file: &Arc<File>, bytes: u64) -> Result<(), Error> {
         const PART_BYTES: u64 = 8 << 20;
         let read = |offset: u64| {
             let file = file.clone();
@@ -209,14 +212,14 @@ impl Bucket {
         sent.map(drop)
     }
 
-    pub async fn delete(&self, path: &str) -> Result<(), Error> {
+    async fn delete(&self, path: &str) -> Result<(), Error> {
         match within(time_for(0), self.client.delete(&self.path(path)?)).await? {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.explain(&error)),
         }
     }
 
-    pub async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
+    async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
         let mut entries = self.client.list(Some(&self.path(folder)?));
         let mut objects = Vec::new();
         while let Some(entry) = within(time_for(0), entries.next()).await? {
@@ -232,7 +235,9 @@ impl Bucket {
         }
         Ok(objects)
     }
+}
 
+impl Bucket {
     fn path(&self, path: &str) -> Result<Path, Error> {
         Path::parse(format!("{}/{path}", self.prefix))
             .map_err(|error| Error::unreadable(path, error))

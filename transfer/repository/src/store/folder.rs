@@ -1,8 +1,8 @@
 //! A repository in a folder, usually on a file server. All calls block.
 
-use super::object::{LISTED_MAX, Object, Part, too_large, too_many};
 use crate::error::Error;
 use crate::id::Id;
+use crate::object::{LISTED_MAX, Object, Part, too_large, too_many};
 use bytes::Bytes;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};

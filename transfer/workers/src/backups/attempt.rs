@@ -1,18 +1,17 @@
 //! A worker tries its job until it succeeds, or has made no progress for too long. Meanwhile it reports how the job stands.
 
-use crate::own_state::OwnState;
+use crate::commit::{KVDB_WITHIN, Patience};
+use crate::node::Node;
 use crate::repositories::opening;
 use crate::repositories::writers::writer;
 use crate::transfer_reports::Transfer;
-use isthmus_catalog::{
-    Answer, Catalog, Command, JobId, JobRecord, RepositoryRecord, RepositoryTask, Request,
-};
+use isthmus_catalog::{Catalog, Command, JobId, JobRecord, RepositoryRecord, RepositoryTask};
 use isthmus_repository::{Error, LockOwner, Meter, Repository, Writer};
+use isthmus_runtime::{Instant, sleep};
 use isthmus_transfer::VolumeError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
 
 /// The pause between attempts begins at the first, and doubles up to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
@@ -23,11 +22,10 @@ const IDLE_MAX: Duration = Duration::from_secs(300);
 const FRESH_STARTS_MAX: u32 = 30;
 /// An attempt that is still at work after this time is over the last one's error.
 const RECOVERED_AFTER: Duration = Duration::from_secs(3);
-const KVDB_WITHIN: Duration = Duration::from_secs(5);
 
 /// This node as the worker of one job.
 pub struct Worker {
-    pub own: Arc<OwnState>,
+    pub own: Arc<Node>,
     /// The job and its fencing number.
     pub job: (JobId, u64),
     /// The name of its repository.
@@ -40,7 +38,7 @@ pub struct Worker {
 
 /// What one attempt works with.
 pub struct Attempt {
-    pub own: Arc<OwnState>,
+    pub own: Arc<Node>,
     /// The job and its fencing number.
     pub job: (JobId, u64),
     /// Confirmed when the attempt began.
@@ -54,7 +52,7 @@ pub struct Attempt {
 }
 
 impl Worker {
-    pub fn new(own: &Arc<OwnState>, id: JobId, job: &JobRecord) -> Worker {
+    pub fn new(own: &Arc<Node>, id: JobId, job: &JobRecord) -> Worker {
         Worker {
             own: Arc::clone(own),
             job: (id, job.fence),
@@ -78,6 +76,7 @@ impl Worker {
             let meter = Arc::new(Meter::new(None));
             let attempt = async { work(self.begin(Arc::clone(&meter)).await?).await };
             let error = tokio::select! {
+                biased;
                 result = attempt => match result {
                     Ok(result) => return Ok(result),
                     Err(error) => error,
@@ -103,23 +102,9 @@ impl Worker {
     /// # Errors
     /// kvdb's refusal.
     pub async fn commit(&self, command: Command) -> Result<(), String> {
-        let request = Request {
-            id: self.own.kvdb.next_request(),
-            cause: self.own.cause_of(self.job.0),
-            command,
-        };
-        loop {
-            match self
-                .own
-                .kvdb
-                .propose_request(request.clone(), KVDB_WITHIN)
-                .await
-            {
-                Ok(Answer::Refused(refusal)) => return Err(refusal.to_string()),
-                Ok(_) => return Ok(()),
-                Err(_) => sleep(PAUSES.0).await,
-            }
-        }
+        let cause = self.own.cause_of(self.job.0);
+        let committed = self.own.commit(cause, command, Patience::WhileWorker);
+        committed.await.map_err(|it| it.to_string())
     }
 
     /// A backup reads a whole pack before it finds out that the store takes none.
@@ -153,15 +138,15 @@ impl Worker {
         let found = catalog.fenced_job(self.job.0, self.job.1);
         let found = found.and_then(|it| Ok((it.clone(), catalog.repository(&name)?.clone())));
         let (record, known) = found.map_err(|it| Error::Invalid(it.to_string()))?;
-        let (prefix, kvdb) = (
+        let (prefix, node) = (
             format!("{} job ", writer(&catalog, &known.settings, None).token),
-            own.kvdb.clone(),
+            Arc::clone(&own),
         );
         let owner = LockOwner {
             name: format!("{prefix}{}", self.job.0),
             is_finished: Arc::new(move |owner| {
                 let id = owner.strip_prefix(&prefix).and_then(|it| it.parse().ok());
-                id.is_some_and(|id| kvdb.catalog().jobs.has_ended(JobId(id)))
+                id.is_some_and(|id| node.kvdb.catalog().jobs.has_ended(JobId(id)))
             }),
         };
         let repository = opening::open(&own, &name, &known.settings)
@@ -216,7 +201,7 @@ impl Attempt {
 }
 
 /// The catalog as a majority has it.
-pub async fn confirmed(own: &OwnState) -> Result<Arc<Catalog>, Error> {
-    let catalog = own.kvdb.confirm_within(KVDB_WITHIN).await;
+pub async fn confirmed(own: &Node) -> Result<Arc<Catalog>, Error> {
+    let catalog = own.kvdb.confirm(KVDB_WITHIN).await;
     catalog.map_err(|it| VolumeError::Unavailable(format!("kvdb has no majority: {it}")).into())
 }

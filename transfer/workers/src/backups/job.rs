@@ -1,50 +1,22 @@
-//! Starts and stops this node's tasks as the catalog changes, and fetches the keys that the node lacks.
+//! The task of one job in a repository: does its work, and records the result.
 
 use super::attempt::{Attempt, Worker};
 use super::{restoring, upkeep, writing};
-use crate::own_state::OwnState;
-use crate::repositories::{opening, peers, runtime, writers};
-use crate::tasks;
+use crate::node::Node;
+use crate::repositories::writers;
+use crate::seams::Pool;
 use isthmus_catalog::{
-    Catalog, Command, IntakeStep, JobCommand, JobId, JobRecord, RepositoryCommand, RepositoryTask,
+    Command, IntakeStep, JobCommand, JobId, JobRecord, RepositoryCommand, RepositoryTask,
 };
 use isthmus_repository::Error;
+use isthmus_runtime::{Task, spawn};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::sleep;
 
-const KEYS_PERIOD: Duration = Duration::from_secs(2);
-
-/// Runs until it is dropped, which ends all tasks.
-pub async fn run(own: Arc<OwnState>) {
-    let wanted = |catalog: &Catalog| {
-        let ours = catalog.jobs.running().filter(|(_, it)| is_ours(&own, it));
-        Vec::from_iter(ours.map(|(id, job)| (id, job.fence)))
-    };
-    let start =
-        |catalog: &Catalog, (id, _): &(JobId, u64)| Some(start(&own, *id, catalog.jobs.get(*id)?));
-    tokio::join!(
-        tasks::follow(&own, wanted, start),
-        follow_repositories(&own)
-    );
-}
-
-fn is_ours(own: &OwnState, job: &JobRecord) -> bool {
-    let is_undone = job.cancelled_by.is_some()
-        || job
-            .intake()
-            .is_some_and(|it| it.failure.is_some() || it.is_finished);
-    job.worker == Some(own.store.node) && job.repository().is_some() && !is_undone
-}
-
-fn start(own: &Arc<OwnState>, id: JobId, job: &JobRecord) -> JoinSet<()> {
-    let (worker, mut task) = (Worker::new(own, id, job), JoinSet::new());
-    match runtime::for_jobs() {
-        Ok(handle) => task.spawn_on(work(worker), &handle),
-        Err(why) => task.spawn(give_up(worker, Error::Invalid(why))),
-    };
-    task
+/// Starts the task.
+pub fn start(own: &Arc<Node>, id: JobId, job: &JobRecord) -> Task<()> {
+    let worker = || Worker::new(own, id, job);
+    (own.spawn(Pool::Jobs, work(worker())))
+        .unwrap_or_else(|why| spawn(give_up(worker(), Error::Invalid(why))))
 }
 
 async fn work(worker: Worker) {
@@ -115,43 +87,4 @@ async fn give_up(worker: Worker, error: Error) {
     };
     // It is refused only if the job has ended, or has another worker.
     let _ = worker.commit(command).await;
-}
-
-async fn follow_repositories(own: &Arc<OwnState>) {
-    let mut cached = None;
-    loop {
-        sleep(KEYS_PERIOD).await;
-        let catalog = own.kvdb.catalog();
-        if !catalog.is_data_node(own.store.node) {
-            continue;
-        }
-        for record in catalog.repositories.values() {
-            peers::key(own, record.settings.secrets.key).await;
-        }
-        for record in catalog.far.peers.values() {
-            peers::key(own, record.pairing.token.key).await;
-        }
-        let ids = repository_ids(&catalog);
-        if cached
-            .replace(ids.clone())
-            .is_some_and(|before| before.iter().any(|it| !ids.contains(it)))
-        {
-            let folder = opening::cache_folder(own);
-            // A cache that stays costs only space.
-            let _ = spawn_blocking(move || {
-                let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-                let unused = entries.filter(|it| ids.iter().all(|id| it.file_name() != **id));
-                unused.for_each(|it| _ = std::fs::remove_dir_all(it.path()));
-            })
-            .await;
-        }
-    }
-}
-
-fn repository_ids(catalog: &Catalog) -> Vec<String> {
-    (catalog
-        .repositories
-        .values()
-        .map(|it| it.settings.id.clone()))
-    .collect()
 }

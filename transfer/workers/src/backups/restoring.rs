@@ -84,14 +84,14 @@ pub async fn run(attempt: &Attempt) -> Result<String, Error> {
 
 /// The catalog once the snapshot of the volumes' earlier content is ready. That fails by itself if it takes too long.
 async fn until_saved(attempt: &Attempt) -> Result<Arc<Catalog>, Error> {
-    let (mut news, mut catalog) = (attempt.own.kvdb.watch(), Arc::clone(&attempt.catalog));
+    let kvdb = &attempt.own.kvdb;
+    let (mut applied, mut catalog) = (kvdb.catalog(), Arc::clone(&attempt.catalog));
     while (catalog.jobs.get(attempt.job.0)).is_some_and(|it| it.stage == JobStage::Snapshotting) {
-        if news.newest().revision <= catalog.revision {
-            news.changed()
-                .await
-                .map_err(|it| Error::Invalid(it.to_string()))?;
+        if applied.revision <= catalog.revision {
+            let stopped = || Error::Invalid("kvdb has stopped on this node".to_owned());
+            applied = kvdb.changed(&applied).await.ok_or_else(stopped)?;
         }
-        catalog = std::cmp::max_by_key(catalog, news.newest(), |it| it.revision);
+        catalog = std::cmp::max_by_key(catalog, Arc::clone(&applied), |it| it.revision);
     }
     Ok(catalog)
 }

@@ -30,6 +30,7 @@ pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Err
     // `--limit none` asks for full speed.
     let is_yielding = task.bytes_per_second_max != Some(0);
     let backup = tokio::select! {
+        biased;
         backup = repository.backup(request, &attempt.meter) => backup?,
         never = load.follow(&attempt.own), if is_yielding => match never {},
     };

@@ -2,16 +2,17 @@
 //!
 //! The load comes from the counters that the host keeps for the metrics, so requests pay nothing for it.
 
-use crate::own_state::OwnState;
+use crate::node::Node;
+use crate::seams::Counts;
 use bytes::Bytes;
 use isthmus_engine::VolumeId;
+use isthmus_runtime::{Instant, sleep};
 use isthmus_transfer::{Changes, Image, VolumeError};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
 
 /// A trickle of requests, such as an idle file system's, must not slow backups down.
 const BUSY_REQUESTS_PER_SECOND_MIN: u64 = 50;
@@ -22,8 +23,6 @@ const PERIOD: Duration = Duration::from_secs(1);
 const TURN: Duration = Duration::from_millis(20);
 /// A backup runs at full speed until the first sample, so that one comes early.
 const FIRST_SAMPLE_AFTER: Duration = Duration::from_millis(100);
-/// Volumes that the host is asked for at a time, so that its clients do not notice.
-const PAGE_VOLUMES: usize = 128;
 
 /// The clients' load on this node. It is zero unless [`Load::follow`] runs.
 #[derive(Clone, Default)]
@@ -39,22 +38,13 @@ pub struct YieldingImage<I> {
     pub origin: Instant,
 }
 
-/// A replica's counters.
-#[derive(Clone, Copy)]
-struct Counts {
-    /// Requests answered here.
-    served: u64,
-    /// The end of the log. A secondary answers no requests, and sees clients' writes only as records.
-    records: u64,
-}
-
 impl Load {
     /// Samples the load until it is dropped.
-    pub async fn follow(&self, own: &OwnState) -> Infallible {
-        let (mut before, mut before_at) = (counts(own).await, Instant::now());
+    pub async fn follow(&self, own: &Node) -> Infallible {
+        let (mut before, mut before_at) = (own.volumes.counts().await, Instant::now());
         sleep(FIRST_SAMPLE_AFTER).await;
         loop {
-            let (now, now_at) = (counts(own).await, Instant::now());
+            let (now, now_at) = (own.volumes.counts().await, Instant::now());
             let rate = requests_between(&before, &now) as f64 / (now_at - before_at).as_secs_f64();
             self.requests_per_second.store(rate as u64, Relaxed);
             (before, before_at) = (now, now_at);
@@ -96,24 +86,6 @@ fn requests_between(before: &BTreeMap<VolumeId, Counts>, now: &BTreeMap<VolumeId
         Some(served.max(now.records.saturating_sub(before.records)))
     });
     increases.sum()
-}
-
-async fn counts(own: &OwnState) -> BTreeMap<VolumeId, Counts> {
-    let mut counts = BTreeMap::new();
-    loop {
-        let after = counts.keys().next_back().copied();
-        let rows = own.data_path.figures(after, PAGE_VOLUMES).await.rows;
-        for row in &rows {
-            let it = &row.figures;
-            let kinds = [&it.reads, &it.writes, &it.trims, &it.flushes];
-            let served = kinds.iter().map(|kind| kind.latency.count()).sum();
-            let records = row.status.end.0;
-            counts.insert(row.status.volume, Counts { served, records });
-        }
-        if rows.len() < PAGE_VOLUMES {
-            return counts;
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,27 +1,23 @@
 //! Requests to a peer's HTTPS API. Any of its data nodes will do, and connections are kept, because a handshake costs two round trips.
 
-use crate::own_state::OwnState;
+use crate::node::{Node, PeerConnections};
 use crate::repositories::peers;
+use crate::seams::Response;
 use bytes::Bytes;
+use futures_util::StreamExt;
+use http::StatusCode;
 use isthmus_api::ApiError;
 use isthmus_catalog::Pairing;
-use parking_lot::Mutex;
-use reqwest::{Response, StatusCode};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
+use isthmus_runtime::timeout;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::time::timeout;
 
-const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 /// A node answers within 9 s, and a stream has a frame every 2 s.
 const SILENCE_MAX: Duration = Duration::from_secs(11);
-/// A node closes a connection that is quiet for 15 s.
-const IDLE_MAX: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 /// Why a request has failed. The texts are for people.
@@ -42,25 +38,15 @@ pub enum PeerError {
 }
 
 /// A client of one peer.
-pub struct PeerClient {
-    http: reqwest::Client,
-    addresses: Vec<String>,
-    token: String,
-    /// The place of the address that is tried first.
-    first: AtomicUsize,
-}
+pub struct PeerClient(Arc<PeerConnections>);
 
 impl PeerClient {
     /// The client for a paired cluster. It is shared until the pairing changes.
-    pub async fn of(own: &Arc<OwnState>, pairing: &Pairing) -> Result<Arc<PeerClient>, PeerError> {
-        static CLIENTS: Mutex<BTreeMap<u64, (Pairing, Arc<PeerClient>)>> =
-            Mutex::new(BTreeMap::new());
-        if let Some((_, client)) = CLIENTS
-            .lock()
-            .get(&pairing.cluster_id)
-            .filter(|it| it.0 == *pairing)
+    pub async fn of(own: &Arc<Node>, pairing: &Pairing) -> Result<PeerClient, PeerError> {
+        if let Some((_, connections)) =
+            (own.peers.lock().get(&pairing.cluster_id)).filter(|it| it.0 == *pairing)
         {
-            return Ok(Arc::clone(client));
+            return Ok(PeerClient(Arc::clone(connections)));
         }
         let key = peers::key(own, pairing.token.key).await;
         let token = key.and_then(|it| {
@@ -69,50 +55,33 @@ impl PeerClient {
         let lost = || {
             PeerError::Unreachable("no data node that answers has the key to its credentials; if the key is lost, pair again".to_owned())
         };
-        let client = Arc::new(PeerClient::new(
+        let client = PeerClient::new(
+            own,
             pairing.contact.addresses.clone(),
             &pairing.contact.authority,
             token.ok_or_else(lost)?,
-        )?);
-        let (catalog, mut clients) = (own.kvdb.catalog(), CLIENTS.lock());
+        )?;
+        let (catalog, mut clients) = (own.kvdb.catalog(), own.peers.lock());
         clients.retain(|id, _| catalog.far.peer_with_id(*id).is_some());
-        clients.insert(pairing.cluster_id, (pairing.clone(), Arc::clone(&client)));
+        clients.insert(pairing.cluster_id, (pairing.clone(), Arc::clone(&client.0)));
         Ok(client)
     }
 
     /// A client that trusts only this authority.
     pub fn new(
+        own: &Node,
         addresses: Vec<String>,
         authority: &str,
         token: String,
     ) -> Result<PeerClient, PeerError> {
-        let invalid = |why: &dyn std::fmt::Display| {
-            PeerError::Refused(format!("its certificate authority is not usable: {why}"))
-        };
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(
-            CertificateDer::pem_slice_iter(authority.as_bytes()).flatten(),
-        );
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ));
-        let tls = tls
-            .with_safe_default_protocol_versions()
-            .map_err(|it| invalid(&it))?;
-        let http = reqwest::Client::builder()
-            .user_agent(concat!("isthmusd/", env!("CARGO_PKG_VERSION")))
-            .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
-            .https_only(true)
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_WITHIN)
-            .pool_idle_timeout(IDLE_MAX);
-        Ok(PeerClient {
-            http: http.build().map_err(|it| invalid(&it))?,
+        let invalid =
+            |why| PeerError::Refused(format!("its certificate authority is not usable: {why}"));
+        Ok(PeerClient(Arc::new(PeerConnections {
+            http: own.link.client(authority).map_err(invalid)?,
             addresses,
             token,
             first: AtomicUsize::new(0),
-        })
+        })))
     }
 
     /// Sends a message, and parses the answer.
@@ -133,18 +102,18 @@ impl PeerClient {
     pub async fn send(&self, path: &str, message: &impl Serialize) -> Result<Response, PeerError> {
         let body = Bytes::from(serde_json::to_vec(message).unwrap_or_default());
         let (first, count, mut reasons) = (
-            self.first.load(Relaxed),
-            self.addresses.len(),
+            self.0.first.load(Relaxed),
+            self.0.addresses.len(),
             BTreeMap::new(),
         );
         for place in (first..first + count).map(|it| it % count) {
             match self
-                .send_to(&self.addresses[place], path, body.clone())
+                .send_to(&self.0.addresses[place], path, body.clone())
                 .await
             {
                 Err(PeerError::Unreachable(why)) => {
-                    self.first.store((place + 1) % count, Relaxed);
-                    reasons.insert(place, format!("{}: {why}", self.addresses[place]));
+                    self.0.first.store((place + 1) % count, Relaxed);
+                    reasons.insert(place, format!("{}: {why}", self.0.addresses[place]));
                 }
                 decided => return decided,
             }
@@ -155,19 +124,12 @@ impl PeerClient {
     }
 
     async fn send_to(&self, address: &str, path: &str, body: Bytes) -> Result<Response, PeerError> {
-        let request = self
-            .http
-            .post(format!("{address}{path}"))
-            .bearer_auth(&self.token);
         let sent = timeout(
             SILENCE_MAX,
-            request
-                .header("content-type", "application/json")
-                .body(body)
-                .send(),
+            self.0.http.post(address, path, &self.0.token, body),
         );
-        let response = sent.await.map_err(|_| silent())?.map_err(broken)?;
-        let status = response.status();
+        let response = (sent.await.map_err(|_| silent())?).map_err(PeerError::Unreachable)?;
+        let status = response.status;
         if status.is_success() {
             return Ok(response);
         }
@@ -195,10 +157,11 @@ impl PeerClient {
 
 /// The next piece of a response's body; none at its end.
 pub async fn piece(response: &mut Response) -> Result<Option<Bytes>, PeerError> {
-    timeout(SILENCE_MAX, response.chunk())
+    timeout(SILENCE_MAX, response.body.next())
         .await
         .map_err(|_| silent())?
-        .map_err(broken)
+        .transpose()
+        .map_err(PeerError::Unreachable)
 }
 
 /// What a peer's token is sealed for.
@@ -222,9 +185,4 @@ fn silent() -> PeerError {
         "it has sent nothing for {} s",
         SILENCE_MAX.as_secs()
     ))
-}
-
-fn broken(error: reqwest::Error) -> PeerError {
-    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
-    PeerError::Unreachable(causes.last().map(ToString::to_string).unwrap_or_default())
 }

@@ -1,14 +1,13 @@
 //! A transfer's rate limit, and the progress that its worker reports.
 
-use crate::own_state::OwnState;
+use crate::node::Node;
 use crate::transfer_reports::Transfer;
 use isthmus_catalog::JobId;
 use isthmus_engine::VolumeId;
-use isthmusd_data_path::clock::now_ms;
+use isthmus_runtime::{Instant, now_ms, sleep};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
 
 /// A changed limit applies within this time. It is also the longest burst after a pause.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -34,7 +33,7 @@ struct State {
 }
 
 impl Pace {
-    pub fn new(own: &OwnState, (job, fence): (JobId, u64), peer: u64) -> Pace {
+    pub fn new(own: &Node, (job, fence): (JobId, u64), peer: u64) -> Pace {
         Pace {
             peer,
             report: own.transfers.begin(job, fence),
@@ -48,7 +47,7 @@ impl Pace {
     }
 
     /// Counts bytes from the link, and waits for as long as the limit asks.
-    pub async fn take(&self, own: &OwnState, bytes: usize) {
+    pub async fn take(&self, own: &Node, bytes: usize) {
         {
             let mut state = self.state.lock();
             state.link_bytes += bytes as u64;
@@ -82,7 +81,7 @@ impl Pace {
         self.report.update(|it| it.obstacle = Some(why));
     }
 
-    fn debt(&self, own: &OwnState) -> Option<Duration> {
+    fn debt(&self, own: &Node) -> Option<Duration> {
         let (mut state, now) = (self.state.lock(), Instant::now());
         if state.limit.is_none_or(|it| now - it.1 > PERIOD) {
             state.limit = Some((self.share(own), now));
@@ -101,7 +100,7 @@ impl Pace {
     }
 
     /// The peer's transfers may run on different nodes, so each gets an equal part of its limit.
-    fn share(&self, own: &OwnState) -> Option<u64> {
+    fn share(&self, own: &Node) -> Option<u64> {
         let catalog = own.kvdb.catalog();
         let limit = isthmus_control::far::limit(catalog.far.peer_with_id(self.peer)?.1, now_ms())?;
         let transfers = catalog

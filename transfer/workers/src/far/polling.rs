@@ -3,24 +3,20 @@
 //! It is the first of those that it has a session with. Two may do so for a while: each command is checked against the catalog.
 
 use super::client::{PeerClient, PeerError};
-use crate::own_state::OwnState;
+use crate::commit::{CommitError, Patience};
+use crate::node::Node;
+use crate::seams::{Observer, ProposeError};
 use futures_util::future::join_all;
 use isthmus_advice::far::wire::{Manifest, PointRequest, StateReply, StateRequest};
 use isthmus_advice::far::{plan, transfer};
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
-    Answer, Catalog, Cause, Command, Contact, FarCommand, Pairing, PeerCommand, PointId,
-    ProtectionCommand,
+    Catalog, Cause, Command, Contact, FarCommand, Pairing, PeerCommand, PointId, ProtectionCommand,
 };
-use isthmus_kvdb::KvdbError;
-use isthmusd_admin::access::ClusterAccess;
-use isthmusd_admin::login::trusted_authorities;
-use isthmusd_data_path::clock::now_ms;
-use isthmusd_data_path::pages::Span;
+use isthmus_runtime::{Instant, now_ms, sleep};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
 
 /// Between two questions, so that a peer which answers at once can't flood kvdb; and between two looks for due transfers.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -31,19 +27,19 @@ const UNREACHABLE_AFTER_MS: u64 = 10_000;
 const SURVEY_PERIOD: Duration = Duration::from_secs(30);
 
 struct Poller {
-    own: Arc<OwnState>,
+    own: Arc<Node>,
     /// The peer's name.
     name: String,
 }
 
 /// Runs until it is dropped.
-pub async fn run(own: Arc<OwnState>, cluster: Arc<dyn ClusterAccess>, name: String) {
+pub async fn run(own: Arc<Node>, cluster: Arc<dyn Observer>, name: String) {
     let poller = Poller { own, name };
     tokio::join!(poller.listen(cluster.as_ref()), poller.begin_transfers());
 }
 
 impl Poller {
-    async fn listen(&self, cluster: &dyn ClusterAccess) {
+    async fn listen(&self, cluster: &dyn Observer) {
         let (mut known, mut failing_since_ms, mut surveyed_at) = (None, None, None::<Instant>);
         loop {
             let Some((catalog, pairing)) = self.turn() else {
@@ -52,7 +48,7 @@ impl Poller {
                 continue;
             };
             if surveyed_at.is_none_or(|it| it.elapsed() > SURVEY_PERIOD) {
-                cluster.observe_some(Span::NONE).await;
+                cluster.observe().await;
                 surveyed_at = Some(Instant::now());
             }
             let (asked_ms, contact) = (now_ms(), self.own_contact(cluster, &catalog));
@@ -164,15 +160,8 @@ impl Poller {
 
     /// The catalog and the pairing, if it is this node's turn to ask.
     fn turn(&self) -> Option<(Arc<Catalog>, Pairing)> {
-        let (catalog, me) = (self.own.kvdb.catalog(), self.own.store.node);
-        let is_there = |node| {
-            node == me
-                || self
-                    .own
-                    .outlet
-                    .transport()
-                    .is_some_and(|it| it.connected(node).is_some())
-        };
+        let (catalog, me) = (self.own.kvdb.catalog(), self.own.id);
+        let is_there = |node| node == me || self.own.sessions.is_connected(node);
         let first = (catalog.nodes.keys().copied())
             .find(|it| catalog.is_data_node(*it) && catalog.in_active_domain(*it) && is_there(*it));
         let pairing = catalog
@@ -186,8 +175,8 @@ impl Poller {
     }
 
     /// Without addresses, the peer keeps those that it has.
-    fn own_contact(&self, cluster: &dyn ClusterAccess, catalog: &Catalog) -> Contact {
-        let authority = trusted_authorities(&self.own.tls.authority, catalog).unwrap_or_default();
+    fn own_contact(&self, cluster: &dyn Observer, catalog: &Catalog) -> Contact {
+        let authority = self.own.link.own_authority(catalog);
         let contact = plan::contact(catalog, &cluster.heard(), Vec::new(), authority.clone());
         contact.unwrap_or(Contact {
             authority,
@@ -211,10 +200,9 @@ impl Poller {
         if !changes.map_err(|it| it.to_string())? {
             return Ok(());
         }
-        match self.own.kvdb.propose_boxed(command, cause).await {
-            Ok(Answer::Refused(refusal)) => Err(refusal.to_string()),
-            Err(error @ KvdbError::TooLarge(_)) => Err(error.to_string()),
-            _ => Ok(()),
+        match self.own.commit(cause, command, Patience::Brief).await {
+            Ok(()) | Err(CommitError::Unanswered(ProposeError::Unavailable(_))) => Ok(()),
+            Err(error) => Err(error.to_string()),
         }
     }
 }

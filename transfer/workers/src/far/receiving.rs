@@ -5,7 +5,9 @@
 
 use super::client::{self, PeerClient, PeerError};
 use super::pace::Pace;
-use crate::own_state::OwnState;
+use crate::commit::Patience;
+use crate::node::Node;
+use crate::seams::Pool;
 use crate::transfers::reading::ImageReader;
 use crate::transfers::stream_job;
 use crate::transfers::writing::{VolumeWriter, commit_step};
@@ -16,17 +18,17 @@ use isthmus_advice::streams::provenance;
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
-    Answer, Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobId, PointId,
+    Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobId, PointId,
     ProtectionCommand,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_runtime::{Task, sleep, spawn};
 use isthmus_transfer::digests::{differing, digests};
 use isthmus_transfer::stream::receive::is_unchanged;
 use isthmus_transfer::stream::{Decoder, Header, Item, Record, StreamError};
 use isthmus_transfer::{Image, Target, VolumeError};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
 
 /// Volumes that are received at once, each on a connection of its own.
 const VOLUMES_AT_ONCE: usize = 8;
@@ -35,7 +37,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const READ_TRIES: u32 = 3;
 
 struct Worker {
-    own: Arc<OwnState>,
+    own: Arc<Node>,
     job: (JobId, u64),
     protection: String,
     /// The peer's cluster id.
@@ -73,8 +75,15 @@ enum Error {
     Volume(#[from] VolumeError),
 }
 
+/// Starts the worker of the job with this fencing number.
+pub fn start(own: &Arc<Node>, job: (JobId, u64)) -> Task<()> {
+    let work = || run(Arc::clone(own), job);
+    // Without threads of a lower priority, it still has to be done.
+    (own.spawn(Pool::Jobs, work())).unwrap_or_else(|_| spawn(work()))
+}
+
 /// Works until the job is finished or has failed.
-pub async fn run(own: Arc<OwnState>, job: (JobId, u64)) {
+async fn run(own: Arc<Node>, job: (JobId, u64)) {
     let Some(worker) = Worker::new(own, job) else {
         return;
     };
@@ -90,7 +99,7 @@ pub async fn run(own: Arc<OwnState>, job: (JobId, u64)) {
 }
 
 impl Worker {
-    fn new(own: Arc<OwnState>, job: (JobId, u64)) -> Option<Worker> {
+    fn new(own: Arc<Node>, job: (JobId, u64)) -> Option<Worker> {
         let catalog = own.kvdb.catalog();
         let IntakeSource::Peer { protection, point } =
             catalog.jobs.get(job.0)?.intake()?.source.clone()
@@ -260,7 +269,7 @@ impl Worker {
         image.changes(None, 0).await.map(|_| false)
     }
 
-    async fn client(&self) -> Result<Arc<PeerClient>, PeerError> {
+    async fn client(&self) -> Result<PeerClient, PeerError> {
         let catalog = self.own.kvdb.catalog();
         let (_, peer) = catalog
             .far
@@ -274,16 +283,9 @@ impl Worker {
             self.protection.clone(),
             command,
         )));
-        match self
-            .own
-            .kvdb
-            .propose_boxed(command, self.own.cause_of(self.job.0))
-            .await
-        {
-            Ok(Answer::Refused(refusal)) => Err(failed(&refusal.to_string())),
-            Ok(_) => Ok(()),
-            Err(error) => Err(VolumeError::Unavailable(error.to_string()).into()),
-        }
+        let cause = self.own.cause_of(self.job.0);
+        let committed = self.own.commit(cause, command, Patience::Brief).await;
+        Ok(committed.map_err(VolumeError::from)?)
     }
 }
 

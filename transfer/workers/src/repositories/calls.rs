@@ -1,7 +1,9 @@
 //! Carries the admin API's questions about a repository to a data node, and answers them there.
 
-use super::{opening, runtime, writers};
-use crate::own_state::OwnState;
+use super::messages::{ClientQuestion, RepositoryCall, RepositoryReply};
+use super::{opening, writers};
+use crate::node::Node;
+use crate::seams::{Pool, Service};
 use bytes::Bytes;
 use isthmus_api::{
     Backup, BackupFiles, BackupSet, BackupVolume, FilesPart, SavedSchedule, StagedFiles,
@@ -9,13 +11,10 @@ use isthmus_api::{
 use isthmus_catalog::RepositorySettings;
 use isthmus_engine::NodeId;
 use isthmus_repository::{Error, FILE_LIMITS};
-use isthmusd_admin::repository_call::{ClientQuestion, RepositoryCall, RepositoryReply};
-use isthmusd_data_path::peers::SERVICE_REPOSITORIES;
+use isthmus_runtime::{Task, timeout};
 use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
 /// Longer than a store may take for its first answer, and shorter than a request to the admin API.
 const ANSWER_WITHIN: Duration = Duration::from_millis(7800);
@@ -33,16 +32,9 @@ const _: () = assert!(matches!(
     )
 ));
 
-/// Opening a repository takes tens of megabytes for a moment, and anyone who may read can cause it.
-static CALLS: Semaphore = Semaphore::const_new(4);
-
 /// Asks a node, which may be this one.
-pub async fn ask(
-    own: &Arc<OwnState>,
-    node: NodeId,
-    call: RepositoryCall,
-) -> Option<RepositoryReply> {
-    if node == own.store.node {
+pub async fn ask(own: &Arc<Node>, node: NodeId, call: RepositoryCall) -> Option<RepositoryReply> {
+    if node == own.id {
         return Some(run(Arc::clone(own), call).await);
     }
     let (request, within) = (
@@ -50,28 +42,29 @@ pub async fn ask(
         ANSWER_WITHIN + Duration::from_millis(200),
     );
     let answer = own
-        .outlet
-        .call(node, SERVICE_REPOSITORIES, request.into(), within);
+        .sessions
+        .call(node, Service::Repositories, request.into(), within);
     serde_json::from_slice(&answer.await.ok()?).ok()
 }
 
 /// Answers a peer.
-pub async fn answer(own: Arc<OwnState>, request: &[u8]) -> Option<Bytes> {
+pub async fn answer(own: Arc<Node>, request: &[u8]) -> Option<Bytes> {
     let reply = run(own, serde_json::from_slice(request).ok()?).await;
     serde_json::to_vec(&reply).ok().map(Bytes::from)
 }
 
-async fn run(own: Arc<OwnState>, call: RepositoryCall) -> RepositoryReply {
+async fn run(own: Arc<Node>, call: RepositoryCall) -> RepositoryReply {
     let replied = async {
-        if !own.kvdb.catalog().is_data_node(own.store.node) {
+        if !own.kvdb.catalog().is_data_node(own.id) {
             return Err("this is not a data node".to_owned());
         }
-        let permit = CALLS.acquire().await;
-        let task = runtime::for_calls()?.spawn(async move {
+        let permit = Arc::clone(&own.repository_calls).acquire_owned().await;
+        let node = Arc::clone(&own);
+        let task = own.spawn(Pool::Calls, async move {
             let _permit = permit;
-            timeout(RUNS_WITHIN, reply(&own, call)).await
-        });
-        task.await
+            timeout(RUNS_WITHIN, reply(&node, call)).await
+        })?;
+        (Task::detached(task).await.flatten())
             .map_err(|it| it.to_string())?
             .map_err(|it| it.to_string())?
     };
@@ -85,7 +78,7 @@ async fn run(own: Arc<OwnState>, call: RepositoryCall) -> RepositoryReply {
     replied.unwrap_or_else(RepositoryReply::Failed)
 }
 
-async fn reply(own: &Arc<OwnState>, call: RepositoryCall) -> Result<RepositoryReply, String> {
+async fn reply(own: &Arc<Node>, call: RepositoryCall) -> Result<RepositoryReply, String> {
     let (name, settings, prefix, after) = match call {
         RepositoryCall::Open {
             name,
@@ -142,7 +135,7 @@ async fn reply(own: &Arc<OwnState>, call: RepositoryCall) -> Result<RepositoryRe
 }
 
 async fn serve_client(
-    own: &Arc<OwnState>,
+    own: &Arc<Node>,
     name: &str,
     settings: &RepositorySettings,
     question: ClientQuestion,

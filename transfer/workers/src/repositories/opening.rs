@@ -3,14 +3,13 @@
 //! Each use opens the repository anew. So a share that was unmounted or replaced is noticed before anything is written.
 
 use super::peers;
-use crate::own_state::OwnState;
+use crate::node::Node;
 use isthmus_advice::backups::view::lost_key;
 use isthmus_api::{RepositoryAccess, S3Keys, Secret};
 use isthmus_catalog::RepositorySettings;
 use isthmus_repository::{Access, Credentials, Error, Repository};
-use isthmusd_data_path::random;
+use isthmus_runtime::random;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 /// What is sealed in the catalog, as JSON. This is a released format.
@@ -26,25 +25,20 @@ struct Secrets {
     storage_class: Option<String>,
 }
 
-/// The folder of all repositories' caches. It may be deleted at any time.
-pub fn cache_folder(own: &OwnState) -> PathBuf {
-    own.data_dir.join("repository-cache")
-}
-
 /// Opens a repository of the catalog.
 ///
 /// # Errors
 /// If its secrets can't be decrypted, or it can't be opened with them.
 pub async fn open(
-    own: &Arc<OwnState>,
+    own: &Arc<Node>,
     name: &str,
     settings: &RepositorySettings,
 ) -> Result<Repository, Error> {
     let secrets = unseal(own, name, settings).await.map_err(Error::Invalid)?;
     Repository::open(
-        &access(settings, &secrets),
+        &access(own, settings, &secrets),
         &settings.id,
-        &cache_folder(own),
+        &own.machine.cache_folder(),
     )
     .await
 }
@@ -54,7 +48,7 @@ pub async fn open(
 /// # Errors
 /// For people.
 pub async fn configure(
-    own: &Arc<OwnState>,
+    own: &Arc<Node>,
     name: &str,
     known: Option<RepositorySettings>,
     given: RepositoryAccess,
@@ -110,7 +104,7 @@ pub async fn configure(
     if has_credentials {
         (secrets.keys, secrets.instance_credentials) = (given.keys, given.instance_credentials);
     }
-    let (access, cache) = (access(&settings, &secrets), cache_folder(own));
+    let (access, cache) = (access(own, &settings, &secrets), own.machine.cache_folder());
     access.check().map_err(|it| it.to_string())?;
     let key = peers::shared_key(own).await?;
     let opened = match &known {
@@ -128,7 +122,7 @@ pub async fn configure(
     }
     peers::check_folder(own, (&repository, &settings.url), true).await?;
     if known.is_none() {
-        settings.writer = random::number().map_err(|it| it.to_string())?;
+        settings.writer = u64::from_le_bytes(random()).max(1);
     }
     repository.id().clone_into(&mut settings.id);
     let plain = serde_json::to_vec(&secrets).map_err(|it| it.to_string())?;
@@ -139,7 +133,7 @@ pub async fn configure(
 }
 
 async fn unseal(
-    own: &Arc<OwnState>,
+    own: &Arc<Node>,
     name: &str,
     settings: &RepositorySettings,
 ) -> Result<Secrets, String> {
@@ -159,7 +153,7 @@ fn purpose(settings: &RepositorySettings) -> String {
     format!("repository {} {} {endpoint}", settings.id, settings.url)
 }
 
-fn access(settings: &RepositorySettings, secrets: &Secrets) -> Access {
+fn access(own: &Node, settings: &RepositorySettings, secrets: &Secrets) -> Access {
     Access {
         url: settings.url.clone(),
         endpoint: settings.endpoint.clone(),
@@ -178,5 +172,6 @@ fn access(settings: &RepositorySettings, secrets: &Secrets) -> Access {
             None => Credentials::None,
         },
         password: secrets.password.0.clone(),
+        connector: own.machine.connector(),
     }
 }

@@ -1,18 +1,16 @@
 //! What data nodes ask each other: for the keys of stored secrets, and whether they see the same folder.
 
-use super::runtime;
-use crate::own_state::OwnState;
+use crate::node::Node;
+use crate::seams::{Pool, Service};
 use crate::secrets::SecretKey;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use isthmus_catalog::{Catalog, DomainRole, DomainState};
 use isthmus_engine::NodeId;
 use isthmus_repository::{Repository, Sighting, sees_probe};
-use isthmusd_data_path::peers::SERVICE_DATA_NODES;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
@@ -32,19 +30,19 @@ enum Answer {
 }
 
 /// Answers a peer; none unless both are data nodes.
-pub async fn answer(own: Arc<OwnState>, peer: NodeId, request: &[u8]) -> Option<Bytes> {
+pub async fn answer(own: Arc<Node>, peer: NodeId, request: &[u8]) -> Option<Bytes> {
     let catalog = own.kvdb.catalog();
-    if !catalog.is_data_node(peer) || !catalog.is_data_node(own.store.node) {
+    if !catalog.is_data_node(peer) || !catalog.is_data_node(own.id) {
         return None;
     }
     let answer = match serde_json::from_slice(request).ok()? {
         Question::StoreKey(key) => store(&own, key)
             .await
             .map_or_else(Answer::Failed, |()| Answer::Done),
-        Question::FetchKey(id) => Answer::Key(own.secret_keys.get(id)?),
+        Question::FetchKey(id) => Answer::Key(own.machine.key(id)?),
         Question::SeesProbe { url, token } => {
             let look = async move { sees_probe(&url, &token).await };
-            match runtime::for_calls().ok()?.spawn(look).await.ok()? {
+            match own.spawn(Pool::Calls, look).ok()?.await.ok()? {
                 Sighting::Same => Answer::Done,
                 Sighting::OtherFolder => Answer::OtherFolder,
                 Sighting::NoRepository(why) => Answer::Failed(why),
@@ -55,8 +53,8 @@ pub async fn answer(own: Arc<OwnState>, peer: NodeId, request: &[u8]) -> Option<
 }
 
 /// The key with this id, from this node or else from a peer.
-pub async fn key(own: &Arc<OwnState>, id: u64) -> Option<SecretKey> {
-    if let Some(key) = own.secret_keys.get(id) {
+pub async fn key(own: &Arc<Node>, id: u64) -> Option<SecretKey> {
+    if let Some(key) = own.machine.key(id) {
         return Some(key);
     }
     let answers = ask_all(own, &own.kvdb.catalog(), &Question::FetchKey(id)).await;
@@ -74,19 +72,17 @@ pub async fn key(own: &Arc<OwnState>, id: u64) -> Option<SecretKey> {
 ///
 /// # Errors
 /// Which domain lacks it, and why.
-pub async fn shared_key(own: &Arc<OwnState>) -> Result<SecretKey, String> {
+pub async fn shared_key(own: &Arc<Node>) -> Result<SecretKey, String> {
     let known = own
-        .secret_keys
-        .ids()
+        .machine
+        .key_ids()
         .first()
-        .and_then(|id| own.secret_keys.get(*id));
-    let key = known
-        .map_or_else(SecretKey::random, Ok)
-        .map_err(|it| it.to_string())?;
+        .and_then(|id| own.machine.key(*id));
+    let key = known.unwrap_or_else(SecretKey::random);
     store(own, key).await?;
     let catalog = own.kvdb.catalog();
     let mut answers = ask_all(own, &catalog, &Question::StoreKey(key)).await;
-    answers.push((own.store.node, Answer::Done));
+    answers.push((own.id, Answer::Done));
     let domains = catalog.domains.iter();
     for (id, domain) in
         domains.filter(|(_, it)| (it.role, it.state) == (DomainRole::Data, DomainState::Active))
@@ -115,7 +111,7 @@ pub async fn shared_key(own: &Arc<OwnState>) -> Result<SecretKey, String> {
 /// # Errors
 /// Which node sees something else.
 pub async fn check_folder(
-    own: &OwnState,
+    own: &Node,
     (repository, url): (&Repository, &str),
     must_be_mounted: bool,
 ) -> Result<(), String> {
@@ -153,32 +149,23 @@ pub async fn check_folder(
     Ok(())
 }
 
-async fn store(own: &Arc<OwnState>, key: SecretKey) -> Result<(), String> {
-    if own.secret_keys.get(key.id()).is_some() {
+async fn store(own: &Arc<Node>, key: SecretKey) -> Result<(), String> {
+    if own.machine.key(key.id()).is_some() {
         return Ok(());
     }
-    let own = Arc::clone(own);
-    let stored = spawn_blocking(move || own.secret_keys.store(key)).await;
-    stored
-        .map_err(|it| it.to_string())?
-        .map_err(|it| format!("{it:#}"))
+    own.machine.store_key(key).await
 }
 
 /// The answers of the other data nodes.
-async fn ask_all(own: &OwnState, catalog: &Catalog, question: &Question) -> Vec<(NodeId, Answer)> {
+async fn ask_all(own: &Node, catalog: &Catalog, question: &Question) -> Vec<(NodeId, Answer)> {
     let request = &Bytes::from(serde_json::to_vec(question).unwrap_or_default());
-    let is_connected = |node| {
-        own.outlet
-            .transport()
-            .is_some_and(|it| it.connected(node).is_some())
-    };
     let nodes = catalog.nodes.keys().copied();
-    let nodes =
-        nodes.filter(|it| *it != own.store.node && catalog.is_data_node(*it) && is_connected(*it));
+    let nodes = nodes
+        .filter(|it| *it != own.id && catalog.is_data_node(*it) && own.sessions.is_connected(*it));
     let asked = nodes.map(|node| async move {
         let answer = own
-            .outlet
-            .call(node, SERVICE_DATA_NODES, request.clone(), ANSWER_WITHIN);
+            .sessions
+            .call(node, Service::DataNodes, request.clone(), ANSWER_WITHIN);
         Some((node, serde_json::from_slice(&answer.await.ok()?).ok()?))
     });
     join_all(Vec::from_iter(asked))

@@ -6,18 +6,16 @@
 //! ```
 //! Calls share the control connection with kvdb, so few of them are under way at once.
 
-use crate::own_state::OwnState;
+use crate::node::Node;
+use crate::seams::Service;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::join_all;
 use isthmus_catalog::JobId;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, Outcome};
-use isthmusd_data_path::check_gate;
-use isthmusd_data_path::peers::SERVICE_TRANSFERS;
+use isthmus_runtime::timeout;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
 /// The most data that one call reads or writes: one record of the journal.
 pub const BYTES_MAX: u64 = 1 << 20;
@@ -25,9 +23,6 @@ pub const BYTES_MAX: u64 = 1 << 20;
 pub const CHANGES_MAX: usize = 256;
 /// A peer gives up on a call after this time, so that a frozen volume does not keep the session's streams.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
-
-/// This process's calls to peers. A session carries 64 calls at once, and kvdb needs its share.
-static CALLS: Semaphore = Semaphore::const_new(24);
 
 /// What is asked.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -78,15 +73,18 @@ pub enum Failure {
 ///
 /// # Errors
 /// The node can't do it, or does not answer. Changes may have been made all the same.
-pub async fn ask(own: &OwnState, node: NodeId, question: &Question) -> Result<Bytes, Failure> {
-    if node == own.store.node {
+pub async fn ask(own: &Node, node: NodeId, question: &Question) -> Result<Bytes, Failure> {
+    if node == own.id {
         return run(own, node, question).await;
     }
-    let _permit = CALLS.acquire().await;
-    let answer = (own.outlet).call(node, SERVICE_TRANSFERS, encode(question), ANSWER_WITHIN * 2);
-    let mut answer = answer
-        .await
-        .map_err(|error| Failure::Unable(error.to_string()))?;
+    let _permit = own.transfer_calls.acquire().await;
+    let answer = own.sessions.call(
+        node,
+        Service::Transfers,
+        encode(question),
+        ANSWER_WITHIN * 2,
+    );
+    let mut answer = answer.await.map_err(Failure::Unable)?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match answer.try_get_u8() {
         Ok(0) => Ok(answer),
@@ -99,7 +97,7 @@ pub async fn ask(own: &OwnState, node: NodeId, question: &Question) -> Result<By
 }
 
 /// Answers a peer.
-pub async fn answer(own: &OwnState, peer: NodeId, request: Bytes) -> Bytes {
+pub async fn answer(own: &Node, peer: NodeId, request: Bytes) -> Bytes {
     let Some(question) = decode(request) else {
         return Bytes::new();
     };
@@ -112,10 +110,10 @@ pub async fn answer(own: &OwnState, peer: NodeId, request: Bytes) -> Bytes {
     [&[status], &content[..]].concat().into()
 }
 
-async fn run(own: &OwnState, asker: NodeId, question: &Question) -> Result<Bytes, Failure> {
+async fn run(own: &Node, asker: NodeId, question: &Question) -> Result<Bytes, Failure> {
     let catalog = own.kvdb.catalog();
-    for node in [asker, own.store.node] {
-        check_gate(&catalog, node).map_err(Failure::Unable)?;
+    for node in [asker, own.id] {
+        catalog.check_gate(node).map_err(Failure::Unable)?;
     }
     match *question {
         Question::Read {
@@ -125,7 +123,7 @@ async fn run(own: &OwnState, asker: NodeId, question: &Question) -> Result<Bytes
             length,
         } => {
             let request = ImageRequest::Read { offset, length };
-            result(own.data_path.ask_image(volume, snapshot, request).await)
+            result(own.volumes.ask_image(volume, snapshot, request).await)
         }
         Question::Change {
             volume,
@@ -138,7 +136,7 @@ async fn run(own: &OwnState, asker: NodeId, question: &Question) -> Result<Bytes
                     Change::Zero { offset, length } => ClientRequest::Zero { offset, length },
                     Change::Flush => ClientRequest::Flush,
                 };
-                own.data_path.submit_for_job(volume, worker, request)
+                own.volumes.submit_for_job(volume, worker, request)
             };
             let outcomes = join_all(changes.iter().map(submit)).await;
             (outcomes.into_iter()).try_fold(Bytes::new(), |_, outcome| result(outcome))

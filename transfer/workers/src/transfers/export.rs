@@ -2,21 +2,19 @@
 
 use super::reading::ImageReader;
 use super::stream_job::{self, STALL_MAX};
-use crate::own_state::OwnState;
+use crate::node::Node;
 use crate::transfer_reports::Transfer;
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, stream};
 use isthmus_advice::far::wire::UNAVAILABLE_PREFIX;
+use isthmus_runtime::{Instant, blocking, detach, sleep, timeout};
 use isthmus_transfer::digests::Chosen;
 use isthmus_transfer::stream::{Encoder, Header, Record, send};
 use isthmus_transfer::{Image, VolumeError};
-use isthmusd_admin::access::{ByteStream, ExportOrder};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
 
 /// The client gets a frame at least this often, so that it can tell a slow node from a dead one.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
@@ -38,8 +36,27 @@ struct Export {
     data_bytes: u64,
 }
 
+/// The body of a request or response.
+pub type ByteStream = futures_util::stream::BoxStream<'static, std::io::Result<Bytes>>;
+
+/// An export whose job was just begun, or a stream for a peer.
+pub struct ExportOrder {
+    /// The job. A stream for a peer has none, because its protection keeps the snapshots.
+    pub job: Option<isthmus_catalog::JobId>,
+    /// If set, only these offsets and lengths are sent.
+    pub ranges: Option<Vec<[u64; 2]>>,
+    /// What it reads.
+    pub what: isthmus_catalog::ExportJob,
+    /// The stream's header.
+    pub header: isthmus_transfer::stream::Header,
+    /// Whether data is compressed.
+    pub compresses: bool,
+    /// Keeps the client's connection open, until it is dropped.
+    pub connection: Box<dyn Send>,
+}
+
 /// Starts the worker, and returns its stream.
-pub fn begin(own: Arc<OwnState>, order: ExportOrder) -> ByteStream {
+pub fn begin(own: Arc<Node>, order: ExportOrder) -> ByteStream {
     let (client, mut pieces) = mpsc::channel(1);
     let ExportOrder {
         job,
@@ -64,13 +81,14 @@ pub fn begin(own: Arc<OwnState>, order: ExportOrder) -> ByteStream {
         transfer: job.map(|it| own.transfers.begin(it, FENCE)),
         data_bytes: 0,
     };
-    tokio::spawn(async move {
+    detach(async move {
         let _connection = connection;
         let base = what.base.map(|it| it.0);
         let lost = OptionFuture::from(job.map(|it| stream_job::lost(&own, (it, FENCE))));
         let sent = match export.send_header(&image, base).await {
             Err(why) => Err(why),
             Ok(()) => tokio::select! {
+                biased;
                 sent = export.send_frames(&image, base) => sent,
                 Some(why) = lost => Err(why),
             },
@@ -162,7 +180,7 @@ impl Export {
             .encoder
             .take()
             .expect("only a cancellation loses the encoder");
-        let encoding = spawn_blocking(move || {
+        let encoding = blocking(move || {
             let mut frames = Vec::new();
             records
                 .iter()

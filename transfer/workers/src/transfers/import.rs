@@ -1,25 +1,25 @@
 //! The worker of an import: decodes the client's difference stream, and writes it to the job's volume.
 
+use super::export::ByteStream;
 use super::reading::ImageReader;
 use super::stream_job::{self, STALL_MAX};
 use super::writing::{VolumeWriter, commit_step};
-use crate::own_state::OwnState;
+use crate::node::Node;
 use crate::transfer_reports::Transfer;
 use futures_util::StreamExt;
 use isthmus_advice::streams;
 use isthmus_catalog::{Catalog, Intake, IntakeStep, JobId, JobStage};
 use isthmus_engine::VolumeId;
+use isthmus_runtime::{Stopped, Task, timeout};
 use isthmus_transfer::stream::receive::{Receiver, is_unchanged};
 use isthmus_transfer::stream::{Decoder, Header, Item, Point};
-use isthmusd_admin::access::ByteStream;
 use std::error::Error;
 use std::sync::Arc;
-use tokio::time::timeout;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
 struct Import {
-    own: Arc<OwnState>,
+    own: Arc<Node>,
     worker: (JobId, u64),
     intake: Intake,
     transfer: Transfer,
@@ -31,7 +31,7 @@ struct Import {
 ///
 /// # Errors
 /// Why the stream was not written, for people.
-pub async fn run(own: Arc<OwnState>, job: JobId, stream: ByteStream) -> Result<(), String> {
+pub async fn run(own: Arc<Node>, job: JobId, stream: ByteStream) -> Result<(), String> {
     let catalog = own.kvdb.catalog();
     let record = catalog.jobs.get(job).filter(|it| it.end.is_none());
     let waiting = record.and_then(|it| Some((it.fence, it.intake()?.clone())));
@@ -49,7 +49,7 @@ pub async fn run(own: Arc<OwnState>, job: JobId, stream: ByteStream) -> Result<(
         stream,
         decoder: Decoder::default(),
     };
-    let task = tokio::spawn(async move {
+    let task = Task::detached(async move {
         let written = tokio::select! {
             biased;
             why = stream_job::lost(&own, worker) => Err(why),
@@ -137,15 +137,14 @@ impl Import {
 
     /// Waits for the snapshot of the volume's earlier content.
     async fn until_writing(&mut self) -> Result<Arc<Catalog>, Failure> {
-        let mut news = self.own.kvdb.watch();
+        let (kvdb, job) = (&self.own.kvdb, self.worker.0);
         let waiting = timeout(STALL_MAX, async {
+            let mut catalog = kvdb.catalog();
             loop {
-                let catalog = news.newest();
-                if (catalog.jobs.get(self.worker.0)).is_some_and(|it| it.stage == JobStage::Writing)
-                {
+                if (catalog.jobs.get(job)).is_some_and(|it| it.stage == JobStage::Writing) {
                     return Ok(catalog);
                 }
-                news.changed().await?;
+                catalog = kvdb.changed(&catalog).await.ok_or(Stopped)?;
             }
         });
         let why = || {

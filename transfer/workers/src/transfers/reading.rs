@@ -1,36 +1,30 @@
 //! Reads a snapshot for a job: from this node's replica if it has the image, else from another one.
 
 use super::calls::{self, Failure, Question};
-use crate::images;
-use crate::own_state::OwnState;
+use crate::images::{self, ImageAnswer, ImageQuestion};
+use crate::node::Node;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use isthmus_catalog::Catalog;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_runtime::{Instant, spawn, timeout};
 use isthmus_transfer::{Change, Changes, Image, VolumeError};
-use isthmusd_admin::access::{ImageAnswer, ImageQuestion};
-use isthmusd_data_path::check_gate;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use std::time::Duration;
 
 /// How long one replica may take for one piece.
 const PIECE_WITHIN: Duration = Duration::from_secs(10);
 /// A replica that has failed is tried last for this long, or for ten times the time that the failure took.
 const AVOID_MIN: Duration = Duration::from_secs(2);
 
-/// Bounds the reads of all jobs of this process, so that a client's request finds little ahead of it. A permit stands for 256 KiB of a local
-/// read, or for half of that on the link: 4 MiB or 2 MiB in all, and 16 small reads.
-static READS: Semaphore = Semaphore::const_new(16);
+/// See `Node::reads`.
 const PERMIT_BYTES: u64 = 256 << 10;
 
 /// One volume's image. It is named by ids, so the volume may be deleted.
 pub struct ImageReader {
-    own: Arc<OwnState>,
+    own: Arc<Node>,
     volume: VolumeId,
     snapshot: SnapshotId,
     bytes: u64,
@@ -39,12 +33,7 @@ pub struct ImageReader {
 
 impl ImageReader {
     /// A reader of an image of `bytes` bytes. The caller holds the snapshot.
-    pub fn new(
-        own: Arc<OwnState>,
-        volume: VolumeId,
-        snapshot: SnapshotId,
-        bytes: u64,
-    ) -> ImageReader {
+    pub fn new(own: Arc<Node>, volume: VolumeId, snapshot: SnapshotId, bytes: u64) -> ImageReader {
         let avoided_until = Mutex::default();
         ImageReader {
             own,
@@ -56,15 +45,15 @@ impl ImageReader {
     }
 
     /// The same for an image whose size this node's catalog has.
-    pub fn of(own: &Arc<OwnState>, volume: VolumeId, snapshot: SnapshotId) -> ImageReader {
+    pub fn of(own: &Arc<Node>, volume: VolumeId, snapshot: SnapshotId) -> ImageReader {
         let bytes = isthmus_advice::streams::image_bytes(&own.kvdb.catalog(), snapshot, volume);
         ImageReader::new(Arc::clone(own), volume, snapshot, bytes)
     }
 
     /// The nodes to ask, best first.
     fn holders(&self, catalog: &Catalog) -> Result<Vec<NodeId>, VolumeError> {
-        let me = self.own.store.node;
-        check_gate(catalog, me).map_err(VolumeError::Unavailable)?;
+        let me = self.own.id;
+        catalog.check_gate(me).map_err(VolumeError::Unavailable)?;
         if catalog.is_image_dropped(self.snapshot, self.volume) {
             return Err(VolumeError::Failed("the snapshot was deleted".to_owned()));
         }
@@ -131,7 +120,7 @@ impl ImageReader {
     }
 
     async fn read_piece(&self, node: NodeId, offset: u64, length: u64) -> Result<Bytes, Failure> {
-        let weight = if node == self.own.store.node { 1 } else { 2 };
+        let weight = if node == self.own.id { 1 } else { 2 };
         let permits = (length * weight).div_ceil(PERMIT_BYTES) as u32;
         let (volume, snapshot) = (self.volume, self.snapshot);
         let question = Question::Read {
@@ -141,16 +130,16 @@ impl ImageReader {
             length,
         };
         // In a task, so that a caller who waits for a slow link, and does not poll this read, keeps no permits.
-        let (own, mut task) = (Arc::clone(&self.own), JoinSet::new());
-        task.spawn(async move {
-            let _permits = READS.acquire_many(permits).await;
+        let own = Arc::clone(&self.own);
+        let task = spawn(async move {
+            let _permits = own.reads.acquire_many(permits).await;
             timeout(PIECE_WITHIN, calls::ask(&own, node, &question)).await
         });
-        match task.join_next().await {
-            Some(Ok(Ok(Ok(data)))) if data.len() as u64 != length => Err(Failure::Unable(
+        match task.await {
+            Ok(Ok(Ok(data))) if data.len() as u64 != length => Err(Failure::Unable(
                 "its answer has the wrong length".to_owned(),
             )),
-            Some(Ok(Ok(answer))) => answer,
+            Ok(Ok(answer)) => answer,
             _ => Err(no_answer()),
         }
     }

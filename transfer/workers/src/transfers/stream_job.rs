@@ -1,6 +1,7 @@
 //! What the workers of exports and imports share: how long they wait, how they notice a cancellation, and how they end their job.
 
-use crate::own_state::OwnState;
+use crate::commit::{CommitError, Patience};
+use crate::node::Node;
 use isthmus_catalog::{Command, JobCommand, JobId, JobOutcome};
 use std::time::Duration;
 
@@ -8,10 +9,9 @@ use std::time::Duration;
 pub const STALL_MAX: Duration = Duration::from_secs(60);
 
 /// Returns once the worker with this fencing number has lost the job, with the reason.
-pub async fn lost(own: &OwnState, (job, fence): (JobId, u64)) -> String {
-    let mut news = own.kvdb.watch();
-    loop {
-        let catalog = news.newest();
+pub async fn lost(own: &Node, (job, fence): (JobId, u64)) -> String {
+    let mut newest = Some(own.kvdb.catalog());
+    while let Some(catalog) = newest {
         if let Some(record) = catalog.jobs.get(job)
             && let Err(refusal) = catalog.fenced_job(job, fence)
         {
@@ -24,20 +24,20 @@ pub async fn lost(own: &OwnState, (job, fence): (JobId, u64)) -> String {
                 (_, why) => why.unwrap_or_else(|| refusal.to_string()),
             };
         }
-        if news.changed().await.is_err() {
-            return "this node is stopping".to_owned();
-        }
+        newest = own.kvdb.changed(&catalog).await;
     }
+    "this node is stopping".to_owned()
 }
 
 /// Ends the job. If that is not committed, the leader ends the job once this node no longer reports it.
-pub async fn end(own: &OwnState, (job, fence): (JobId, u64), failure: Option<String>) {
+pub async fn end(own: &Node, (job, fence): (JobId, u64), failure: Option<String>) {
     let command = Command::Job(JobCommand::End {
         job,
         fence,
         failure,
     });
-    if let Err(error) = own.kvdb.propose_boxed(command, own.cause_of(job)).await {
+    let ended = own.commit(own.cause_of(job), command, Patience::Brief);
+    if let Err(CommitError::Unanswered(error)) = ended.await {
         tracing::warn!(%job, %error, "could not record the end of a job");
     }
 }

@@ -4,15 +4,17 @@
 //! overlap. Acknowledged changes are not kept: if the volume may have lost some, the catalog raises the job's fencing number.
 
 use super::calls::{self, Change, Failure, Question};
-use crate::own_state::OwnState;
+use crate::commit::Patience;
+use crate::node::Node;
 use bytes::Bytes;
-use isthmus_catalog::{Answer, Catalog, Command, IntakeStep, JobCommand, JobId, JobStage, Request};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use isthmus_catalog::{Catalog, Command, IntakeStep, JobCommand, JobId, JobStage};
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_runtime::{Instant, Task, sleep, spawn, timeout};
 use isthmus_transfer::{Target, VolumeError};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use std::time::Duration;
 
 /// Batches under way, of 1 MiB at most.
 const BATCHES_MAX: usize = 8;
@@ -29,21 +31,21 @@ pub struct VolumeWriter {
     route: Route,
     batch: Vec<Change>,
     batch_bytes: u64,
-    under_way: JoinSet<Result<(), VolumeError>>,
+    under_way: FuturesUnordered<Task<Result<(), VolumeError>>>,
     noted_at: Instant,
     failure: Option<VolumeError>,
 }
 
 #[derive(Clone)]
 struct Route {
-    own: Arc<OwnState>,
+    own: Arc<Node>,
     worker: (JobId, u64),
     volume: VolumeId,
 }
 
 impl VolumeWriter {
     /// A writer for the worker with this fencing number. Its first changes wait until the volume's earlier content is saved.
-    pub fn new(own: Arc<OwnState>, job: JobId, fence: u64, volume: VolumeId) -> VolumeWriter {
+    pub fn new(own: Arc<Node>, job: JobId, fence: u64, volume: VolumeId) -> VolumeWriter {
         let worker = (job, fence);
         VolumeWriter {
             route: Route {
@@ -53,7 +55,7 @@ impl VolumeWriter {
             },
             batch: Vec::new(),
             batch_bytes: 0,
-            under_way: JoinSet::new(),
+            under_way: FuturesUnordered::new(),
             noted_at: Instant::now(),
             failure: None,
         }
@@ -86,7 +88,8 @@ impl VolumeWriter {
         self.wait_until_at_most(BATCHES_MAX - 1).await?;
         if !self.batch.is_empty() {
             self.batch_bytes = 0;
-            (self.under_way).spawn(self.route.clone().deliver(std::mem::take(&mut self.batch)));
+            let delivery = self.route.clone().deliver(std::mem::take(&mut self.batch));
+            self.under_way.push(spawn(delivery));
         }
         Ok(())
     }
@@ -94,7 +97,7 @@ impl VolumeWriter {
     async fn wait_until_at_most(&mut self, batches: usize) -> Result<(), VolumeError> {
         while self.failure.is_none()
             && self.under_way.len() > batches
-            && let Some(joined) = self.under_way.join_next().await
+            && let Some(joined) = self.under_way.next().await
         {
             let stopped = |_| Err(VolumeError::Unavailable("this node is stopping".to_owned()));
             self.failure = joined.unwrap_or_else(stopped).err();
@@ -182,12 +185,14 @@ impl Route {
         let mut last = "its primary does not answer".to_owned();
         let tried = timeout(PATIENCE, async {
             loop {
-                let mut news = self.own.kvdb.watch();
-                let route = self.primary(&news.newest())?;
+                let mut catalog = self.own.kvdb.catalog();
+                let route = self.primary(&catalog)?;
                 let rerouted = async {
-                    while self.primary(&news.newest()).as_ref() == Ok(&route)
-                        && news.changed().await.is_ok()
-                    {}
+                    while self.primary(&catalog).as_ref() == Ok(&route)
+                        && let Some(newer) = self.own.kvdb.changed(&catalog).await
+                    {
+                        catalog = newer;
+                    }
                 };
                 let attempt = async {
                     let result = match route {
@@ -244,18 +249,11 @@ impl Route {
 /// # Errors
 /// `Failed` if kvdb refuses it, `Unavailable` without a majority.
 pub async fn commit_step(
-    own: &OwnState,
+    own: &Node,
     (job, fence): (JobId, u64),
     step: IntakeStep,
 ) -> Result<(), VolumeError> {
-    let request = Request {
-        id: own.kvdb.next_request(),
-        cause: own.cause_of(job),
-        command: Command::Job(JobCommand::Received { job, fence, step }),
-    };
-    match own.kvdb.propose_request(request, PATIENCE).await {
-        Ok(Answer::Refused(refusal)) => Err(VolumeError::Failed(refusal.to_string())),
-        Ok(_) => Ok(()),
-        Err(error) => Err(VolumeError::Unavailable(error.to_string())),
-    }
+    let command = Command::Job(JobCommand::Received { job, fence, step });
+    let patience = Patience::Within(PATIENCE);
+    Ok(own.commit(own.cause_of(job), command, patience).await?)
 }

@@ -1,7 +1,6 @@
 //! The reader of a snapshot is forwarded to any replica that has it, one of this site first.
 
 use super::{ForwardedExport, ForwardedExports, NotThere};
-use crate::export_name::check_gate;
 use crate::image_name::{self, Image};
 use isthmus_nbd::{Connection, Export, Refusal, RefusalKind};
 use isthmus_transport::forwarding::Message;
@@ -27,7 +26,7 @@ impl ForwardedExports {
         // From here on it is sent away with the others when the domain is deactivated.
         let comer = self.comer(client)?;
         let catalog = self.newest();
-        check_gate(&catalog, self.me).map_err(policy)?;
+        catalog.check_gate(self.me).map_err(policy)?;
         let site = catalog.domain_of(self.me);
         (image.holders).sort_by_key(|node| catalog.domain_of(*node) != site);
         let asked = Message::Image {

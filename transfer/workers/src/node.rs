@@ -1,0 +1,87 @@
+//! The state that all workers of one node share.
+
+use crate::seams::Https;
+use crate::seams::{Kvdb, Machine, PeerLink, Pool, Seams, Sessions, Volumes};
+use crate::transfer_reports::Transfers;
+use isthmus_catalog::{Cause, JobId, Pairing};
+use isthmus_engine::NodeId;
+use isthmus_runtime::{Instant, Task, now_ms};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use tokio::sync::Semaphore;
+
+/// One process of a node, as its workers see it.
+pub struct Node {
+    /// The jobs whose data it moves.
+    pub transfers: Transfers,
+    /// Its threads and files.
+    pub machine: Box<dyn Machine>,
+    pub(crate) id: NodeId,
+    pub(crate) name: String,
+    /// When the process started.
+    pub(crate) since: Instant,
+    pub(crate) kvdb: Box<dyn Kvdb>,
+    pub(crate) volumes: Box<dyn Volumes>,
+    pub(crate) sessions: Box<dyn Sessions>,
+    pub(crate) link: Box<dyn PeerLink>,
+    /// The connections to each paired cluster, by its id. They are shared until the pairing changes.
+    pub(crate) peers: Mutex<BTreeMap<u64, (Pairing, Arc<PeerConnections>)>>,
+    /// Bounds the reads of all jobs, so that a client's request finds little ahead of it. A permit stands for 256 KiB of a local
+    /// read, or for half of that on the link: 4 MiB or 2 MiB in all, and 16 small reads.
+    pub(crate) reads: Semaphore,
+    /// The calls that move data to and from other nodes. A session carries 64 calls at once, and kvdb needs its share.
+    pub(crate) transfer_calls: Semaphore,
+    /// Opening a repository takes tens of megabytes for a moment, and anyone who may read can cause it.
+    pub(crate) repository_calls: Arc<Semaphore>,
+}
+
+/// The way to one peer's nodes.
+pub(crate) struct PeerConnections {
+    pub http: Box<dyn Https>,
+    pub addresses: Vec<String>,
+    pub token: String,
+    /// The place of the address that is tried first.
+    pub first: AtomicUsize,
+}
+
+impl Node {
+    /// A process that has just started. [`crate::supervisor::run`] gives it work.
+    pub fn new(id: NodeId, name: String, seams: Seams) -> Arc<Node> {
+        Arc::new(Node {
+            transfers: Transfers::default(),
+            machine: seams.machine,
+            id,
+            name,
+            since: Instant::now(),
+            kvdb: seams.kvdb,
+            volumes: seams.volumes,
+            sessions: seams.sessions,
+            link: seams.link,
+            peers: Mutex::default(),
+            reads: Semaphore::new(16),
+            transfer_calls: Semaphore::new(24),
+            repository_calls: Arc::new(Semaphore::new(4)),
+        })
+    }
+
+    /// Starts a task on the threads of a pool, or says why those can't be started.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        pool: Pool,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<Task<T>, String> {
+        let (task, work) = Task::new(work);
+        self.machine.spawn(pool, work).map(|()| task)
+    }
+
+    /// The cause of a command that this node proposes as the worker of a job.
+    pub(crate) fn cause_of(&self, job: JobId) -> Cause {
+        Cause {
+            who: self.name.clone(),
+            why: format!("job {job}"),
+            at_ms: now_ms(),
+        }
+    }
+}
