@@ -168,6 +168,34 @@ fn a_resync_of_layers_never_leaves_older_data_in_the_place_of_a_bad_block() {
 }
 
 #[test]
+fn a_lost_block_of_a_snapshot_does_not_hold_up_a_resync_while_the_volume_overwrites_it() {
+    let mut world = served(39);
+    world.raise_level(Level::THIRD);
+    // The last record stays in doubt, so this limits the resync to one range.
+    world.write(0, 1, 5, 1, 8).unwrap();
+    world.crash(1);
+    world.run_until("alone", |it| !it.is_in_set(1, 1));
+    world.write(0, 1, 5, 1, 9).unwrap();
+    world.snapshot("old", &[1]);
+    world.checkpoint(0);
+    world.disk(0).flip_bit(DATA, 5 * BLOCK_BYTES + 9, 3);
+    world.write(0, 1, 5, 1, 3).unwrap();
+    world.start(1);
+    for _ in 0..40 {
+        world.write(0, 1, 5, 1, 3).unwrap();
+        world.run_for(Duration::from_millis(500));
+    }
+    assert!(world.is_in_set(1, 1), "{:#?}", world.events);
+    for node in 0..2 {
+        let read = world.image(node, 1, "old", 6);
+        assert!(matches!(read, Err(ClientError::Unreadable(_))), "{node}");
+    }
+    world.detach(0, 1);
+    world.attach(1, 1);
+    assert!(world.holds(1, 1, 5, 1, 3));
+}
+
+#[test]
 fn a_resync_does_not_mark_restored_zeroes_as_bad() {
     let mut world = served(38);
     // The last record stays in doubt, so this limits the resync to one block.

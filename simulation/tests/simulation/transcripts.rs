@@ -31,6 +31,24 @@ fn what_failed_once_breaks_no_rule() {
     run_all(&scenarios);
 }
 
+/// No rule shows this: where blocks have rotted, the end of a run deletes the snapshots.
+#[test]
+fn an_evacuation_carries_the_lost_blocks_of_a_snapshot_along() {
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_simulation"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args([
+            "replay",
+            "scenarios/lost-blocks-of-a-snapshot.txt",
+            "--trace",
+        ])
+        .output()
+        .unwrap();
+    let trace = String::from_utf8(output.stdout).unwrap();
+    let (with_snapshot, _) = trace.split_once("faults end").unwrap();
+    assert!(with_snapshot.contains("a2  v1: bad blocks"));
+    assert!(with_snapshot.contains("Job(End { job: JobId(1), fence: 1, failure: None })"));
+}
+
 #[cfg(feature = "mutations")]
 #[test]
 fn a_rule_broken_on_purpose_is_seen_in_its_transcript() {

@@ -6,7 +6,8 @@ use crate::event::{DiskWork, Event};
 use crate::replica::{Context, Replica};
 use crate::wire::{BLOCKS_MENDED_MAX, Copying, Malformed, Payload};
 use bytes::{Bytes, BytesMut};
-use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Position, SnapshotId, Time};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, NodeId, Position, Seq, SnapshotId, Time};
+use isthmus_mutation::Mutation;
 use isthmus_volume::{EXTENT_BLOCKS, StoreEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,6 +18,8 @@ const QUESTIONS_MAX: usize = 256;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Places that wait to be checked out of turn, at most.
 const SUSPECTS_MAX: usize = 4096;
+/// Bad blocks that are remembered for resyncs. Beyond that all are forgotten, and found again.
+const BAD_MAX: usize = 65_536;
 /// What a check costs at least, in bytes of the scrub's pace.
 const CHECK_BYTES_MIN: u64 = 16 << 10;
 
@@ -31,6 +34,8 @@ pub(super) struct Repairs {
     /// What the last check has read.
     checked_bytes: u64,
     questions: BTreeMap<u64, Question>,
+    /// Bad blocks that a resync has met, each with the peers that have no good copy either.
+    bad: BTreeMap<(SnapshotId, u64), BTreeSet<NodeId>>,
 }
 
 #[derive(Debug)]
@@ -187,6 +192,39 @@ impl<R> Replica<R> {
         true
     }
 
+    /// A resync has met bad blocks (ascending) in the image with this cut. Returns whether it has met them before, and no member has a good copy.
+    /// The volume's own list of bad blocks can't tell: the volume may have overwritten them.
+    pub(in crate::replica) fn are_lost_in_image(
+        &mut self,
+        context: &mut Context<'_, R>,
+        cut: Seq,
+        blocks: &[u64],
+    ) -> bool {
+        let Some(snapshot) = self.images.table.first_with(cut).map(|it| it.snapshot) else {
+            return false;
+        };
+        let bad = &mut self.images.repairs.bad;
+        if !blocks.iter().all(|it| bad.contains_key(&(snapshot, *it))) {
+            if bad.len() >= BAD_MAX {
+                bad.clear();
+            }
+            for block in blocks {
+                bad.entry((snapshot, *block)).or_default();
+            }
+            return false;
+        }
+        let members = &self.engine.configuration().in_sync;
+        let mut peers = members.iter().filter(|it| **it != self.engine.me());
+        let are_lost = peers.all(|peer| {
+            let lacks = |block: &u64| bad[&(snapshot, *block)].contains(&peer.node);
+            blocks.iter().all(lacks) && !Mutation::WaitForLostBlocks.is_on()
+        });
+        if !are_lost {
+            self.repair_image(context, snapshot, blocks, None);
+        }
+        are_lost
+    }
+
     /// Asks the next peer, if anything is left to ask and anybody to be asked.
     fn ask_for_image(&mut self, context: &mut Context<'_, R>, mut question: Question) {
         let cut = self.readable(question.snapshot).map(|image| image.cut);
@@ -224,6 +262,8 @@ impl<R> Replica<R> {
             return Err(Malformed(format!("a question about an image's {range:?}")));
         }
         let image = self.images.table.kept().find(|image| image.cut == cut);
+        let is_member = (self.engine.configuration().in_sync).contains(&self.engine.me());
+        let may_have_them = is_member && image.is_some_and(|image| range.fits(image.blocks));
         let image = image.and_then(|image| self.readable(image.snapshot).ok());
         let has_time = self.works.under_way().count() < 4 * QUESTIONS_MAX;
         match image
@@ -239,6 +279,8 @@ impl<R> Replica<R> {
                 }));
                 (self.store).read_in(op, self.images.table.view(image.layer), range);
             }
+            // An empty answer would count as proof that the blocks are lost.
+            None if may_have_them => {}
             None => self.send_image_blocks(context, (to, id), (0, Vec::new()), Bytes::new()),
         }
         Ok(())
@@ -345,6 +387,14 @@ impl<R> Replica<R> {
             self.want_checkpoint();
         }
         if let Some(mut question) = self.images.repairs.questions.remove(&id) {
+            for index in (0..question.range.count).filter(|it| question.blocks & 1 << it != 0) {
+                let block = (question.snapshot, question.range.start + index);
+                if blocks & 1 << index != 0 {
+                    self.images.repairs.bad.remove(&block);
+                } else if let Some(peers) = self.images.repairs.bad.get_mut(&block) {
+                    peers.insert(from);
+                }
+            }
             question.blocks &= !blocks;
             question.peers.pop();
             self.ask_for_image(context, question);

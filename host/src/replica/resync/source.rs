@@ -272,7 +272,7 @@ impl<R> Replica<R> {
         let are_lost = self.engine.is_serving()
             && lost.iter().all(|(block, checksum)| {
                 // No write ever mends an image, and a clone never knows the checksums of what it inherits.
-                let is_final = source.view.is_of_an_image() || self.origin().is_some();
+                let is_final = source.view.image().is_some() || self.origin().is_some();
                 // Without a checksum, the joiner's block may be the last good copy. Only an empty or unreadable one is given up.
                 let theirs = source.hashes[(block - source.range.start) as usize];
                 let is_empty =
@@ -283,6 +283,10 @@ impl<R> Replica<R> {
                         || is_empty()
                         || *checksum != unknown_checksum(self.volume, *block))
             });
+        let are_lost = are_lost
+            || self.engine.is_serving()
+                && (source.view.image())
+                    .is_some_and(|cut| self.are_lost_in_image(context, cut, bad_blocks));
         if bad != 0 {
             self.found_bad(context, bad_blocks);
         }

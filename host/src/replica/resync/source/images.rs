@@ -23,8 +23,9 @@ impl View {
         self.cuts[0].is_none()
     }
 
-    pub fn is_of_an_image(&self) -> bool {
-        self.cuts[1].is_some()
+    /// The cut of the image that it shows; None for the volume itself.
+    pub fn image(&self) -> Option<Seq> {
+        self.cuts[1]
     }
 
     pub fn sequel(&self, unchanged: u64) -> Option<Sequel> {
